@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
+use openraft::{Instant as _, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
 use tokio::time::{Instant, timeout};
 
 use super::{super::error::ReplicaError, config::GroupTypes, entry::Order, groups::Group, proposal::Answer};
@@ -41,7 +41,7 @@ impl Group {
         let mut line = self.line.lock();
         if line.is_empty() {
             if self.has_lease() {
-                return self.send(order, answer, epoch);
+                return self.send(order, answer, Some(epoch));
             }
             tasks::spawn(TaskKind::Lease, hand_on(Arc::clone(self)));
         }
@@ -55,13 +55,6 @@ impl Group {
         // asked of every proposal: the only voter, who needs nobody's answer, is looked for last
         acked.is_some_and(|acked| acked.elapsed() < self.lease)
             || self.raft.server_metrics().borrow_watched().membership_config.voter_ids().nth(1).is_none()
-    }
-
-    /// The epoch in which this member leads, if it does.
-    fn leads_in(&self) -> Option<i32> {
-        let metrics = self.raft.server_metrics();
-        let known = metrics.borrow_watched();
-        (known.state == ServerState::Leader).then(|| i32::try_from(known.vote.leader_id.term).unwrap_or(i32::MAX))
     }
 
     fn another_leads(&self) -> bool {
@@ -79,11 +72,10 @@ async fn hand_on(group: Arc<Group>) {
     }
     // who proposes now waits for the lock, and comes behind them
     let mut line = group.line.lock();
-    let leads_in = group.leads_in();
     for (order, answer, epoch) in line.drain(..) {
-        // elected again, it goes on with what clients gave it before
-        let epoch = if order.is_of_its_epoch() { epoch } else { leads_in.unwrap_or(epoch) };
-        // whoever waits for the answer hears if there will be none
-        let _ = group.send(order, answer, epoch);
+        // A leader that was elected again appends what clients sent before in its new term.
+        let required = order.is_of_its_epoch().then_some(epoch);
+        // If openraft refuses the order, the receiver of the answer learns it.
+        let _ = group.send(order, answer, required);
     }
 }

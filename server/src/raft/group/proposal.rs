@@ -172,15 +172,18 @@ impl Replica {
 }
 
 impl Group {
-    /// Hands an order to openraft. It is not waited for: the queue has room for all that may wait.
+    /// Sends an order to openraft without waiting: its queue has room for all orders that may be pending. With an `epoch`, openraft
+    /// refuses the order if this broker leads in another one.
     pub(super) fn send(
         &self,
         order: Order,
         answer: Answer<ClientWriteResult<GroupTypes>>,
-        epoch: i32,
+        epoch: Option<i32>,
     ) -> Result<(), ReplicaError> {
-        let leader = CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0));
-        let writing = self.raft.write(order).responder(answer).with_leader(leader);
+        let mut writing = self.raft.write(order).responder(answer);
+        if let Some(epoch) = epoch {
+            writing = writing.with_leader(CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0)));
+        }
         let mut writing = pin!(tokio::task::unconstrained(writing.into_future()));
         match writing.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Ok(())) => Ok(()),

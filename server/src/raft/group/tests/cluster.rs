@@ -48,6 +48,8 @@ pub struct Net {
     starts: AtomicU64,
     /// Ways (from, to) on which requests are lost.
     cut: Mutex<BTreeSet<(i32, i32)>>,
+    /// How many requests were lost on each way.
+    lost: Mutex<BTreeMap<(i32, i32), usize>>,
     /// Ways on which requests arrive and answers do not: the caller waits.
     hung: watch::Sender<BTreeSet<(i32, i32)>>,
 }
@@ -81,6 +83,11 @@ impl Net {
             Err(error) => Err(error),
         };
         (self.start_of(broker) == Some(start)).then_some(answer)
+    }
+
+    /// How many requests from one broker to the other were lost because the way was cut.
+    pub fn lost(&self, from: i32, to: i32) -> usize {
+        lock(&self.lost).get(&(from, to)).copied().unwrap_or(0)
     }
 
     /// Nothing passes from one to the other any more, or again.
@@ -127,7 +134,11 @@ impl Carrier for Wire {
         let (own, to) = (self.own, to.broker());
         let Some(net) = self.net.upgrade() else { return gone() };
         let Some((start, groups, _)) = lock(&net.brokers).get(&to).cloned() else { return gone() };
-        if !self.alive.load(Ordering::SeqCst) || lock(&net.cut).contains(&(own, to)) {
+        if lock(&net.cut).contains(&(own, to)) {
+            *lock(&net.lost).entry((own, to)).or_default() += 1;
+            return gone();
+        }
+        if !self.alive.load(Ordering::SeqCst) {
             return gone();
         }
         let serving = groups.serve(NodeId::new(own, 0), Bytes::from(body.concat()));

@@ -94,13 +94,15 @@ async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
         Proposed::Pending(proposal) => proposal,
         Proposed::Appended(done) => panic!("{done:?} without a majority"),
     };
-    // a candidate that nobody hears: the leader learns of its term, and must be elected anew
+    // A candidate whose vote requests are lost: the leader learns its term, and must be elected again.
     let candidate = others[0];
     cluster.net.cut(candidate, others[1], true);
+    let lost = cluster.net.lost(candidate, leader);
     group_of(candidate).raft.trigger().elect(false).await.unwrap();
-    until("it is a candidate", || cluster.replica(candidate).role().epoch() > epoch).await;
-    cluster.net.cut(candidate, others[1], false);
-    cluster.net.isolate(leader, &[1, 2, 3], false);
+    until("its vote request is lost", || cluster.net.lost(candidate, leader) > lost).await;
+    assert!(cluster.replica(candidate).role().epoch() > epoch);
+    // The third broker stays away: it does not know the new term, and its answer would renew the lease of the old one.
+    cluster.net.isolate(leader, &[candidate], false);
     let done = tokio::time::timeout(SOON, proposal.committed()).await;
     assert!(matches!(done, Ok(Ok(_))), "{done:?}");
     assert!(replica.role().leads() && replica.role().epoch() > epoch, "{:?}", replica.role());
