@@ -9,7 +9,7 @@ check:
     cargo clippy --workspace --all-targets --features differential -- -D warnings
     cargo test --workspace
 
-# One suite or one test: `just test cluster`, `just test wire bombs`
+# One suite or one test: `just test single_broker`, `just test wire bombs`
 test suite="architecture" name="":
     cargo test --test {{suite}} {{name}}
 
@@ -23,7 +23,7 @@ dump-log:
 
 # Producers that go on while the broker is killed and stopped
 crash seed="1" endings="60":
-    CRASH_SEED={{seed}} CRASH_ENDINGS={{endings}} cargo test --test cluster -- crash::acknowledged --nocapture
+    CRASH_SEED={{seed}} CRASH_ENDINGS={{endings}} cargo test --test single_broker -- crash::acknowledged --nocapture
 
 # Faults under load to three brokers, judged by the checker; histories are left in DIR. STORY takes others: `one_broker`, or
 # `three_brokers::transactions`, which goes on until FAULTS_TRANSACTIONS=COUNT are committed. With DISK `cut`, kill -9 is a power
