@@ -73,7 +73,6 @@ mod record;
 mod retry;
 mod tasks;
 pub mod timestamp;
-pub mod wire;
 
 pub use admin::Admin;
 pub use client::Client;
@@ -90,3 +89,4 @@ pub use reader::{
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
 pub use tidemark_record::Compression;
+pub use tidemark_wire as wire;

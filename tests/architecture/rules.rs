@@ -2,7 +2,7 @@
 
 use crate::{
     lexer::{self, NamedPath, Token},
-    tables::{BANNED, CLIENT_FOR_SERVER, CONFINED, EMPTY_NAMES, EXCEPTIONS, PACKAGES, PRODUCTION_LINES_MAX, ROOMS},
+    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, PACKAGES, PRODUCTION_LINES_MAX, ROOMS},
 };
 
 /// All that is wrong with one file.
@@ -118,13 +118,6 @@ fn packages(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
         if !allowed.contains(&first.replace('_', "-").as_str()) {
             findings.push(format!(
                 "{path}:{}: package `{folder}` must not import `{first}`; it may import {allowed:?}",
-                named.line
-            ));
-        }
-        let second = named.segments.get(1).map_or("", String::as_str);
-        if *folder == "server" && first == "tidemark_client" && !CLIENT_FOR_SERVER.contains(&second) {
-            findings.push(format!(
-                "{path}:{}: the server must not import `tidemark_client::{second}`; of the client it may know {CLIENT_FOR_SERVER:?}",
                 named.line
             ));
         }

@@ -78,15 +78,13 @@ pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
 pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
-    ("client", &["tidemark-record"]),
-    ("server", &["tidemark-record", "tidemark-client"]),
+    ("client/wire", &[]),
+    ("client", &["tidemark-record", "tidemark-wire"]),
+    ("server", &["tidemark-record", "tidemark-wire"]),
     ("bridge-http", &["tidemark-client", "tidemark-record"]),
     ("mirror", &["tidemark-client", "tidemark-record"]),
     ("tests", &["tidemark-client", "tidemark-record"]),
 ];
-
-/// Of `tidemark_client`, the server may know these: the broker must not become a client of itself.
-pub const CLIENT_FOR_SERVER: &[&str] = &["wire", "connection"];
 
 /// Third party → where it may be known, as path prefixes.
 pub const CONFINED: &[(&str, &[&str])] = &[

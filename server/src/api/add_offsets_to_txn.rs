@@ -2,7 +2,7 @@
 //! offsets.
 
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

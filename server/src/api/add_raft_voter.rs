@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

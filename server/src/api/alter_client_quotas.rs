@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     alter_client_quotas_request::{EntityData as AskedEntity, EntryData as Asked},
     alter_client_quotas_response::{EntityData, EntryData},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -2,7 +2,7 @@
 //! controller decides.
 
 use kafka_protocol::error::ResponseError;
-use tidemark_client::wire::{
+use tidemark_wire::{
     mirror::{
         AlterMirror, AlterMirrorsRequest, AlterMirrorsResponse, CLAIM, MirroredTopic, Name, PROMOTE, PROMOTED, STOP,
     },

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{
     alter_partition_reassignments_request::ReassignableTopic,
     alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

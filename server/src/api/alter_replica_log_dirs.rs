@@ -9,7 +9,7 @@ use kafka_protocol::{
         alter_replica_log_dirs_response::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, error_code::NONE, partition_lookup::partition_of, reply::Handling};
 

@@ -10,7 +10,7 @@ use kafka_protocol::{
         RemoveRaftVoterResponse, UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
-use tidemark_client::wire::mirror::AlterMirrorsResponse;
+use tidemark_wire::mirror::AlterMirrorsResponse;
 
 /// An answer with error codes.
 pub(super) trait ControllerAnswer {

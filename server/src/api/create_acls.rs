@@ -4,7 +4,7 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{CreateAclsRequest, CreateAclsResponse, create_acls_response::AclCreationResult},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, describe_acls::NO_AUTHORIZER, reply::Handling, topic::text};
 

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, create_partitions_request::CreatePartitionsTopic,
     create_partitions_response::CreatePartitionsTopicResult,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     create_topics_request::CreatableTopic,
     create_topics_response::{CreatableTopicConfigs, CreatableTopicResult},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     config_entry::{ConfigEntry, TopicEntries},

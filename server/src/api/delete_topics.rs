@@ -9,7 +9,7 @@ use kafka_protocol::{
         delete_topics_response::DeletableTopicResult,
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 use uuid::Uuid;
 
 use super::{

@@ -4,7 +4,7 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{DescribeAclsRequest, DescribeAclsResponse},
 };
-use tidemark_client::wire::shape::{Field, Kind, Shape, field};
+use tidemark_wire::shape::{Field, Kind, Shape, field};
 
 use super::{context::RequestContext, reply::Handling, topic::text};
 

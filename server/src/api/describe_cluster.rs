@@ -4,7 +4,7 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{DescribeClusterRequest, DescribeClusterResponse, describe_cluster_response::DescribeClusterBroker},
 };
-use tidemark_client::wire::{
+use tidemark_wire::{
     mirror,
     shape::{Kind, Shape, field},
 };

@@ -12,7 +12,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_client::wire::{
+use tidemark_wire::{
     follower_lag::{self, FollowerLag, encode},
     shape::{Kind, Shape, field},
 };

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use tidemark_client::wire::{
+use tidemark_wire::{
     mirror::{DescribeMirrorsRequest, DescribeMirrorsResponse, MIRRORING, MirroredTopic, PROMOTING, STOPPED, WRITABLE},
     shape::Shape,
 };

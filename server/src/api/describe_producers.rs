@@ -10,7 +10,7 @@ use kafka_protocol::{
         describe_producers_response::{PartitionResponse, ProducerState, TopicResponse},
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, partition_lookup::partition_of, reply::Handling, topic::text};
 use crate::{metadata::check_topic_name, partition::ProducerDescription};

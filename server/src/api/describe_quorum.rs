@@ -7,7 +7,7 @@ use kafka_protocol::{
         describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData},
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, error_code::NONE, reply::Handling, topic::text};
 use crate::{

@@ -12,7 +12,7 @@ use kafka_protocol::{
         },
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     access::Resource,

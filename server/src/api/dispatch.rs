@@ -24,7 +24,7 @@ use kafka_protocol::{
     },
     protocol::{Decodable, Message, Request, StrBytes},
 };
-use tidemark_client::wire::{
+use tidemark_wire::{
     mirror::{AlterMirrorsRequest, DescribeMirrorsRequest, MirrorAppendRequest},
     shape::{self, Shape},
 };

@@ -2,7 +2,7 @@
 //! partitions learn of it.
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -21,7 +21,7 @@ use kafka_protocol::{
         fetch_request::{FetchPartition, FetchTopic},
     },
 };
-use tidemark_client::wire::shape::{Field, Kind, Shape, field};
+use tidemark_wire::shape::{Field, Kind, Shape, field};
 use tokio::time::Instant;
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use kafka_protocol::{
     messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator_response::Coordinator},
     protocol::StrBytes,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     auto_create::{self, AUTO_CREATE_WAIT_MS},

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
-use tidemark_client::wire::shape;
+use tidemark_wire::shape;
 
 use super::refusal::Refusal;
 

@@ -1,7 +1,7 @@
 //! Heartbeat (Kafka `HeartbeatRequest`): a member is alive, and learns of a rebalance.
 
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

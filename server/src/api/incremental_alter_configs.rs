@@ -12,7 +12,7 @@ use kafka_protocol::{
     },
     protocol::Decodable,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -5,7 +5,7 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -8,7 +8,7 @@ use kafka_protocol::{
         ListConfigResourcesRequest, ListConfigResourcesResponse, list_config_resources_response::ConfigResource,
     },
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

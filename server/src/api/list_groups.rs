@@ -1,7 +1,7 @@
 //! ListGroups (Kafka `ListGroupsRequest`; KIP-518 states, KIP-848 types): the groups that this broker coordinates.
 
 use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse, list_groups_response};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

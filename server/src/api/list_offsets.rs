@@ -12,7 +12,7 @@ use kafka_protocol::{
     },
     protocol::Message,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of, reply::Handling};
 use crate::{

@@ -4,7 +4,7 @@ use kafka_protocol::messages::{
     BrokerId, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
     list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment},
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{context::RequestContext, error_code::NONE, reply::Handling, topic::text};
 use crate::metadata::{PartitionInfo, Topic};

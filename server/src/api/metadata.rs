@@ -11,7 +11,7 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 use uuid::Uuid;
 
 use super::{

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use kafka_protocol::error::ResponseError;
-use tidemark_client::wire::{
+use tidemark_wire::{
     mirror::{MirrorAppendPartition, MirrorAppendRequest, MirrorAppendResponse, MirrorAppendedPartition},
     shape::Shape,
 };

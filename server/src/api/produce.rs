@@ -18,8 +18,8 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
 use tidemark_record::{BatchHeader, batch::BatchError};
+use tidemark_wire::shape::{Kind, Shape, field};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 

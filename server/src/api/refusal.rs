@@ -1,6 +1,6 @@
 //! Why a frame gets no answer: the connection then closes, as Kafka's does, and the reason is logged and counted.
 
-use tidemark_client::wire::shape::ShapeError;
+use tidemark_wire::shape::ShapeError;
 
 /// A frame that is not handled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! RemoveRaftVoter: takes a broker's vote on the metadata, which it goes on following (KIP-853).
 
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -5,7 +5,7 @@ use kafka_protocol::{
     messages::{SyncGroupRequest, SyncGroupResponse},
     protocol::StrBytes,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

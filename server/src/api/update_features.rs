@@ -4,7 +4,7 @@ use kafka_protocol::messages::{
     UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_request::FeatureUpdateKey,
     update_features_response::UpdatableFeatureResult,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
+use tidemark_wire::shape::{Kind, Shape, field};
 
 use super::{
     context::RequestContext,

@@ -21,8 +21,8 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_client::wire::shape::{Kind, Shape, field};
 use tidemark_record::{EndTransactionMarker, TransactionResult};
+use tidemark_wire::shape::{Kind, Shape, field};
 use tokio::time::Instant;
 
 use super::{

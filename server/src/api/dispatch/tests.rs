@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Request;
-use tidemark_client::wire::shape::{Field, Kind};
+use tidemark_wire::shape::{Field, Kind};
 
 use super::*;
 use crate::os::random::Random;

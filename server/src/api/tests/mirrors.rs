@@ -9,7 +9,7 @@ use kafka_protocol::{
         *,
     },
 };
-use tidemark_client::wire::mirror::*;
+use tidemark_wire::mirror::*;
 use uuid::Uuid;
 
 use super::{

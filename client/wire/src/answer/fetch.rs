@@ -1,6 +1,6 @@
 //! The shape of the answer to Fetch.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static EPOCH_END_OFFSET: &[Field] = &[field("Epoch", Kind::Int32).since(12), field("EndOffset", Kind::Int64).since(12)];
 
@@ -38,7 +38,7 @@ static NODE_ENDPOINT: &[Field] = &[
     field("Rack", Kind::String).since(16).nullable_since(16),
 ];
 
-pub(in crate::wire) static FETCH: Shape = Shape {
+pub(crate) static FETCH: Shape = Shape {
     flexible_since: 12,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),

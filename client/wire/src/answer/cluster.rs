@@ -1,6 +1,6 @@
 //! The shapes of the answers about the cluster: versions, metadata, brokers, log directories.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static API_VERSION: &[Field] =
     &[field("ApiKey", Kind::Int16), field("MinVersion", Kind::Int16), field("MaxVersion", Kind::Int16)];
@@ -17,7 +17,7 @@ static FINALIZED_FEATURE_KEY: &[Field] = &[
     field("MinVersionLevel", Kind::Int16).since(3),
 ];
 
-pub(in crate::wire) static API_VERSIONS: Shape = Shape {
+pub(crate) static API_VERSIONS: Shape = Shape {
     flexible_since: 3,
     fields: &[
         field("ErrorCode", Kind::Int16),
@@ -56,7 +56,7 @@ static METADATA_RESPONSE_TOPIC: &[Field] = &[
     field("TopicAuthorizedOperations", Kind::Int32).since(8),
 ];
 
-pub(in crate::wire) static METADATA: Shape = Shape {
+pub(crate) static METADATA: Shape = Shape {
     flexible_since: 9,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(3),
@@ -87,7 +87,7 @@ static DESCRIBE_LOG_DIRS_RESULT: &[Field] = &[
     field("UsableBytes", Kind::Int64).since(4),
 ];
 
-pub(in crate::wire) static DESCRIBE_LOG_DIRS: Shape = Shape {
+pub(crate) static DESCRIBE_LOG_DIRS: Shape = Shape {
     flexible_since: 2,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),

@@ -80,7 +80,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 }
 
 /// Who answers with these four bytes in place of a frame's length; None: they say nothing.
-pub(crate) fn other_protocol(len: i32) -> Option<&'static str> {
+pub fn other_protocol(len: i32) -> Option<&'static str> {
     match len.to_be_bytes() {
         [b'H', b'T', b'T', b'P'] => Some("an HTTP server answers there"),
         [b'S', b'S', b'H', b'-'] => Some("an SSH server answers there"),

@@ -1,6 +1,6 @@
 //! The shapes of the answers about offsets and producer ids.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static LIST_OFFSETS_PARTITION_RESPONSE: &[Field] = &[
     field("PartitionIndex", Kind::Int32),
@@ -13,12 +13,12 @@ static LIST_OFFSETS_PARTITION_RESPONSE: &[Field] = &[
 static LIST_OFFSETS_TOPIC_RESPONSE: &[Field] =
     &[field("Name", Kind::String), field("Partitions", Kind::Array(LIST_OFFSETS_PARTITION_RESPONSE))];
 
-pub(in crate::wire) static LIST_OFFSETS: Shape = Shape {
+pub(crate) static LIST_OFFSETS: Shape = Shape {
     flexible_since: 6,
     fields: &[field("ThrottleTimeMs", Kind::Int32).since(2), field("Topics", Kind::Array(LIST_OFFSETS_TOPIC_RESPONSE))],
 };
 
-pub(in crate::wire) static INIT_PRODUCER_ID: Shape = Shape {
+pub(crate) static INIT_PRODUCER_ID: Shape = Shape {
     flexible_since: 2,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -36,7 +36,7 @@ static DELETE_RECORDS_PARTITION_RESULT: &[Field] =
 static DELETE_RECORDS_TOPIC_RESULT: &[Field] =
     &[field("Name", Kind::String), field("Partitions", Kind::Array(DELETE_RECORDS_PARTITION_RESULT))];
 
-pub(in crate::wire) static DELETE_RECORDS: Shape = Shape {
+pub(crate) static DELETE_RECORDS: Shape = Shape {
     flexible_since: 2,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(DELETE_RECORDS_TOPIC_RESULT))],
 };
@@ -51,7 +51,7 @@ static EPOCH_END_OFFSET: &[Field] = &[
 static OFFSET_FOR_LEADER_TOPIC_RESULT: &[Field] =
     &[field("Topic", Kind::String), field("Partitions", Kind::Array(EPOCH_END_OFFSET))];
 
-pub(in crate::wire) static OFFSET_FOR_LEADER_EPOCH: Shape = Shape {
+pub(crate) static OFFSET_FOR_LEADER_EPOCH: Shape = Shape {
     flexible_since: 4,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(OFFSET_FOR_LEADER_TOPIC_RESULT))],
 };

@@ -7,7 +7,7 @@
 
 mod answer;
 mod call;
-pub(crate) mod consumer_protocol;
+pub mod consumer_protocol;
 pub mod follower_lag;
 pub mod frame;
 pub mod mirror;

@@ -1,6 +1,6 @@
 //! The shapes of the answers about transactions: writing in one, which there are, who writes to a partition, and markers by hand.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static LISTED_TRANSACTION: &[Field] = &[
     field("TransactionalId", Kind::String),
@@ -8,7 +8,7 @@ static LISTED_TRANSACTION: &[Field] = &[
     field("TransactionState", Kind::String),
 ];
 
-pub(in crate::wire) static LIST_TRANSACTIONS: Shape = Shape {
+pub(crate) static LIST_TRANSACTIONS: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -31,7 +31,7 @@ static DESCRIBED_TRANSACTION: &[Field] = &[
     field("Topics", Kind::Array(TRANSACTION_TOPIC)),
 ];
 
-pub(in crate::wire) static DESCRIBE_TRANSACTIONS: Shape = Shape {
+pub(crate) static DESCRIBE_TRANSACTIONS: Shape = Shape {
     flexible_since: 0,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("TransactionStates", Kind::Array(DESCRIBED_TRANSACTION))],
 };
@@ -55,7 +55,7 @@ static PRODUCERS_PARTITION: &[Field] = &[
 static PRODUCERS_TOPIC: &[Field] =
     &[field("Name", Kind::String), field("Partitions", Kind::Array(PRODUCERS_PARTITION))];
 
-pub(in crate::wire) static DESCRIBE_PRODUCERS: Shape = Shape {
+pub(crate) static DESCRIBE_PRODUCERS: Shape = Shape {
     flexible_since: 0,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(PRODUCERS_TOPIC))],
 };
@@ -66,7 +66,7 @@ static MARKED_TOPIC: &[Field] = &[field("Name", Kind::String), field("Partitions
 
 static MARKER: &[Field] = &[field("ProducerId", Kind::Int64), field("Topics", Kind::Array(MARKED_TOPIC))];
 
-pub(in crate::wire) static WRITE_TXN_MARKERS: Shape =
+pub(crate) static WRITE_TXN_MARKERS: Shape =
     Shape { flexible_since: 1, fields: &[field("Markers", Kind::Array(MARKER))] };
 
 static ADDED_PARTITION: &[Field] = &[field("PartitionIndex", Kind::Int32), field("PartitionErrorCode", Kind::Int16)];
@@ -75,16 +75,16 @@ static ADDED_TOPIC: &[Field] =
     &[field("Name", Kind::String), field("ResultsByPartition", Kind::Array(ADDED_PARTITION))];
 
 /// As clients are answered: later versions are for brokers.
-pub(in crate::wire) static ADD_PARTITIONS_TO_TXN: Shape = Shape {
+pub(crate) static ADD_PARTITIONS_TO_TXN: Shape = Shape {
     flexible_since: 3,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("ResultsByTopicV3AndBelow", Kind::Array(ADDED_TOPIC))],
 };
 
 /// AddOffsetsToTxn and EndTxn: done, or why not.
-pub(in crate::wire) static DONE: Shape =
+pub(crate) static DONE: Shape =
     Shape { flexible_since: 3, fields: &[field("ThrottleTimeMs", Kind::Int32), field("ErrorCode", Kind::Int16)] };
 
-pub(in crate::wire) static TXN_OFFSET_COMMIT: Shape = Shape {
+pub(crate) static TXN_OFFSET_COMMIT: Shape = Shape {
     flexible_since: 3,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(MARKED_TOPIC))],
 };

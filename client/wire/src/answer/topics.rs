@@ -1,6 +1,6 @@
 //! The shapes of the answers to changes of topics and configs.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static CREATABLE_TOPIC_CONFIGS: &[Field] = &[
     field("Name", Kind::String).since(5),
@@ -21,7 +21,7 @@ static CREATABLE_TOPIC_RESULT: &[Field] = &[
     field("Configs", Kind::Array(CREATABLE_TOPIC_CONFIGS)).since(5).nullable_since(5),
 ];
 
-pub(in crate::wire) static CREATE_TOPICS: Shape = Shape {
+pub(crate) static CREATE_TOPICS: Shape = Shape {
     flexible_since: 5,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Topics", Kind::Array(CREATABLE_TOPIC_RESULT))],
 };
@@ -33,7 +33,7 @@ static DELETABLE_TOPIC_RESULT: &[Field] = &[
     field("ErrorMessage", Kind::String).since(5).nullable_since(5),
 ];
 
-pub(in crate::wire) static DELETE_TOPICS: Shape = Shape {
+pub(crate) static DELETE_TOPICS: Shape = Shape {
     flexible_since: 4,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Responses", Kind::Array(DELETABLE_TOPIC_RESULT))],
 };
@@ -44,7 +44,7 @@ static CREATE_PARTITIONS_TOPIC_RESULT: &[Field] = &[
     field("ErrorMessage", Kind::String).nullable_since(0),
 ];
 
-pub(in crate::wire) static CREATE_PARTITIONS: Shape = Shape {
+pub(crate) static CREATE_PARTITIONS: Shape = Shape {
     flexible_since: 2,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Results", Kind::Array(CREATE_PARTITIONS_TOPIC_RESULT))],
 };
@@ -71,7 +71,7 @@ static DESCRIBE_CONFIGS_RESULT: &[Field] = &[
     field("Configs", Kind::Array(DESCRIBE_CONFIGS_RESOURCE_RESULT)),
 ];
 
-pub(in crate::wire) static DESCRIBE_CONFIGS: Shape = Shape {
+pub(crate) static DESCRIBE_CONFIGS: Shape = Shape {
     flexible_since: 4,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Results", Kind::Array(DESCRIBE_CONFIGS_RESULT))],
 };
@@ -83,7 +83,7 @@ static ALTER_CONFIGS_RESOURCE_RESPONSE: &[Field] = &[
     field("ResourceName", Kind::String),
 ];
 
-pub(in crate::wire) static INCREMENTAL_ALTER_CONFIGS: Shape = Shape {
+pub(crate) static INCREMENTAL_ALTER_CONFIGS: Shape = Shape {
     flexible_since: 1,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Responses", Kind::Array(ALTER_CONFIGS_RESOURCE_RESPONSE))],
 };

@@ -239,29 +239,29 @@ macro_rules! fields {
             $($(#[$what])* pub $field: $type,)*
         }
 
-        impl $crate::wire::own_message::Fields for $name {
-            const FIELDS: &'static [$crate::wire::shape::Field] = &[
-                $($crate::wire::shape::field(stringify!($field), <$type as $crate::wire::own_message::Value>::KIND)
-                    .nullable_since(<$type as $crate::wire::own_message::Value>::NULLABLE_SINCE),)*
+        impl $crate::own_message::Fields for $name {
+            const FIELDS: &'static [$crate::shape::Field] = &[
+                $($crate::shape::field(stringify!($field), <$type as $crate::own_message::Value>::KIND)
+                    .nullable_since(<$type as $crate::own_message::Value>::NULLABLE_SINCE),)*
             ];
         }
 
         impl kafka_protocol::protocol::Encodable for $name {
             fn encode<B: kafka_protocol::protocol::buf::ByteBufMut>(&self, out: &mut B, _: i16) -> anyhow::Result<()> {
-                $($crate::wire::own_message::Value::put(&self.$field, out)?;)*
+                $($crate::own_message::Value::put(&self.$field, out)?;)*
                 out.put_u8(0);
                 Ok(())
             }
 
             fn compute_size(&self, _: i16) -> anyhow::Result<usize> {
-                Ok(1 $(+ $crate::wire::own_message::Value::size(&self.$field)?)*)
+                Ok(1 $(+ $crate::own_message::Value::size(&self.$field)?)*)
             }
         }
 
         impl kafka_protocol::protocol::Decodable for $name {
             fn decode<B: kafka_protocol::protocol::buf::ByteBuf>(bytes: &mut B, _: i16) -> anyhow::Result<Self> {
-                let read = Self { $($field: $crate::wire::own_message::Value::take(bytes)?,)* };
-                $crate::wire::own_message::skip_tags(bytes)?;
+                let read = Self { $($field: $crate::own_message::Value::take(bytes)?,)* };
+                $crate::own_message::skip_tags(bytes)?;
                 Ok(read)
             }
         })*
@@ -302,17 +302,17 @@ macro_rules! exchanges {
 
         impl $request {
             /// What it must look like.
-            pub const SHAPE: $crate::wire::shape::Shape = $crate::wire::shape::Shape {
+            pub const SHAPE: $crate::shape::Shape = $crate::shape::Shape {
                 flexible_since: 0,
-                fields: <$request as $crate::wire::own_message::Fields>::FIELDS,
+                fields: <$request as $crate::own_message::Fields>::FIELDS,
             };
         }
 
-        impl $crate::wire::Call for $request {
+        impl $crate::Call for $request {
             const NAME: &'static str = $name;
-            const ANSWER: &'static $crate::wire::shape::Shape = &$crate::wire::shape::Shape {
+            const ANSWER: &'static $crate::shape::Shape = &$crate::shape::Shape {
                 flexible_since: 0,
-                fields: <$answer as $crate::wire::own_message::Fields>::FIELDS,
+                fields: <$answer as $crate::own_message::Fields>::FIELDS,
             };
         })*
     };

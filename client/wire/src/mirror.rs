@@ -196,7 +196,7 @@ pub fn decode(bytes: &[u8]) -> Vec<(i16, i16, i16)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{decode_answer, encode_request};
+    use crate::{decode_answer, encode_request};
 
     #[test]
     fn the_requests_that_a_broker_serves_are_read_and_no_more() {

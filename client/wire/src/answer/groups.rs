@@ -1,6 +1,6 @@
 //! The shapes of the answers about groups and the offsets that they committed.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static COORDINATOR: &[Field] = &[
     field("Key", Kind::String),
@@ -11,7 +11,7 @@ static COORDINATOR: &[Field] = &[
     field("ErrorMessage", Kind::String).nullable_since(0),
 ];
 
-pub(in crate::wire) static FIND_COORDINATOR: Shape = Shape {
+pub(crate) static FIND_COORDINATOR: Shape = Shape {
     flexible_since: 3,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(1),
@@ -32,14 +32,14 @@ static COMMITTED_TOPIC: &[Field] = &[
     field("Partitions", Kind::Array(COMMITTED_PARTITION)),
 ];
 
-pub(in crate::wire) static OFFSET_COMMIT: Shape = Shape {
+pub(crate) static OFFSET_COMMIT: Shape = Shape {
     flexible_since: 8,
     fields: &[field("ThrottleTimeMs", Kind::Int32).since(3), field("Topics", Kind::Array(COMMITTED_TOPIC))],
 };
 
 static DELETED_TOPIC: &[Field] = &[field("Name", Kind::String), field("Partitions", Kind::Array(COMMITTED_PARTITION))];
 
-pub(in crate::wire) static OFFSET_DELETE: Shape = Shape {
+pub(crate) static OFFSET_DELETE: Shape = Shape {
     flexible_since: i16::MAX,
     fields: &[
         field("ErrorCode", Kind::Int16),
@@ -65,7 +65,7 @@ static FETCHED_TOPIC: &[Field] = &[
 static FETCHED_GROUP: &[Field] =
     &[field("GroupId", Kind::String), field("Topics", Kind::Array(FETCHED_TOPIC)), field("ErrorCode", Kind::Int16)];
 
-pub(in crate::wire) static OFFSET_FETCH: Shape = Shape {
+pub(crate) static OFFSET_FETCH: Shape = Shape {
     flexible_since: 6,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(3),
@@ -95,7 +95,7 @@ static DESCRIBED_GROUP: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32).since(3),
 ];
 
-pub(in crate::wire) static DESCRIBE_GROUPS: Shape = Shape {
+pub(crate) static DESCRIBE_GROUPS: Shape = Shape {
     flexible_since: 5,
     fields: &[field("ThrottleTimeMs", Kind::Int32).since(1), field("Groups", Kind::Array(DESCRIBED_GROUP))],
 };
@@ -131,7 +131,7 @@ static DESCRIBED_CONSUMERS: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32),
 ];
 
-pub(in crate::wire) static CONSUMER_GROUP_DESCRIBE: Shape = Shape {
+pub(crate) static CONSUMER_GROUP_DESCRIBE: Shape = Shape {
     flexible_since: 0,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(DESCRIBED_CONSUMERS))],
 };
@@ -158,7 +158,7 @@ static DESCRIBED_SHARERS: &[Field] = &[
     field("AuthorizedOperations", Kind::Int32),
 ];
 
-pub(in crate::wire) static SHARE_GROUP_DESCRIBE: Shape = Shape {
+pub(crate) static SHARE_GROUP_DESCRIBE: Shape = Shape {
     flexible_since: 0,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(DESCRIBED_SHARERS))],
 };
@@ -184,7 +184,7 @@ static SHARED_OFFSETS: &[Field] = &[
     field("ErrorMessage", Kind::String).nullable_since(0),
 ];
 
-pub(in crate::wire) static DESCRIBE_SHARE_GROUP_OFFSETS: Shape = Shape {
+pub(crate) static DESCRIBE_SHARE_GROUP_OFFSETS: Shape = Shape {
     flexible_since: 0,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Groups", Kind::Array(SHARED_OFFSETS))],
 };
@@ -196,7 +196,7 @@ static LISTED_GROUP: &[Field] = &[
     field("GroupType", Kind::String).since(5),
 ];
 
-pub(in crate::wire) static LIST_GROUPS: Shape = Shape {
+pub(crate) static LIST_GROUPS: Shape = Shape {
     flexible_since: 3,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(1),
@@ -207,7 +207,7 @@ pub(in crate::wire) static LIST_GROUPS: Shape = Shape {
 
 static DELETED_GROUP: &[Field] = &[field("GroupId", Kind::String), field("ErrorCode", Kind::Int16)];
 
-pub(in crate::wire) static DELETE_GROUPS: Shape = Shape {
+pub(crate) static DELETE_GROUPS: Shape = Shape {
     flexible_since: 2,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("Results", Kind::Array(DELETED_GROUP))],
 };
@@ -218,7 +218,7 @@ static JOINED_MEMBER: &[Field] = &[
     field("Metadata", Kind::Bytes),
 ];
 
-pub(in crate::wire) static JOIN_GROUP: Shape = Shape {
+pub(crate) static JOIN_GROUP: Shape = Shape {
     flexible_since: 6,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(2),
@@ -233,7 +233,7 @@ pub(in crate::wire) static JOIN_GROUP: Shape = Shape {
     ],
 };
 
-pub(in crate::wire) static SYNC_GROUP: Shape = Shape {
+pub(crate) static SYNC_GROUP: Shape = Shape {
     flexible_since: 4,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(1),
@@ -244,7 +244,7 @@ pub(in crate::wire) static SYNC_GROUP: Shape = Shape {
     ],
 };
 
-pub(in crate::wire) static HEARTBEAT: Shape = Shape {
+pub(crate) static HEARTBEAT: Shape = Shape {
     flexible_since: 4,
     fields: &[field("ThrottleTimeMs", Kind::Int32).since(1), field("ErrorCode", Kind::Int16)],
 };
@@ -255,7 +255,7 @@ static LEFT_MEMBER: &[Field] = &[
     field("ErrorCode", Kind::Int16),
 ];
 
-pub(in crate::wire) static LEAVE_GROUP: Shape = Shape {
+pub(crate) static LEAVE_GROUP: Shape = Shape {
     flexible_since: 4,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32).since(1),

@@ -1,6 +1,6 @@
 //! The shapes of the answers about a cluster of several brokers: its quorum, fenced brokers, moves and elections.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static DESCRIBE_CLUSTER_BROKER: &[Field] = &[
     field("BrokerId", Kind::Int32),
@@ -10,7 +10,7 @@ static DESCRIBE_CLUSTER_BROKER: &[Field] = &[
     field("IsFenced", Kind::Bool).since(2),
 ];
 
-pub(in crate::wire) static DESCRIBE_CLUSTER: Shape = Shape {
+pub(crate) static DESCRIBE_CLUSTER: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -50,7 +50,7 @@ static QUORUM_LISTENER: &[Field] =
 
 static QUORUM_NODE: &[Field] = &[field("NodeId", Kind::Int32), field("Listeners", Kind::Array(QUORUM_LISTENER))];
 
-pub(in crate::wire) static DESCRIBE_QUORUM: Shape = Shape {
+pub(crate) static DESCRIBE_QUORUM: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ErrorCode", Kind::Int16),
@@ -69,7 +69,7 @@ static ELECTED_PARTITION: &[Field] = &[
 static ELECTED_TOPIC: &[Field] =
     &[field("Topic", Kind::String), field("PartitionResult", Kind::Array(ELECTED_PARTITION))];
 
-pub(in crate::wire) static ELECT_LEADERS: Shape = Shape {
+pub(crate) static ELECT_LEADERS: Shape = Shape {
     flexible_since: 2,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -87,7 +87,7 @@ static REASSIGNED_PARTITION: &[Field] = &[
 static REASSIGNED_TOPIC: &[Field] =
     &[field("Name", Kind::String), field("Partitions", Kind::Array(REASSIGNED_PARTITION))];
 
-pub(in crate::wire) static ALTER_PARTITION_REASSIGNMENTS: Shape = Shape {
+pub(crate) static ALTER_PARTITION_REASSIGNMENTS: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -107,7 +107,7 @@ static ONGOING_PARTITION: &[Field] = &[
 
 static ONGOING_TOPIC: &[Field] = &[field("Name", Kind::String), field("Partitions", Kind::Array(ONGOING_PARTITION))];
 
-pub(in crate::wire) static LIST_PARTITION_REASSIGNMENTS: Shape = Shape {
+pub(crate) static LIST_PARTITION_REASSIGNMENTS: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),
@@ -118,7 +118,7 @@ pub(in crate::wire) static LIST_PARTITION_REASSIGNMENTS: Shape = Shape {
 };
 
 /// UnregisterBroker, AddRaftVoter and RemoveRaftVoter: done, or why not.
-pub(in crate::wire) static DONE_OR_NOT: Shape = Shape {
+pub(crate) static DONE_OR_NOT: Shape = Shape {
     flexible_since: 0,
     fields: &[
         field("ThrottleTimeMs", Kind::Int32),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// The protocol type of consumers; Kafka Connect has another.
-pub(crate) const PROTOCOL_TYPE: &str = "consumer";
+pub const PROTOCOL_TYPE: &str = "consumer";
 /// The version that is written. Later ones say more at the end: what a member held, and its rack.
 const VERSION: i16 = 0;
 /// User data that is not there.
@@ -16,10 +16,10 @@ const NULL: i32 = -1;
 const TOPIC_LEN_MAX: usize = 249;
 
 /// Partitions by topic, in order.
-pub(crate) type Partitions = BTreeMap<String, Vec<i32>>;
+pub type Partitions = BTreeMap<String, Vec<i32>>;
 
 /// What a member says when it joins.
-pub(crate) fn subscription(topics: &[String]) -> Bytes {
+pub fn subscription(topics: &[String]) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(VERSION);
     put_count(&mut bytes, topics.len());
@@ -29,7 +29,7 @@ pub(crate) fn subscription(topics: &[String]) -> Bytes {
 }
 
 /// The topics that a member wants; None: the bytes are no subscription.
-pub(crate) fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
+pub fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
     let mut reader = Reader::open(bytes)?;
     let mut topics = Vec::new();
     for _ in 0..reader.int()? {
@@ -40,7 +40,7 @@ pub(crate) fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
 }
 
 /// What the leader has for a member.
-pub(crate) fn assignment(partitions: &Partitions) -> Bytes {
+pub fn assignment(partitions: &Partitions) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(VERSION);
     put_count(&mut bytes, partitions.len());
@@ -55,7 +55,7 @@ pub(crate) fn assignment(partitions: &Partitions) -> Bytes {
 
 /// The topics and partitions that a member was assigned, in order; None: the bytes are no assignment. A leader may leave
 /// them out altogether: that is nothing.
-pub(crate) fn assigned(bytes: &[u8]) -> Option<Vec<(String, i32)>> {
+pub fn assigned(bytes: &[u8]) -> Option<Vec<(String, i32)>> {
     let mut reader = Reader::open(bytes)?;
     let mut partitions = Vec::new();
     for _ in 0..reader.int()? {

@@ -1,6 +1,6 @@
 //! The shape of the answer to Produce.
 
-use crate::wire::shape::{Field, Kind, Shape, field};
+use crate::shape::{Field, Kind, Shape, field};
 
 static BATCH_INDEX_AND_ERROR_MESSAGE: &[Field] = &[
     field("BatchIndex", Kind::Int32).since(8),
@@ -34,7 +34,7 @@ static NODE_ENDPOINT: &[Field] = &[
     field("Rack", Kind::String).since(10).nullable_since(10),
 ];
 
-pub(in crate::wire) static PRODUCE: Shape = Shape {
+pub(crate) static PRODUCE: Shape = Shape {
     flexible_since: 9,
     fields: &[
         field("Responses", Kind::Array(TOPIC_PRODUCE_RESPONSE)),
