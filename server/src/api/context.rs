@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 use kafka_protocol::protocol::StrBytes;
 
 use super::{
-    fetch_session::FetchSessions, forwarded::Forward, internal_topic::InternalTopic, loggers::Loggers,
+    fetch_session::FetchSessions, forward::Forward, internal_topic::InternalTopic, loggers::Loggers,
     unacknowledged::Unacknowledged,
 };
 use crate::{

@@ -2,7 +2,7 @@
 //! they are, and tried again while the controller changes, up to the request's own timeout. A broker that is alone comes here
 //! never. Not here: connections between brokers.
 
-use std::{fmt, net::Ipv4Addr, pin::Pin, sync::Arc, time::Duration};
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
@@ -15,6 +15,7 @@ use super::{
     between_brokers,
     context::{Broker, ConnectionInfo, RequestContext},
     dispatch::{Api, Judged},
+    forward::{Forward, ForwardError},
     reply::{Handling, Part, Reply},
 };
 use crate::controller::Role;
@@ -27,33 +28,6 @@ const FINISH: Duration = Duration::from_secs(30);
 const WAIT_MS: std::ops::RangeInclusive<i32> = 1_000..=60_000;
 /// For requests that say none (Kafka `controller.socket.timeout.ms`).
 pub(super) const WAIT_DEFAULT_MS: i32 = 30_000;
-
-/// Why a forwarded request has no answer.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ForwardError {
-    /// The other broker is not the controller either.
-    #[error("not the controller")]
-    NotController {
-        /// Who is, if it knows.
-        leader: Option<i32>,
-    },
-    /// It takes no such request: another version, or no request at all.
-    #[error("refused: {0}")]
-    Refused(String),
-    /// It was not reached, or did not answer; the request may have been carried out all the same.
-    #[error("{0}")]
-    Unreachable(String),
-}
-
-/// The answer of [`Forward::forward`].
-pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
-
-/// The way to other brokers' dispatchers.
-pub trait Forward: fmt::Debug + Send + Sync {
-    /// Lets a broker answer a request, by [`super::answer_forwarded`] there: its frame without the length goes out, the body
-    /// of the answer comes back.
-    fn forward(&self, to: i32, frame: Bytes) -> Forwarding;
-}
 
 /// A request on its way to the controller.
 pub(super) struct ToController {

@@ -19,8 +19,8 @@ use kafka_protocol::{
 };
 
 use super::{
-    between_brokers::ask, context::Broker, error_code::NONE, partition_lookup::leader_of, topic::text,
-    write_txn_markers,
+    between_brokers::ask, context::Broker, error_code::NONE, handlers::write_txn_markers, partition_lookup::leader_of,
+    topic::text,
 };
 use crate::{
     controller::{ControllerError, ProposeError},

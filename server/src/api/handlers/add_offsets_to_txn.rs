@@ -1,0 +1,45 @@
+//! AddOffsetsToTxn (Kafka `AddOffsetsToTxnRequest`; KIP-98): a producer is going to commit a group's offsets in its transaction. Not here: the
+//! offsets.
+
+use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE, fenced_since},
+        reply::{Handling, Reply},
+        txn_partitions::offsets_partition,
+    },
+    txn::{AddPartitions, ProducerIdentity, TransactionVersion},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("transactional_id", Kind::String),
+        field("producer_id", Kind::Int64),
+        field("producer_epoch", Kind::Int16),
+        field("group_id", Kind::String),
+    ],
+};
+
+/// First version that knows PRODUCER_FENCED.
+const FENCED_SINCE: i16 = 2;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Handling {
+    let (version, transactions) = (context.version, context.broker.transactions.clone());
+    let added = AddPartitions {
+        transactional_id: request.transactional_id.to_string(),
+        producer: ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch },
+        partitions: offsets_partition(&context.broker, &request.group_id),
+        version: TransactionVersion::CLASSIC,
+    };
+    Handling::Exclusive(Box::pin(async move {
+        let code = match transactions.add_partitions(&added).await {
+            Ok(()) => NONE,
+            Err(error) => fenced_since(FENCED_SINCE, version, error.response_error()).code(),
+        };
+        Reply::encode(&AddOffsetsToTxnResponse::default().with_error_code(code), version)
+    }))
+}

@@ -1,0 +1,62 @@
+//! AlterMirrors, a request of Tidemark's own: who feeds a copy of another cluster's topic, and when it becomes a topic like any other. The
+//! controller decides.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    mirror::{
+        AlterMirror, AlterMirrorsRequest, AlterMirrorsResponse, CLAIM, MirroredTopic, Name, PROMOTE, PROMOTED, STOP,
+    },
+    shape::Shape,
+};
+
+use super::describe_mirrors::described;
+use crate::{
+    api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
+    controller::{self, ControllerError, MirrorChange, MirrorClaim, MirrorStep},
+};
+
+pub(in crate::api) static REQUEST: Shape = AlterMirrorsRequest::SHAPE;
+
+/// Answers once all that is allowed is committed.
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> Handling {
+    let controller = context.broker.controller.clone();
+    Handling::decided(context.version, async move {
+        let names: Vec<String> = request.topics.iter().map(|asked| asked.topic.clone()).collect();
+        let changes: Option<Vec<MirrorChange>> = request.topics.into_iter().map(change).collect();
+        let Some(changes) = changes else {
+            let refused = |name| refused(name, ResponseError::InvalidRequest.code(), "an action is not known here");
+            return AlterMirrorsResponse { topics: names.into_iter().map(refused).collect() };
+        };
+        let changed = controller.alter_mirrors(&changes).await;
+        let answer = |(name, changed): (String, Result<controller::MirroredTopic, ControllerError>)| match changed {
+            Ok(controller::MirroredTopic { id, partitions, mirror, configs_left_out }) => MirroredTopic {
+                configs_left_out: configs_left_out.into_iter().map(|name| Name { name }).collect(),
+                ..described(&name, (id, partitions), &mirror)
+            },
+            Err(error) => refused(name, error.error_code(), &error.to_string()),
+        };
+        AlterMirrorsResponse { topics: names.into_iter().zip(changed).map(answer).collect() }
+    })
+}
+
+/// `None` for an action that only a later version knows.
+fn change(asked: AlterMirror) -> Option<MirrorChange> {
+    let step = match asked.action {
+        CLAIM => MirrorStep::Claim(MirrorClaim {
+            source_cluster_id: asked.source_cluster_id,
+            source_topic_id: asked.source_topic_id,
+            source_topic: asked.source_topic,
+            partitions: asked.partitions,
+            configs: asked.configs.into_iter().map(|config| (config.name, config.value)).collect(),
+        }),
+        STOP => MirrorStep::Stop { epoch: asked.mirror_epoch, why: asked.reason.unwrap_or_default() },
+        PROMOTE => MirrorStep::Promote,
+        PROMOTED => MirrorStep::Promoted { epoch: asked.mirror_epoch },
+        _ => return None,
+    };
+    Some(MirrorChange { topic: asked.topic, step })
+}
+
+fn refused(topic: String, error_code: i16, error_message: &str) -> MirroredTopic {
+    MirroredTopic { topic, error_code, error_message: Some(error_message.to_owned()), ..MirroredTopic::default() }
+}

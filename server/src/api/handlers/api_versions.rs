@@ -1,0 +1,110 @@
+//! ApiVersions: what this broker serves, read off the dispatch table, and the features that the cluster works with.
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        ApiKey, ApiVersionsRequest, ApiVersionsResponse,
+        api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey},
+    },
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        dispatch::{APIS, Api},
+        error_code::NONE,
+        reply::Handling,
+        topic::text,
+    },
+    metadata::{FEATURES, Feature},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("client_software_name", Kind::String).since(3),
+        field("client_software_version", Kind::String).since(3),
+    ],
+};
+
+pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> Handling {
+    let ApiVersionsRequest { client_software_name: name, client_software_version: version, .. } = request;
+    if context.version >= 3 && !(is_name(&name) && is_name(&version)) {
+        let code = ResponseError::InvalidRequest.code();
+        return Handling::ready(&ApiVersionsResponse::default().with_error_code(code), context.version);
+    }
+    let answer = ApiVersionsResponse::default()
+        .with_error_code(NONE)
+        .with_api_keys(APIS.iter().filter(|api| api.is_kafkas()).map(row).collect());
+    let answer = if context.version >= 3 { with_features(answer, context) } else { answer };
+    Handling::ready(&answer, context.version)
+}
+
+fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVersionsResponse {
+    // the offset first: clients keep what came with the highest, so it must not be newer than the levels
+    let image = context.broker.controller.image_handle();
+    let epoch = image.applied() - 1;
+    let finalized = image
+        .load()
+        .feature_levels()
+        .iter()
+        .map(|(name, level)| {
+            FinalizedFeatureKey::default()
+                .with_name(text(name))
+                .with_min_version_level(*level)
+                .with_max_version_level(*level)
+        })
+        .collect();
+    // older clients take no lowest level of 0 (KAFKA-17011)
+    let told = |feature: &&Feature| context.version >= 4 || *feature.levels.start() > 0;
+    let supported = FEATURES.iter().filter(told).map(|feature| {
+        SupportedFeatureKey::default()
+            .with_name(StrBytes::from_static_str(feature.name))
+            .with_min_version(*feature.levels.start())
+            .with_max_version(*feature.levels.end())
+    });
+    answer
+        .with_supported_features(supported.collect())
+        .with_finalized_features_epoch(epoch)
+        .with_finalized_features(finalized)
+}
+
+/// The answer to a version that is not served, in the form that every client reads: version 0, with the range of this
+/// one API (KIP-511).
+pub(in crate::api) fn unsupported() -> Handling {
+    let own = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions as i16);
+    let answer = ApiVersionsResponse::default()
+        .with_error_code(ResponseError::UnsupportedVersion.code())
+        .with_api_keys(own.map(row).collect());
+    Handling::ready(&answer, 0)
+}
+
+fn row(api: &Api) -> ApiVersion {
+    ApiVersion::default().with_api_key(api.key).with_min_version(api.advertised_since).with_max_version(api.versions.1)
+}
+
+/// Letters and digits, with `-` and `.` inside (Kafka `ApiVersionsRequest.isValid`).
+fn is_name(name: &str) -> bool {
+    let alphanumeric = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
+    let bytes = name.as_bytes();
+    alphanumeric(bytes.first())
+        && alphanumeric(bytes.last())
+        && bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_name;
+
+    #[test]
+    fn software_names_are_kafkas() {
+        for good in ["a", "apache-kafka-java", "4.3.1", "0"] {
+            assert!(is_name(good), "{good}");
+        }
+        for bad in ["", "-a", "a-", "a b", "a_b", ".", "é"] {
+            assert!(!is_name(bad), "{bad}");
+        }
+    }
+}

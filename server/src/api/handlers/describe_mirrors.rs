@@ -1,0 +1,58 @@
+//! DescribeMirrors, a request of Tidemark's own: which topics are copies of another cluster's, and how they stand. Any broker answers from what
+//! it knows of the metadata.
+
+use std::collections::HashSet;
+
+use tidemark_wire::{
+    mirror::{DescribeMirrorsRequest, DescribeMirrorsResponse, MIRRORING, MirroredTopic, PROMOTING, STOPPED, WRITABLE},
+    shape::Shape,
+};
+use uuid::Uuid;
+
+use crate::{
+    api::{context::RequestContext, error_code::NONE, reply::Handling},
+    metadata::{MirrorState, Topic, TopicMirror},
+};
+
+pub(in crate::api) static REQUEST: Shape = DescribeMirrorsRequest::SHAPE;
+
+/// Answers at once. Topics that are no copies are left out.
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> Handling {
+    let asked: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
+    let image = context.broker.controller.image();
+    let topics = image.topics().filter(|topic| asked.is_empty() || asked.contains(&topic.name));
+    let one = |topic: &Topic| {
+        let mirror = topic.mirror.as_ref()?;
+        Some(described(&topic.name, (topic.id, topic.partitions.len() as i32), mirror))
+    };
+    let topics = topics.filter_map(|topic| one(topic)).collect();
+    Handling::ready(&DescribeMirrorsResponse { topics }, context.version)
+}
+
+/// A copy as answers tell it.
+pub(in crate::api) fn described(
+    name: &str,
+    (topic_id, partitions): (Uuid, i32),
+    mirror: &TopicMirror,
+) -> MirroredTopic {
+    let (state, reason) = match &mirror.state {
+        MirrorState::Mirroring => (MIRRORING, None),
+        MirrorState::Stopped(why) => (STOPPED, Some(why.clone())),
+        MirrorState::Promoting => (PROMOTING, None),
+        MirrorState::Promoted => (WRITABLE, None),
+    };
+    MirroredTopic {
+        topic: name.to_owned(),
+        error_code: NONE,
+        error_message: None,
+        topic_id,
+        partitions,
+        source_cluster_id: mirror.source_cluster_id.clone(),
+        source_topic_id: mirror.source_topic_id,
+        source_topic: mirror.source_topic.clone(),
+        mirror_epoch: mirror.epoch,
+        state,
+        reason,
+        configs_left_out: Vec::new(),
+    }
+}

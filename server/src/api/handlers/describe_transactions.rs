@@ -1,0 +1,41 @@
+//! DescribeTransactions (Kafka `DescribeTransactionsRequest`; KIP-664): where transactional ids stand that are coordinated here.
+
+use kafka_protocol::{
+    messages::{
+        DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
+        describe_transactions_response::{TopicData, TransactionState},
+    },
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::api::{context::RequestContext, error_code::ErrorCode, reply::Handling};
+
+pub(in crate::api) static REQUEST: Shape =
+    Shape { flexible_since: 0, fields: &[field("transactional_ids", Kind::List(&Kind::String))] };
+
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTransactionsRequest) -> Handling {
+    let states = request.transactional_ids.into_iter().map(|id| described(context, id)).collect();
+    Handling::ready(&DescribeTransactionsResponse::default().with_transaction_states(states), context.version)
+}
+
+fn described(context: &RequestContext, id: TransactionalId) -> TransactionState {
+    let described = context.broker.transactions.describe(&id);
+    let answer = TransactionState::default().with_transactional_id(id);
+    let found = match described {
+        Ok(found) => found,
+        Err(error) => return answer.with_error_code(error.error_code()),
+    };
+    let topics = found.partitions.into_iter().map(|(topic, partitions)| {
+        TopicData::default()
+            .with_topic(TopicName(StrBytes::from(topic)))
+            .with_partitions(partitions.into_iter().collect())
+    });
+    answer
+        .with_transaction_state(StrBytes::from_static_str(found.state.name()))
+        .with_transaction_timeout_ms(found.timeout_ms)
+        .with_transaction_start_time_ms(found.start_ms)
+        .with_producer_id(ProducerId(found.producer.id))
+        .with_producer_epoch(found.producer.epoch)
+        .with_topics(topics.collect())
+}

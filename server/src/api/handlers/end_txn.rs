@@ -1,0 +1,50 @@
+//! EndTxn (Kafka `EndTxnRequest`; KIP-98, KIP-890 a new epoch in the answer): a producer commits or aborts its transaction. Not here: how
+//! partitions learn of it.
+
+use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, fenced_since},
+        reply::{Handling, Reply},
+    },
+    txn::{EndTransaction, ProducerIdentity, TransactionVersion},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("transactional_id", Kind::String),
+        field("producer_id", Kind::Int64),
+        field("producer_epoch", Kind::Int16),
+        field("committed", Kind::Bool),
+    ],
+};
+
+/// First version that knows PRODUCER_FENCED.
+const FENCED_SINCE: i16 = 2;
+/// First version whose producers take another epoch after each transaction.
+const BUMPED_SINCE: i16 = 5;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -> Handling {
+    let (version, transactions) = (context.version, context.broker.transactions.clone());
+    let ended = EndTransaction {
+        transactional_id: request.transactional_id.to_string(),
+        producer: ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch },
+        commit: request.committed,
+        version: if version < BUMPED_SINCE { TransactionVersion::CLASSIC } else { TransactionVersion::EPOCH_BUMP },
+    };
+    Handling::Exclusive(Box::pin(async move {
+        let answer = EndTxnResponse::default();
+        let answer = match transactions.end_transaction(&ended).await {
+            Ok(next) if version >= BUMPED_SINCE => {
+                answer.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
+            }
+            Ok(_) => answer,
+            Err(error) => answer.with_error_code(fenced_since(FENCED_SINCE, version, error.response_error()).code()),
+        };
+        Reply::encode(&answer, version)
+    }))
+}

@@ -1,0 +1,119 @@
+//! FindCoordinator (Kafka `FindCoordinatorRequest`; KIP-699 several keys): which broker has a group, or a transactional id. Their own
+//! topics are made here when they are first needed. Not here: what a coordinator does.
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator_response::Coordinator},
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        auto_create::{self, AUTO_CREATE_WAIT_MS},
+        context::RequestContext,
+        error_code::NONE,
+        internal_topic::{automatic, coordinated_by},
+        partition_lookup::leader_of,
+        reply::Handling,
+        topic::{Endpoint, endpoint, text},
+        until_led::until_led,
+    },
+    group::OFFSETS_TOPIC,
+    txn::TRANSACTIONS_TOPIC,
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("key", Kind::String).until(3),
+        field("key_type", Kind::Int8).since(1),
+        field("coordinator_keys", Kind::List(&Kind::String)).since(4),
+    ],
+};
+
+/// First version with several keys.
+const KEYS_SINCE: i16 = 4;
+/// First version that may ask for the coordinator of a share group.
+const SHARE_SINCE: i16 = 6;
+
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorRequest) -> Handling {
+    let version = context.version;
+    let kind = if version == 0 { GROUP } else { request.key_type };
+    let keys = if version < KEYS_SINCE { vec![request.key] } else { request.coordinator_keys };
+    let topic = match kind {
+        GROUP => Ok(OFFSETS_TOPIC),
+        TRANSACTION => Ok(TRANSACTIONS_TOPIC),
+        SHARE if version >= SHARE_SINCE => Err(ResponseError::CoordinatorNotAvailable),
+        _ => Err(ResponseError::InvalidRequest),
+    };
+    let topic = match topic {
+        Ok(topic) => topic,
+        Err(error) => {
+            let refused = keys.into_iter().map(|key| (key, Err(error))).collect();
+            return Handling::ready(&answer(version, refused), version);
+        }
+    };
+    if keys.is_empty() || context.broker.controller.image().topic(topic).is_some() {
+        return Handling::ready(&answer(version, found(context, topic, keys)), version);
+    }
+    // Kafka answers COORDINATOR_NOT_AVAILABLE at once, and its clients come again
+    let context = context.clone();
+    Handling::decided(version, async move {
+        auto_create::create(&context, &[automatic(&context.broker, topic)]).await;
+        until_led(&context.broker.controller, &[topic], AUTO_CREATE_WAIT_MS).await;
+        answer(version, found(&context, topic, keys))
+    })
+}
+
+type Found = Vec<(StrBytes, Result<Endpoint, ResponseError>)>;
+
+fn found(context: &RequestContext, topic: &str, keys: Vec<StrBytes>) -> Found {
+    let image = context.broker.controller.image();
+    let coordinator = |key: &StrBytes| {
+        let partition = coordinated_by(&context.broker, topic, key);
+        let leader = leader_of(&context.broker, image.topic(topic), partition).id;
+        let broker = image.broker(leader.0).filter(|broker| !broker.fenced);
+        broker.map(|broker| endpoint(context, broker)).ok_or(ResponseError::CoordinatorNotAvailable)
+    };
+    keys.into_iter().map(|key| (key.clone(), coordinator(&key))).collect()
+}
+
+fn answer(version: i16, found: Found) -> FindCoordinatorResponse {
+    let coordinators = found.into_iter().map(|(key, found)| coordinator(key, found));
+    if version >= KEYS_SINCE {
+        return FindCoordinatorResponse::default().with_coordinators(coordinators.collect());
+    }
+    let Coordinator { node_id, host, port, error_code, error_message, .. } = coordinators.last().unwrap_or_default();
+    FindCoordinatorResponse::default()
+        .with_error_code(error_code)
+        .with_error_message(error_message)
+        .with_node_id(node_id)
+        .with_host(host)
+        .with_port(port)
+}
+
+fn coordinator(key: StrBytes, found: Result<Endpoint, ResponseError>) -> Coordinator {
+    let coordinator = Coordinator::default().with_key(key);
+    match found {
+        Ok(Endpoint { id, host, port, .. }) => {
+            coordinator.with_error_code(NONE).with_node_id(id).with_host(host).with_port(port)
+        }
+        Err(error) => coordinator
+            .with_error_code(error.code())
+            .with_error_message(Some(text(words(error))))
+            .with_node_id(BrokerId(-1))
+            .with_port(-1),
+    }
+}
+
+fn words(error: ResponseError) -> &'static str {
+    match error {
+        ResponseError::CoordinatorNotAvailable => "The coordinator is not available.",
+        _ => "This version of the request knows no such kind of coordinator.",
+    }
+}

@@ -1,0 +1,44 @@
+//! Heartbeat (Kafka `HeartbeatRequest`): a member is alive, and learns of a rebalance.
+
+use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        reply::Handling,
+    },
+    group::{GroupError, Heartbeat},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 4,
+    fields: &[
+        field("group_id", Kind::String),
+        field("generation_id", Kind::Int32),
+        field("member_id", Kind::String),
+        field("group_instance_id", Kind::String).since(3).nullable_since(3),
+    ],
+};
+
+pub(in crate::api) fn handle(context: &RequestContext, request: HeartbeatRequest) -> Handling {
+    let code = match beat(context, request) {
+        // nothing is known of the member yet, and it need not hear of that
+        Ok(()) | Err(GroupError::CoordinatorLoadInProgress) => NONE,
+        Err(error) => error.error_code(),
+    };
+    Handling::ready(&HeartbeatResponse::default().with_error_code(code), context.version)
+}
+
+fn beat(context: &RequestContext, request: HeartbeatRequest) -> Result<(), GroupError> {
+    if request.group_id.is_empty() {
+        return Err(GroupError::InvalidGroupId);
+    }
+    context.broker.groups.heartbeat(&Heartbeat {
+        group_id: request.group_id.to_string(),
+        generation_id: request.generation_id,
+        member_id: request.member_id.to_string(),
+        group_instance_id: request.group_instance_id.map(|id| id.to_string()),
+    })
+}

@@ -1,0 +1,116 @@
+//! IncrementalAlterConfigs: single keys set, reset, or changed as lists.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+        incremental_alter_configs_request::AlterConfigsResource,
+        incremental_alter_configs_response::AlterConfigsResourceResponse,
+    },
+    protocol::Decodable,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::NONE,
+        reply::Handling,
+        resource::{self, BROKER_LOGGER, ResourceError, check_logger_owner},
+        topic::text,
+    },
+    controller::{ConfigChange, ConfigOp, Resource},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 1,
+    fields: &[
+        field(
+            "resources",
+            Kind::Array(&[
+                field("resource_type", Kind::Int8),
+                field("resource_name", Kind::String),
+                field(
+                    "configs",
+                    Kind::Array(&[
+                        field("name", Kind::String),
+                        field("config_operation", Kind::Int8),
+                        field("value", Kind::String).nullable_since(0),
+                    ]),
+                ),
+            ]),
+        ),
+        field("validate_only", Kind::Bool),
+    ],
+};
+
+/// Whether a request changes levels of loggers and nothing else: the broker that was asked answers it, not the controller.
+pub(in crate::api) fn is_about_loggers(body: Bytes, version: i16) -> bool {
+    let request = IncrementalAlterConfigsRequest::decode(&mut { body }, version);
+    request.is_ok_and(|request| !request.resources.is_empty() && request.resources.iter().all(is_logger))
+}
+
+fn is_logger(resource: &AlterConfigsResource) -> bool {
+    resource.resource_type == BROKER_LOGGER
+}
+
+pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlterConfigsRequest) -> Handling {
+    let (controller, asked_at) = (context.broker.controller.clone(), context.asked_at);
+    let loggers = request.resources.iter().filter(|resource| is_logger(resource));
+    let mut named: HashMap<&str, usize> = HashMap::new();
+    loggers.clone().for_each(|resource| *named.entry(&resource.resource_name).or_default() += 1);
+    let of_loggers = loggers.map(|resource| match named[&*resource.resource_name] {
+        2.. => Err(doubled()),
+        _ => check_logger_owner(context, &resource.resource_name)
+            .and_then(|()| context.broker.config.loggers.alter(resource, request.validate_only)),
+    });
+    let mut of_loggers = of_loggers.collect::<Vec<_>>().into_iter();
+    Handling::decided(context.version, async move {
+        let parsed = request.resources.iter().filter(|resource| !is_logger(resource)).map(parse).collect();
+        let decide = |readable: Vec<_>| async move {
+            controller.incremental_alter_configs(&readable, asked_at, request.validate_only).await
+        };
+        let mut outcomes = resource::decided(parsed, decide).await.into_iter();
+        let responses = request.resources.into_iter().map(|resource| {
+            let outcome = if is_logger(&resource) { of_loggers.next() } else { outcomes.next() };
+            response(resource, outcome.unwrap_or_else(|| Err(doubled())))
+        });
+        IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
+    })
+}
+
+fn doubled() -> ResourceError {
+    let message = "Each resource must appear at most once.".to_owned();
+    ResourceError { code: ResponseError::InvalidRequest.code(), message }
+}
+
+fn parse(resource: &AlterConfigsResource) -> Result<(Resource, Vec<ConfigChange>), ResourceError> {
+    let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
+    let changes = resource.configs.iter().map(|config| {
+        let op = match config.config_operation {
+            0 => ConfigOp::Set,
+            1 => ConfigOp::Delete,
+            2 => ConfigOp::Append,
+            3 => ConfigOp::Subtract,
+            other => {
+                let code = ResponseError::InvalidRequest.code();
+                return Err(ResourceError { code, message: format!("Unknown operation type {other}") });
+            }
+        };
+        Ok(ConfigChange { key: config.name.to_string(), op, value: config.value.as_ref().map(ToString::to_string) })
+    });
+    Ok((parsed, changes.collect::<Result<_, _>>()?))
+}
+
+fn response(resource: AlterConfigsResource, outcome: Result<(), ResourceError>) -> AlterConfigsResourceResponse {
+    let response = AlterConfigsResourceResponse::default()
+        .with_resource_type(resource.resource_type)
+        .with_resource_name(resource.resource_name);
+    match outcome {
+        Ok(()) => response.with_error_code(NONE).with_error_message(None),
+        Err(ResourceError { code, message }) => response.with_error_code(code).with_error_message(Some(text(&message))),
+    }
+}

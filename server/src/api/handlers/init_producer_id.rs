@@ -1,0 +1,80 @@
+//! InitProducerId (Kafka `InitProducerIdRequest`; KIP-360 going on after an error): a producer id for idempotent producers, and for those
+//! that have a transactional id. Not here: who has it.
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId},
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE, fenced_since},
+        reply::Handling,
+    },
+    controller::{ControllerError, ProposeError},
+    txn::{InitProducerId, ProducerIdentity},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 2,
+    fields: &[
+        field("transactional_id", Kind::String).nullable_since(0),
+        field("transaction_timeout_ms", Kind::Int32),
+        field("producer_id", Kind::Int64).since(3),
+        field("producer_epoch", Kind::Int16).since(3),
+    ],
+};
+
+const NO_PRODUCER_ID: i64 = -1;
+const NO_EPOCH: i16 = -1;
+
+/// First version that knows PRODUCER_FENCED.
+const FENCED_SINCE: i16 = 4;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRequest) -> Handling {
+    let version = context.version;
+    let former = match (request.producer_id.0, request.producer_epoch) {
+        (NO_PRODUCER_ID, NO_EPOCH) => None,
+        (NO_PRODUCER_ID, _) | (_, NO_EPOCH) => {
+            return Handling::ready(&refused(ResponseError::InvalidRequest), version);
+        }
+        (id, epoch) => Some(ProducerIdentity { id, epoch }),
+    };
+    let broker = context.broker.clone();
+    // without a transaction Kafka gives a new id and looks at nothing else
+    let Some(transactional_id) = request.transactional_id else {
+        return Handling::decided(version, async move {
+            match broker.controller.allocate_producer_id().await {
+                Ok(id) => initialised(ProducerIdentity { id, epoch: 0 }),
+                // Kafka's word for "no controller gives a block of ids now": clients ask again
+                Err(ControllerError::Propose(ProposeError::NotController { .. })) => {
+                    refused(ResponseError::CoordinatorLoadInProgress)
+                }
+                Err(error) => refused(error.response_error()),
+            }
+        });
+    };
+    let (transactional_id, timeout_ms) = (transactional_id.to_string(), request.transaction_timeout_ms);
+    let request = InitProducerId { transactional_id, timeout_ms, former };
+    Handling::decided(version, async move {
+        let initialised_as = broker.transactions.init_producer_id(&request).await;
+        initialised_as
+            .map_or_else(|error| refused(fenced_since(FENCED_SINCE, version, error.response_error())), initialised)
+    })
+}
+
+fn initialised(producer: ProducerIdentity) -> InitProducerIdResponse {
+    InitProducerIdResponse::default()
+        .with_error_code(NONE)
+        .with_producer_id(ProducerId(producer.id))
+        .with_producer_epoch(producer.epoch)
+}
+
+fn refused(error: ResponseError) -> InitProducerIdResponse {
+    InitProducerIdResponse::default()
+        .with_error_code(error.code())
+        .with_producer_id(ProducerId(NO_PRODUCER_ID))
+        .with_producer_epoch(NO_EPOCH)
+}

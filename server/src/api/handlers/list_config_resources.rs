@@ -1,0 +1,58 @@
+//! ListConfigResources (KIP-1142): topics and brokers, and groups and subscriptions that have settings.
+
+use std::collections::HashSet;
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        ListConfigResourcesRequest, ListConfigResourcesResponse, list_config_resources_response::ConfigResource,
+    },
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::NONE,
+        reply::Handling,
+        resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
+        topic::text,
+    },
+    metadata::{ConfigOwner, Image},
+};
+
+pub(in crate::api) static REQUEST: Shape =
+    Shape { flexible_since: 0, fields: &[field("resource_types", Kind::List(&Kind::Int8)).since(1)] };
+
+/// Every type, in Kafka's order.
+const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
+
+pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResourcesRequest) -> Handling {
+    let asked = match (context.version, request.resource_types.is_empty()) {
+        (0, _) => vec![CLIENT_METRICS],
+        (_, true) => TYPES.to_vec(),
+        (_, false) => request.resource_types,
+    };
+    if asked.iter().any(|kind| !TYPES.contains(kind)) {
+        let code = ResponseError::UnsupportedVersion.code();
+        return Handling::ready(&ListConfigResourcesResponse::default().with_error_code(code), context.version);
+    }
+    let image = context.broker.controller.image();
+    let mut seen = HashSet::new();
+    let resources = asked.into_iter().filter(|kind| seen.insert(*kind)).flat_map(|kind| resources(&image, kind));
+    let answer =
+        ListConfigResourcesResponse::default().with_error_code(NONE).with_config_resources(resources.collect());
+    Handling::ready(&answer, context.version)
+}
+
+fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {
+    let named = |name: &str| ConfigResource::default().with_resource_type(kind).with_resource_name(text(name));
+    match kind {
+        TOPIC => image.topics().map(|topic| named(&topic.name)).collect(),
+        BROKER | BROKER_LOGGER => image.brokers().map(|broker| named(&broker.id.to_string())).collect(),
+        _ => {
+            let is_asked = |owner: &&ConfigOwner| matches!(owner, ConfigOwner::Group(_)) == (kind == GROUP);
+            image.owner_configs().keys().filter(is_asked).map(|owner| named(owner.name())).collect()
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! ListGroups (Kafka `ListGroupsRequest`; KIP-518 states, KIP-848 types): the groups that this broker coordinates.
+
+use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse, list_groups_response};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        reply::Handling,
+    },
+    group::{ListFilter, ListedGroup},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("states_filter", Kind::List(&Kind::String)).since(4),
+        field("types_filter", Kind::List(&Kind::String)).since(5),
+    ],
+};
+
+pub(in crate::api) fn handle(context: &RequestContext, request: ListGroupsRequest) -> Handling {
+    let filter = ListFilter {
+        states: request.states_filter.iter().map(ToString::to_string).collect(),
+        types: request.types_filter.iter().map(ToString::to_string).collect(),
+    };
+    let answer = match context.broker.groups.list(&filter) {
+        Ok(groups) => {
+            ListGroupsResponse::default().with_error_code(NONE).with_groups(groups.into_iter().map(listed).collect())
+        }
+        Err(error) => ListGroupsResponse::default().with_error_code(error.error_code()),
+    };
+    Handling::ready(&answer, context.version)
+}
+
+fn listed(group: ListedGroup) -> list_groups_response::ListedGroup {
+    list_groups_response::ListedGroup::default()
+        .with_group_id(GroupId(group.group_id.into()))
+        .with_protocol_type(group.protocol_type.into())
+        .with_group_state(group.state.into())
+        .with_group_type(group.group_type.into())
+}

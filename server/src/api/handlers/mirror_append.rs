@@ -1,0 +1,154 @@
+//! MirrorAppend, a request of Tidemark's own: a mirror process appends batches to a copy as its source has them, at the same offsets. Only the
+//! process that has the topic's newest epoch may. Each partition is judged by itself, and answered with where it ends, so that a mirror that
+//! was mistaken goes on from there. Not here: what a batch may hold (`partition`), and who gets an epoch (`alter_mirrors`).
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    mirror::{MirrorAppendPartition, MirrorAppendRequest, MirrorAppendResponse, MirrorAppendedPartition},
+    shape::Shape,
+};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        partition_lookup::partition_of,
+        reply::{Handling, Reply},
+    },
+    metadata::{Image, MirrorState},
+    partition::{Append, AppendError, Partition},
+};
+
+pub(in crate::api) static REQUEST: Shape = MirrorAppendRequest::SHAPE;
+
+/// Kafka's `request.timeout.ms` between brokers.
+const COMMIT_WAIT: Duration = Duration::from_secs(30);
+/// Without a majority no group has room: then the append says so.
+const ROOM_WAIT: Duration = Duration::from_secs(1);
+
+/// Appends at once, or once the partitions have room; answers when all is committed. The connection reads on meanwhile.
+pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> Handling {
+    let image = context.broker.controller.image();
+    let partitions: Vec<_> = request.partitions.into_iter().map(|asked| Target::find(context, &image, asked)).collect();
+    let known = partitions.iter().filter_map(|target| target.partition.as_ref().ok());
+    let crowded: Vec<_> = known.filter(|partition| !partition.has_room()).cloned().collect();
+    if crowded.is_empty() {
+        return append(context.version, partitions);
+    }
+    let version = context.version;
+    // nothing is read meanwhile: a mirror that is faster than the group is slowed down by its own connection
+    Handling::Exclusive(Box::pin(async move {
+        let _ = timeout(ROOM_WAIT, join_all(crowded.iter().map(|partition| partition.room()))).await;
+        append(version, partitions).reply().await
+    }))
+}
+
+fn append(version: i16, targets: Vec<Target>) -> Handling {
+    let deadline = Instant::now() + COMMIT_WAIT;
+    let on_their_way: Vec<_> = targets.into_iter().map(Target::append).collect();
+    Handling::Pipelined(Box::pin(async move {
+        let mut partitions = Vec::with_capacity(on_their_way.len());
+        for one in on_their_way {
+            partitions.push(one.answer(deadline).await);
+        }
+        Reply::encode(&MirrorAppendResponse { partitions }, version)
+    }))
+}
+
+/// An error of Kafka's, and its words.
+type Refusal = (ResponseError, String);
+
+/// What a request asks of one partition, and the partition if it may.
+struct Target {
+    asked: MirrorAppendPartition,
+    partition: Result<Arc<Partition>, Refusal>,
+}
+
+/// Batches on their way into one partition.
+struct OnTheirWay {
+    answer: MirrorAppendedPartition,
+    partition: Option<Arc<Partition>>,
+    appended: Result<Vec<Append>, Refusal>,
+}
+
+impl Target {
+    fn find(context: &RequestContext, image: &Image, asked: MirrorAppendPartition) -> Self {
+        let partition = check_epoch(image, &asked).and_then(|()| {
+            let found = partition_of(&context.broker, image.topic_by_id(asked.topic_id), asked.partition);
+            found.map_err(|error| (error, "this broker does not lead the partition".to_owned()))
+        });
+        Self { asked, partition }
+    }
+
+    fn append(self) -> OnTheirWay {
+        let MirrorAppendPartition { topic_id, partition: index, expected_end, records, .. } = self.asked;
+        let appended = self.partition.map(|partition| {
+            let appended = match records.is_empty() {
+                true => Ok(Vec::new()),
+                false => partition.append_mirrored(expected_end, &records).map_err(|error| refusal(&error)),
+            };
+            (partition, appended)
+        });
+        let (partition, appended) = match appended {
+            Ok((partition, appended)) => (Some(partition), appended),
+            Err(refusal) => (None, Err(refusal)),
+        };
+        let answer = MirrorAppendedPartition { topic_id, partition: index, ..MirrorAppendedPartition::default() };
+        OnTheirWay { answer, partition, appended }
+    }
+}
+
+impl OnTheirWay {
+    async fn answer(self, deadline: Instant) -> MirrorAppendedPartition {
+        let done = async {
+            for append in self.appended? {
+                append.done().await.map_err(|error| refusal(&error))?;
+            }
+            Ok(())
+        };
+        let done = tokio::time::timeout_at(deadline, done).await;
+        let late = || Err((ResponseError::RequestTimedOut, "the batches are not committed in time".to_owned()));
+        let (error_code, error_message) = match done.unwrap_or_else(|_| late()) {
+            Ok(()) => (NONE, None),
+            Err((error, words)) => (error.code(), Some(words)),
+        };
+        let log_end_offset = self.partition.map_or(-1, |partition| partition.log_end_offset());
+        MirrorAppendedPartition { error_code, error_message, log_end_offset, ..self.answer }
+    }
+}
+
+/// Whether the sender still is the one who feeds the topic.
+fn check_epoch(image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refusal> {
+    let Some(topic) = image.topic_by_id(asked.topic_id) else {
+        return Err((ResponseError::UnknownTopicId, "this cluster has no topic of this id".to_owned()));
+    };
+    let name = &topic.name;
+    let Some(mirror) = &topic.mirror else {
+        return Err((ResponseError::PolicyViolation, format!("topic {name} is no copy that a mirror keeps")));
+    };
+    if asked.mirror_epoch > mirror.epoch {
+        // the controller has given it out, and this broker has yet to hear of it
+        return Err((
+            ResponseError::UnknownLeaderEpoch,
+            format!("this broker does not know the epoch of topic {name} yet"),
+        ));
+    }
+    // whoever promotes it ends what its source's producers have left behind
+    let is_fed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting);
+    if asked.mirror_epoch < mirror.epoch || !is_fed {
+        return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));
+    }
+    Ok(())
+}
+
+fn refusal(error: &AppendError) -> Refusal {
+    let code = match error {
+        AppendError::UnexpectedEnd { .. } => ResponseError::OffsetOutOfRange,
+        error => error.response_error(),
+    };
+    (code, error.to_string())
+}

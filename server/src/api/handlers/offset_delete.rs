@@ -1,0 +1,73 @@
+//! OffsetDelete (Kafka `OffsetDeleteRequest`; KIP-496): a group's place in some partitions, forgotten.
+
+use kafka_protocol::{
+    messages::{
+        OffsetDeleteRequest, OffsetDeleteResponse, TopicName,
+        offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic},
+    },
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+use uuid::Uuid;
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::ErrorCode,
+        group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
+        reply::{Handling, Reply},
+    },
+    group::GroupError,
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: i16::MAX,
+    fields: &[
+        field("group_id", Kind::String),
+        field(
+            "topics",
+            Kind::Array(&[
+                field("name", Kind::String),
+                field("partitions", Kind::Array(&[field("partition_index", Kind::Int32)])),
+            ]),
+        ),
+    ],
+};
+
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequest) -> Handling {
+    let version = context.version;
+    let asked = request.topics.into_iter().map(|topic| AskedTopic {
+        name: topic.name.to_string(),
+        topic_id: Uuid::nil(),
+        partitions: topic.partitions.into_iter().map(|partition| partition.partition_index).collect(),
+    });
+    let index = |partition: &i32| *partition;
+    let (topics, pending) = GroupTopics::sort(&context.broker.controller.image(), asked.collect(), index).ask(index);
+    if request.group_id.is_empty() {
+        return Handling::ready(&refused(GroupError::InvalidGroupId), version);
+    }
+    let (groups, group_id) = (context.broker.groups.clone(), request.group_id.to_string());
+    let topics = topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
+    Handling::Exclusive(Box::pin(async move {
+        let deleted = groups.delete_offsets(&group_id, topics).await;
+        let message = deleted.map_or_else(refused, |results| answer(pending.answered(Ok(results))));
+        Reply::encode(&message, version)
+    }))
+}
+
+/// An error of the whole request leaves no room for those of partitions.
+fn refused(error: GroupError) -> OffsetDeleteResponse {
+    OffsetDeleteResponse::default().with_error_code(error.error_code())
+}
+
+fn answer(topics: Vec<AnsweredTopic>) -> OffsetDeleteResponse {
+    let topics = topics.into_iter().map(|AnsweredTopic { name, partitions, .. }| {
+        let partitions = partitions.into_iter().map(|(partition, code)| {
+            OffsetDeleteResponsePartition::default().with_partition_index(partition).with_error_code(code)
+        });
+        OffsetDeleteResponseTopic::default()
+            .with_name(TopicName(StrBytes::from(name)))
+            .with_partitions(partitions.collect())
+    });
+    OffsetDeleteResponse::default().with_topics(topics.collect())
+}

@@ -1,0 +1,211 @@
+//! OffsetFetch (Kafka `OffsetFetchRequest`; KIP-709 several groups, KIP-848 topic ids): a group's place in each partition, as it was committed.
+//! Not here: which offsets are in the middle of a transaction (`group`).
+
+use std::collections::HashMap;
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName,
+        offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},
+        offset_fetch_response::{
+            OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+            OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+        },
+    },
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+use uuid::Uuid;
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        reply::Handling,
+        topic::text,
+        topic_ids::TOPIC_IDS_SINCE,
+    },
+    group::{FetchOffsets, FetchedOffset, TopicFetch},
+    metadata::Image,
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 6,
+    fields: &[
+        field("group_id", Kind::String).until(7),
+        field(
+            "topics",
+            Kind::Array(&[field("name", Kind::String), field("partition_indexes", Kind::List(&Kind::Int32))]),
+        )
+        .until(7)
+        .nullable_since(2),
+        field(
+            "groups",
+            Kind::Array(&[
+                field("group_id", Kind::String),
+                field("member_id", Kind::String).since(9).nullable_since(9),
+                field("member_epoch", Kind::Int32).since(9),
+                field(
+                    "topics",
+                    Kind::Array(&[
+                        field("name", Kind::String).until(9),
+                        field("topic_id", Kind::Uuid).since(10),
+                        field("partition_indexes", Kind::List(&Kind::Int32)),
+                    ]),
+                )
+                .nullable_since(0),
+            ]),
+        )
+        .since(8),
+        field("require_stable", Kind::Bool).since(7),
+    ],
+};
+
+/// First version with several groups.
+const GROUPS_SINCE: i16 = 8;
+/// First version with an error for the whole answer.
+const WHOLE_ERROR_SINCE: i16 = 2;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchRequest) -> Handling {
+    let (version, image) = (context.version, context.broker.controller.image());
+    if version >= GROUPS_SINCE {
+        let stable = request.require_stable;
+        let groups = request.groups.into_iter().map(|group| fetched(context, &image, group, stable).in_groups());
+        return Handling::ready(&OffsetFetchResponse::default().with_groups(groups.collect()), version);
+    }
+    let topics = request.topics.map(|topics| {
+        let topic = |topic: OffsetFetchRequestTopic| {
+            OffsetFetchRequestTopics::default().with_name(topic.name).with_partition_indexes(topic.partition_indexes)
+        };
+        topics.into_iter().map(topic).collect()
+    });
+    let group = OffsetFetchRequestGroup::default().with_group_id(request.group_id).with_topics(topics);
+    Handling::ready(&fetched(context, &image, group, request.require_stable).alone(version), version)
+}
+
+/// What is answered for one group.
+struct FetchedGroup {
+    group_id: GroupId,
+    error_code: i16,
+    topics: Vec<FetchedTopic>,
+}
+
+struct FetchedTopic {
+    name: String,
+    topic_id: Uuid,
+    error_code: i16,
+    partitions: Vec<FetchedOffset>,
+}
+
+fn fetched(
+    context: &RequestContext,
+    image: &Image,
+    asked: OffsetFetchRequestGroup,
+    require_stable: bool,
+) -> FetchedGroup {
+    let version = context.version;
+    let (group_id, asks_all) = (asked.group_id, asked.topics.is_none());
+    let (topics, unknown) = sorted(image, asked.topics.unwrap_or_default(), version);
+    let ids: HashMap<String, Uuid> = topics.iter().map(|topic| (topic.topic.clone(), topic.topic_id)).collect();
+    let request = FetchOffsets {
+        group_id: group_id.to_string(),
+        member_id: asked.member_id.map(|id| id.to_string()),
+        member_epoch: asked.member_epoch,
+        topics: (!asks_all).then_some(topics),
+        require_stable,
+    };
+    match context.broker.groups.fetch_offsets(&request) {
+        Ok(found) => {
+            let id_of = |name: &str| match asks_all {
+                true => image.topic(name).map(|topic| topic.id),
+                false => ids.get(name).copied(),
+            };
+            let topics = found.into_iter().filter_map(|(name, partitions)| {
+                let topic_id = id_of(&name);
+                // a topic that is gone has no id to be told by
+                (version < TOPIC_IDS_SINCE || topic_id.is_some()).then(|| FetchedTopic {
+                    topic_id: topic_id.unwrap_or_default(),
+                    name,
+                    error_code: NONE,
+                    partitions,
+                })
+            });
+            FetchedGroup { group_id, error_code: NONE, topics: topics.chain(unknown).collect() }
+        }
+        // before there was room for an error of the group, each partition said it
+        Err(error) if version < WHOLE_ERROR_SINCE => {
+            let error_code = error.error_code();
+            let topics = request.topics.unwrap_or_default().into_iter();
+            let topics = topics.map(|topic| nothing(topic.topic, topic.topic_id, error_code, topic.partitions));
+            FetchedGroup { group_id, error_code, topics: topics.collect() }
+        }
+        Err(error) => FetchedGroup { group_id, error_code: error.error_code(), topics: Vec::new() },
+    }
+}
+
+/// What the group is asked for; and what is answered already, because no topic has this id.
+fn sorted(image: &Image, asked: Vec<OffsetFetchRequestTopics>, version: i16) -> (Vec<TopicFetch>, Vec<FetchedTopic>) {
+    let (mut known, mut unknown) = (Vec::with_capacity(asked.len()), Vec::new());
+    for OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions, .. } in asked {
+        let topic = if version < TOPIC_IDS_SINCE { image.topic(&name) } else { image.topic_by_id(topic_id) };
+        match topic {
+            None if version >= TOPIC_IDS_SINCE => {
+                unknown.push(nothing(String::new(), topic_id, ResponseError::UnknownTopicId.code(), partitions));
+            }
+            None => known.push(TopicFetch { topic: name.to_string(), topic_id: Uuid::nil(), partitions }),
+            Some(topic) => known.push(TopicFetch { topic: topic.name.clone(), topic_id: topic.id, partitions }),
+        }
+    }
+    (known, unknown)
+}
+
+fn nothing(name: String, topic_id: Uuid, error_code: i16, partitions: Vec<i32>) -> FetchedTopic {
+    FetchedTopic { name, topic_id, error_code, partitions: partitions.into_iter().map(FetchedOffset::none).collect() }
+}
+
+/// The topic's error, or that of an offset which is about to change.
+fn code(topic: i16, offset: &FetchedOffset) -> i16 {
+    if offset.unstable { ResponseError::UnstableOffsetCommit.code() } else { topic }
+}
+
+impl FetchedGroup {
+    fn in_groups(self) -> OffsetFetchResponseGroup {
+        let topics = self.topics.into_iter().map(|FetchedTopic { name, topic_id, error_code, partitions }| {
+            let partitions = partitions.into_iter().map(|offset| {
+                OffsetFetchResponsePartitions::default()
+                    .with_partition_index(offset.partition)
+                    .with_committed_offset(offset.offset)
+                    .with_committed_leader_epoch(offset.leader_epoch)
+                    .with_metadata(Some(text(&offset.metadata)))
+                    .with_error_code(code(error_code, &offset))
+            });
+            OffsetFetchResponseTopics::default()
+                .with_name(TopicName(StrBytes::from(name)))
+                .with_topic_id(topic_id)
+                .with_partitions(partitions.collect())
+        });
+        OffsetFetchResponseGroup::default()
+            .with_group_id(self.group_id)
+            .with_topics(topics.collect())
+            .with_error_code(self.error_code)
+    }
+
+    fn alone(self, version: i16) -> OffsetFetchResponse {
+        let whole = if version >= WHOLE_ERROR_SINCE { self.error_code } else { NONE };
+        let topics = self.topics.into_iter().map(|FetchedTopic { name, error_code, partitions, .. }| {
+            let partitions = partitions.into_iter().map(|offset| {
+                OffsetFetchResponsePartition::default()
+                    .with_partition_index(offset.partition)
+                    .with_committed_offset(offset.offset)
+                    .with_committed_leader_epoch(offset.leader_epoch)
+                    .with_metadata(Some(text(&offset.metadata)))
+                    .with_error_code(code(error_code, &offset))
+            });
+            OffsetFetchResponseTopic::default()
+                .with_name(TopicName(StrBytes::from(name)))
+                .with_partitions(partitions.collect())
+        });
+        OffsetFetchResponse::default().with_topics(topics.collect()).with_error_code(whole)
+    }
+}

@@ -1,0 +1,167 @@
+//! TxnOffsetCommit (Kafka `TxnOffsetCommitRequest`; KIP-98, KIP-447 members): a group's place in each partition, remembered if the
+//! producer's transaction is committed. Not here: whether the member may (`group`), how the transaction ends.
+
+use std::sync::Arc;
+
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+        txn_offset_commit_request::TxnOffsetCommitRequestPartition,
+        txn_offset_commit_response::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic},
+    },
+    protocol::StrBytes,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+use uuid::Uuid;
+
+use crate::{
+    api::{
+        context::{Broker, RequestContext},
+        error_code::ErrorCode,
+        group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
+        reply::{Handling, Reply},
+        txn_partitions::{Spoken, Writer, offsets_partition, verify_or_add},
+    },
+    group::{CommitOffsets, GroupError, OffsetsTransaction, PartitionCommit, TopicCommit},
+    partition::VerifiedAt,
+    txn::ProducerIdentity,
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 3,
+    fields: &[
+        field("transactional_id", Kind::String),
+        field("group_id", Kind::String),
+        field("producer_id", Kind::Int64),
+        field("producer_epoch", Kind::Int16),
+        field("generation_id", Kind::Int32).since(3),
+        field("member_id", Kind::String).since(3),
+        field("group_instance_id", Kind::String).since(3).nullable_since(3),
+        field(
+            "topics",
+            Kind::Array(&[
+                field("name", Kind::String),
+                field(
+                    "partitions",
+                    Kind::Array(&[
+                        field("partition_index", Kind::Int32),
+                        field("committed_offset", Kind::Int64),
+                        field("committed_leader_epoch", Kind::Int32).since(2),
+                        field("committed_metadata", Kind::String).nullable_since(0),
+                    ]),
+                ),
+            ]),
+        ),
+    ],
+};
+
+/// First version whose clients know that a coordinator may be loading (KAFKA-7296).
+const LOADING_SINCE: i16 = 2;
+/// First version whose clients abort where they are told to (KIP-890).
+const ABORTABLE_SINCE: i16 = 4;
+/// First version whose partition is added by the broker.
+const ADDING_SINCE: i16 = 5;
+
+pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> Handling {
+    let version = context.version;
+    let asked = request.topics.into_iter().map(|topic| AskedTopic {
+        name: topic.name.to_string(),
+        topic_id: Uuid::nil(),
+        partitions: topic.partitions,
+    });
+    let index = |partition: &TxnOffsetCommitRequestPartition| partition.partition_index;
+    let sorted = GroupTopics::sort(&context.broker.controller.image(), asked.collect(), index);
+    let (topics, pending) = sorted.ask(index);
+    if topics.is_empty() {
+        return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);
+    }
+    let producer = ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch };
+    let spoken = Spoken::of(version, ABORTABLE_SINCE, ADDING_SINCE);
+    let writer = Writer { transactional_id: request.transactional_id.to_string(), producer, spoken };
+    let mut commit = CommitOffsets {
+        group_id: request.group_id.to_string(),
+        generation_id: request.generation_id,
+        speaks_member_epochs: true,
+        member_id: request.member_id.to_string(),
+        group_instance_id: request.group_instance_id.map(|id| id.to_string()),
+        retention_time_ms: None,
+        topics: topics.into_iter().map(topic_commit).collect(),
+        transaction: None,
+    };
+    let broker = context.broker.clone();
+    Handling::Exclusive(Box::pin(async move {
+        let said = match verified(&broker, &writer, &commit.group_id, version).await {
+            Ok(verified) => {
+                let (producer_id, producer_epoch) = (producer.id, producer.epoch);
+                commit.transaction = Some(OffsetsTransaction { producer_id, producer_epoch, verified });
+                broker.groups.commit_offsets(commit).await.map_err(|error| code(error, version))
+            }
+            Err(code) => Err(code),
+        };
+        Reply::encode(&answer(pending.answered(said)), version)
+    }))
+}
+
+/// Has the transaction's coordinator vouch for the partition that the group's offsets are in, unless the transaction is open there.
+async fn verified(broker: &Arc<Broker>, writer: &Writer, group: &str, version: i16) -> Result<Option<VerifiedAt>, i16> {
+    if writer.spoken != Spoken::Adding && !broker.verifies_transactions() {
+        return Ok(None);
+    }
+    let ProducerIdentity { id, epoch } = writer.producer;
+    let at = || broker.groups.verify_transaction(group, id, epoch).map_err(|error| code(error, version));
+    let mut before = at()?;
+    while before.is_some() {
+        let refused = verify_or_add(broker, writer, &offsets_partition(broker, group)).await;
+        if let Some((_, _, error)) = refused.first() {
+            return Err(explained(*error).code());
+        }
+        // the end of the transaction before may have arrived meanwhile: the coordinator's word is for what comes behind
+        let now = at()?;
+        if now == before {
+            return Ok(before);
+        }
+        before = now;
+    }
+    Ok(Some(VerifiedAt::WHILE_OPEN))
+}
+
+/// As Kafka tells clients: this error has them come again without looking for the group's coordinator.
+fn explained(error: ResponseError) -> ResponseError {
+    match error {
+        ResponseError::NetworkException => ResponseError::CoordinatorLoadInProgress,
+        error => error,
+    }
+}
+
+fn topic_commit(AskedTopic { name, topic_id, partitions }: AskedTopic<TxnOffsetCommitRequestPartition>) -> TopicCommit {
+    let partitions = partitions.into_iter().map(|partition| PartitionCommit {
+        partition: partition.partition_index,
+        offset: partition.committed_offset,
+        leader_epoch: partition.committed_leader_epoch,
+        metadata: partition.committed_metadata.map(|metadata| metadata.to_string()),
+    });
+    TopicCommit { topic: name, topic_id, partitions: partitions.collect() }
+}
+
+fn code(error: GroupError, version: i16) -> i16 {
+    let told = match error {
+        // producers know no epochs of members: only this error lets them abort and go on
+        GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch => GroupError::IllegalGeneration,
+        GroupError::CoordinatorLoadInProgress if version < LOADING_SINCE => GroupError::CoordinatorNotAvailable,
+        error => error,
+    };
+    told.error_code()
+}
+
+fn answer(topics: Vec<AnsweredTopic>) -> TxnOffsetCommitResponse {
+    let topics = topics.into_iter().map(|AnsweredTopic { name, partitions, .. }| {
+        let partitions = partitions.into_iter().map(|(partition, code)| {
+            TxnOffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)
+        });
+        TxnOffsetCommitResponseTopic::default()
+            .with_name(TopicName(StrBytes::from(name)))
+            .with_partitions(partitions.collect())
+    });
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+}

@@ -1,0 +1,67 @@
+//! UpdateFeatures (KIP-584, KIP-1022): levels that the cluster works at, all of a request's or none.
+
+use kafka_protocol::messages::{
+    UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_request::FeatureUpdateKey,
+    update_features_response::UpdatableFeatureResult,
+};
+use tidemark_wire::shape::{Kind, Shape, field};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        reply::Handling,
+        topic::text,
+    },
+    controller::{FeatureUpdate, UpgradeType},
+};
+
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 0,
+    fields: &[
+        field("timeout_ms", Kind::Int32),
+        field(
+            "feature_updates",
+            Kind::Array(&[
+                field("feature", Kind::String),
+                field("max_version_level", Kind::Int16),
+                // Kafka does not look at it any more
+                field("allow_downgrade", Kind::Bool).until(0),
+                field("upgrade_type", Kind::Int8).since(1),
+            ]),
+        ),
+        field("validate_only", Kind::Bool).since(1),
+    ],
+};
+
+pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> Handling {
+    let (controller, version) = (context.broker.controller.clone(), context.version);
+    Handling::decided(version, async move {
+        let updates: Vec<_> = request.feature_updates.iter().map(update).collect();
+        let answer = UpdateFeaturesResponse::default();
+        match controller.update_features(&updates, request.validate_only).await {
+            Err(error) => answer.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
+            // since version 2 the whole request has one answer
+            Ok(()) if version >= 2 => answer.with_error_code(NONE).with_error_message(None),
+            Ok(()) => {
+                let results = request.feature_updates.into_iter().map(|update| {
+                    UpdatableFeatureResult::default()
+                        .with_feature(update.feature)
+                        .with_error_code(NONE)
+                        .with_error_message(None)
+                });
+                answer.with_error_code(NONE).with_error_message(None).with_results(results.collect())
+            }
+        }
+    })
+}
+
+fn update(asked: &FeatureUpdateKey) -> FeatureUpdate {
+    let upgrade_type = match asked.upgrade_type {
+        1 => Some(UpgradeType::Upgrade),
+        // safe and unsafe: there is no level yet whose loss would lose anything
+        2 | 3 => Some(UpgradeType::Downgrade),
+        _ => None,
+    };
+    FeatureUpdate { name: asked.feature.to_string(), level: asked.max_version_level, upgrade_type }
+}

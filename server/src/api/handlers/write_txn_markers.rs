@@ -1,0 +1,205 @@
+//! WriteTxnMarkers (Kafka `WriteTxnMarkersRequest`; KIP-98): coordinators, and `kafka-transactions abort`, end transactions in
+//! the partitions led here. Each partition is answered when its marker is committed; one of `__consumer_offsets` when the
+//! transaction's offsets count, too. Not here: deciding how one ends.
+
+use std::{
+    collections::{HashMap, HashSet, hash_map::Entry},
+    pin::Pin,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::TryFutureExt;
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+        write_txn_markers_request::WritableTxnMarker,
+        write_txn_markers_response::{
+            WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+        },
+    },
+    protocol::StrBytes,
+};
+use tidemark_record::{EndTransactionMarker, TransactionResult};
+use tidemark_wire::shape::{Kind, Shape, field};
+use tokio::time::Instant;
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        partition_lookup::partition_of,
+        reply::{Handling, Reply},
+    },
+    group::{GroupError, OFFSETS_TOPIC},
+    metadata::Image,
+    partition::AppendOptions,
+    txn::TransactionVersion,
+};
+
+/// The request.
+pub(in crate::api) static REQUEST: Shape = Shape {
+    flexible_since: 1,
+    fields: &[field(
+        "markers",
+        Kind::Array(&[
+            field("producer_id", Kind::Int64),
+            field("producer_epoch", Kind::Int16),
+            field("transaction_result", Kind::Bool),
+            field(
+                "topics",
+                Kind::Array(&[field("name", Kind::String), field("partition_indexes", Kind::List(&Kind::Int32))]),
+            ),
+            field("coordinator_epoch", Kind::Int32),
+        ]),
+    )],
+};
+
+/// The tag in a marker that says which `transaction.version` its producer speaks; version 2 of the request has a field for it, which
+/// the decoder does not know yet.
+const VERSION_TAG: i32 = 10_002;
+
+/// Says which version a marker's producer speaks.
+pub(in crate::api) fn with_version(marker: WritableTxnMarker, version: TransactionVersion) -> WritableTxnMarker {
+    marker.with_unknown_tagged_field(VERSION_TAG, Bytes::copy_from_slice(&version.0.to_be_bytes()))
+}
+
+fn version_of(marker: &WritableTxnMarker) -> TransactionVersion {
+    let said = marker.unknown_tagged_fields.get(&VERSION_TAG).and_then(|value| value.first_chunk());
+    said.map_or(TransactionVersion::CLASSIC, |level| TransactionVersion(i16::from_be_bytes(*level)))
+}
+
+/// Kafka's `request.timeout.ms` between brokers.
+const COMMIT_WAIT: Duration = Duration::from_secs(30);
+
+/// Appends at once; answers when all markers are committed, or are not in time.
+pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> Handling {
+    let nobodys = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
+    let image = context.broker.controller.image();
+    let refusal = request.markers.iter().any(nobodys).then_some(ResponseError::UnknownServerError);
+    let mut work = Work { context, image: &image, refusal, answers: Vec::new(), waits: Vec::new() };
+    request.markers.into_iter().for_each(|marker| work.write(marker));
+    let (response, waits) = (WriteTxnMarkersResponse::default().with_markers(work.answers), work.waits);
+    if waits.is_empty() {
+        return Handling::ready(&response, context.version);
+    }
+    Handling::Exclusive(Box::pin(answered(context.version, response, waits)))
+}
+
+/// A marker on its way, by its place in the answer: marker, topic, partition.
+struct Wait {
+    place: (usize, usize, usize),
+    written: Written,
+}
+
+/// Ends when a marker is committed.
+type Written = Pin<Box<dyn Future<Output = Result<(), ResponseError>> + Send>>;
+
+async fn answered(version: i16, mut response: WriteTxnMarkersResponse, waits: Vec<Wait>) -> Result<Reply, String> {
+    let deadline = Instant::now() + COMMIT_WAIT;
+    for Wait { place: (marker, topic, partition), written } in waits {
+        let code = match tokio::time::timeout_at(deadline, written).await {
+            Ok(Ok(())) => NONE,
+            Ok(Err(error)) => error.code(),
+            Err(_) => ResponseError::RequestTimedOut.code(),
+        };
+        let topics = response.markers.get_mut(marker).map(|marker| &mut marker.topics);
+        let topic = topics.and_then(|topics| topics.get_mut(topic));
+        if let Some(answer) = topic.and_then(|topic| topic.partitions.get_mut(partition)) {
+            answer.error_code = code;
+        }
+    }
+    Reply::encode(&response, version)
+}
+
+struct Work<'a> {
+    context: &'a RequestContext,
+    image: &'a Image,
+    /// Nothing of the request is done: as Kafka fails where a marker is nobody's.
+    refusal: Option<ResponseError>,
+    answers: Vec<WritableTxnMarkerResult>,
+    waits: Vec<Wait>,
+}
+
+impl Work<'_> {
+    /// Writes one producer's marker into each partition that it names, once.
+    fn write(&mut self, marker: WritableTxnMarker) {
+        let result = if marker.transaction_result { TransactionResult::Commit } else { TransactionResult::Abort };
+        let words = EndTransactionMarker { result, coordinator_epoch: marker.coordinator_epoch };
+        let now_ms = self.context.broker.clock.wall_ms();
+        let batch = words.batch(marker.producer_id.0, marker.producer_epoch, now_ms);
+        let options = match version_of(&marker).bumps_epoch() {
+            true => AppendOptions::coordinator().epoch_bumped(),
+            false => AppendOptions::coordinator(),
+        };
+        let mut topics: Vec<WritableTxnMarkerTopicResult> = Vec::new();
+        let (mut places, mut written) = (HashMap::new(), HashSet::new());
+        // what names no partition is not answered
+        for topic in marker.topics.into_iter().filter(|topic| !topic.partition_indexes.is_empty()) {
+            let place = match places.entry(topic.name) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => {
+                    topics.push(WritableTxnMarkerTopicResult::default().with_name(copied(new.key())));
+                    *new.insert(topics.len() - 1)
+                }
+            };
+            let Some(told) = topics.get_mut(place) else { continue };
+            for index in topic.partition_indexes {
+                if !written.insert((place, index)) {
+                    continue;
+                }
+                let appended = self.append(&told.name, index, &batch, &options);
+                let code = appended.as_ref().map_or_else(|error| error.code(), |_| NONE);
+                if let Ok(written) = appended {
+                    let place = (self.answers.len(), place, told.partitions.len());
+                    self.waits.push(Wait { place, written });
+                }
+                let answer = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
+                told.partitions.push(answer.with_error_code(code));
+            }
+        }
+        if !topics.is_empty() {
+            let answer = WritableTxnMarkerResult::default().with_producer_id(marker.producer_id);
+            self.answers.push(answer.with_topics(topics));
+        }
+    }
+
+    fn append(
+        &self,
+        topic: &str,
+        index: i32,
+        batch: &Bytes,
+        options: &AppendOptions,
+    ) -> Result<Written, ResponseError> {
+        if let Some(refusal) = self.refusal {
+            return Err(refusal);
+        }
+        let broker = &self.context.broker;
+        if self.image.topic(topic).is_some_and(|topic| topic.is_read_only()) {
+            return Err(ResponseError::PolicyViolation);
+        }
+        let partition = partition_of(broker, self.image.topic(topic), index)?;
+        if topic == OFFSETS_TOPIC {
+            let ended = broker.groups.end_transaction(index, batch, options).map_err(of_groups)?;
+            return Ok(Box::pin(ended.map_err(of_groups)));
+        }
+        let append = partition.append(batch, options).map_err(|error| error.response_error())?;
+        Ok(Box::pin(append.done().map_ok(drop).map_err(|error| error.response_error())))
+    }
+}
+
+/// A coordinator of transactions knows no errors of groups: it looks for the partition's leader, and writes the marker again.
+fn of_groups(error: GroupError) -> ResponseError {
+    match error {
+        GroupError::NotCoordinator | GroupError::CoordinatorLoadInProgress | GroupError::CoordinatorNotAvailable => {
+            ResponseError::NotLeaderOrFollower
+        }
+        error => error.response_error(),
+    }
+}
+
+/// A slice would hold the whole frame until the answer leaves.
+fn copied(name: &TopicName) -> TopicName {
+    TopicName(StrBytes::from_string(name.to_string()))
+}
