@@ -104,11 +104,7 @@ fn each_rule_finds_what_it_forbids() {
         ("server/src/api/x.rs", "//! x\nuse crate::os::disk::SharedDisk;", "`api` must not import `os::disk`"),
         ("server/src/net/x.rs", "//! x\nuse crate::log::Log;", "`net` must not import `log`"),
         ("server/src/attic/x.rs", "//! x\nuse crate::os::clock;", "`attic` is not in the table"),
-        (
-            "server/src/api/x.rs",
-            "//! x\nuse tidemark_client::Producer;",
-            "the server must not import `tidemark_client::Producer`",
-        ),
+        ("server/src/api/x.rs", "//! x\nuse tidemark_client::Producer;", "must not import `tidemark_client`"),
         ("bridge-http/src/x.rs", "//! x\nuse tidemark_server::node;", "must not import `tidemark_server`"),
         ("client/record/src/x.rs", "//! x\nuse tidemark_client::wire;", "must not import `tidemark_client`"),
         ("server/src/log/x.rs", "//! x\nuse kafka_protocol::messages;", "`kafka_protocol` is confined"),
@@ -150,7 +146,7 @@ fn what_is_allowed_is_left_alone() {
             "//! x\n#![allow(x)]\n#[cfg(test)]\nmod tests;\npub(crate) mod a;\npub use a::{B, c::D};",
         ),
         ("server/src/raft/x.rs", "//! x\nuse openraft::Raft;\nuse super::super::log::Log;"),
-        ("server/src/api/x.rs", "//! x\nuse tidemark_client::wire::shape;\nuse tidemark_record::BatchHeader;"),
+        ("server/src/api/x.rs", "//! x\nuse tidemark_wire::shape;\nuse tidemark_record::BatchHeader;"),
         ("mirror/src/x.rs", "//! x\nuse tidemark_client::Producer;"),
         ("server/src/log/x.rs", &long_tests),
     ];
