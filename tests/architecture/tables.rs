@@ -79,10 +79,10 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
     ("client/wire", &[]),
-    ("client", &["tidemark-record", "tidemark-wire"]),
+    ("client", &["tidemark-properties", "tidemark-record", "tidemark-wire"]),
     ("server", &["tidemark-record", "tidemark-wire"]),
     ("bridge-http", &["tidemark-client", "tidemark-record"]),
-    ("mirror", &["tidemark-client", "tidemark-record"]),
+    ("mirror", &["tidemark-client", "tidemark-properties", "tidemark-record"]),
     ("tests", &["tidemark-client", "tidemark-record"]),
 ];
 
