@@ -78,7 +78,7 @@ pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
 pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
-    ("client/wire", &[]),
+    ("client/wire", &["tidemark-record"]),
     ("client", &["tidemark-properties", "tidemark-record", "tidemark-wire"]),
     ("server", &["tidemark-record", "tidemark-wire"]),
     ("bridge-http", &["tidemark-client", "tidemark-record"]),
