@@ -1,5 +1,4 @@
-//! What all requests share: the client, the one producer, bounds and counters. No other state: any bridge answers any
-//! request.
+//! The state that a handler works with: the client and producer of its principal, and the state of the whole bridge.
 
 use std::sync::Arc;
 
@@ -11,12 +10,19 @@ use crate::{BridgeConfig, MetricsPage, body::BodyRoom, metrics::Counters, room::
 /// What a request carries beside its value: key, headers and the batch's own bytes.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
 
+/// The bridge as one principal uses it. It dereferences to the [`Session`], and from there to the [`Shared`] state.
 #[derive(Clone)]
-pub(crate) struct Bridge(Arc<Shared>);
+pub(crate) struct Bridge(Arc<Session>);
 
-pub(crate) struct Shared {
+/// The state of one principal. Data that was read from the cluster may be cached here.
+pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
+    shared: Arc<Shared>,
+}
+
+/// The state of all principals. Data from the cluster must not be served from here, because that would bypass ACLs.
+pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
     pub(crate) bodies: BodyRoom,
     pub(crate) answers: Room,
@@ -33,6 +39,19 @@ impl Bridge {
         metrics_page: MetricsPage,
         stopping: watch::Receiver<bool>,
     ) -> Self {
+        let shared = Shared {
+            answers: Room::new(config.answers_bytes_max),
+            bodies: BodyRoom::new(config.body_bytes_max, config.bodies_bytes_max),
+            config,
+            counters: Counters::default(),
+            metrics_page,
+            stopping,
+        };
+        Self::with_client(Arc::new(shared), client)
+    }
+
+    fn with_client(shared: Arc<Shared>, client: Client) -> Self {
+        let config = &shared.config;
         let usual = ProducerConfig::default();
         let producing = ProducerConfig {
             request_bytes_max: config.body_bytes_max + RECORD_OVERHEAD_BYTES,
@@ -40,16 +59,7 @@ impl Bridge {
             delivery_timeout: config.delivery_timeout,
             ..usual
         };
-        Self(Arc::new(Shared {
-            producer: Producer::new(client.clone(), producing),
-            client,
-            answers: Room::new(config.answers_bytes_max),
-            bodies: BodyRoom::new(config.body_bytes_max, config.bodies_bytes_max),
-            config,
-            counters: Counters::default(),
-            metrics_page,
-            stopping,
-        }))
+        Self(Arc::new(Session { producer: Producer::new(client.clone(), producing), client, shared }))
     }
 }
 
@@ -62,9 +72,17 @@ impl Shared {
 }
 
 impl std::ops::Deref for Bridge {
+    type Target = Session;
+
+    fn deref(&self) -> &Session {
+        &self.0
+    }
+}
+
+impl std::ops::Deref for Session {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
-        &self.0
+        &self.shared
     }
 }

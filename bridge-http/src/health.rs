@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Extension, Json,
     extract::State,
-    http::{HeaderMap, HeaderValue, header::CONTENT_TYPE},
+    http::{HeaderMap, HeaderValue, Method, header::CONTENT_TYPE},
     response::IntoResponse,
 };
 use serde_json::{Value, json};
@@ -16,10 +16,29 @@ use crate::{
     coding,
     error::{Kind, Problem},
     proxy::Asked,
+    route::Route,
+    schema::{any, boolean, object, string, unsigned},
 };
 
 /// How long a broker may take to answer before the bridge is not ready.
 const READY_IN: Duration = Duration::from_secs(2);
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(Method::GET, "/", "getRoot", root)
+            .summary("Returns the name and version of the bridge, and links to its main routes.")
+            .response(200, "application/json", object(&[("name", string()), ("version", string()), ("links", any())])),
+        Route::new(Method::GET, "/healthy", "getHealth", healthy)
+            .summary("Succeeds while the process is running.")
+            .response(200, "application/json", object(&[("healthy", boolean())])),
+        Route::new(Method::GET, "/ready", "getReadiness", ready)
+            .summary("Succeeds while the bridge can serve requests.")
+            .response(200, "application/json", object(&[("ready", boolean()), ("brokers", unsigned())])),
+        Route::new(Method::GET, "/metrics", "getMetrics", metrics)
+            .summary("Returns the metrics of the process in the Prometheus text format.")
+            .response(200, "text/plain", string()),
+    ]
+}
 
 /// Name, version, and where to go on.
 pub(crate) async fn root(asked: Option<Extension<Arc<Asked>>>) -> Json<Value> {
@@ -27,11 +46,13 @@ pub(crate) async fn root(asked: Option<Extension<Arc<Asked>>>) -> Json<Value> {
     Json(json!({
         "name": "tidemark",
         "version": env!("CARGO_PKG_VERSION"),
+        "bridge_version": env!("CARGO_PKG_VERSION"),
         "links": {
             "streams": link("/v1/streams"),
             "produce": link("/v1/streams/{topic}/records"),
             "replay": link("/v1/streams/{topic}/partitions/{partition}/records"),
             "partition": link("/v1/streams/{topic}/partitions/{partition}"),
+            "openapi": link("/v1/openapi.json"),
             "healthy": link("/healthy"),
             "ready": link("/ready"),
             "metrics": link("/metrics"),

@@ -6,7 +6,7 @@ use axum::{
     body::Body,
     extract::{Path, Request, State},
     http::{
-        HeaderMap, HeaderName, HeaderValue, StatusCode,
+        HeaderMap, HeaderName, HeaderValue, Method, StatusCode,
         header::{CONTENT_TYPE, LOCATION},
     },
     response::{IntoResponse, Response},
@@ -30,11 +30,35 @@ use crate::{
     path, percent, preferences,
     proxy::Asked,
     query::Query,
+    route::Route,
+    schema::{any, bytes, integer, nullable, object, one_of, string, unsigned},
     timestamp,
 };
 
 /// The record header that keeps the request's Content-Type.
 const CONTENT_TYPE_HEADER: &str = "content-type";
+
+pub(crate) fn routes() -> Vec<Route> {
+    let position = object(&[
+        ("topic", string()),
+        ("partition", unsigned()),
+        ("offset", nullable(integer())),
+        ("timestamp", integer()),
+    ]);
+    vec![
+        Route::new(Method::POST, "/v1/streams/{topic}/records", "writeRecord", produce)
+            .summary("Writes one record.")
+            .query("partition", unsigned(), "The partition. By default, the key determines it.")
+            .header("Record-Key", string(), "The key, percent-encoded.")
+            .header("Record-Key-Base64", string(), "The key in Base64.")
+            .header("Record-Timestamp", string(), "Milliseconds since 1970, or RFC 3339.")
+            .header("Record-Tombstone", one_of(&["true"]), "Writes a null value.")
+            .body("application/json", any())
+            .body("application/octet-stream", bytes())
+            .response(201, "application/json", position)
+            .status(204, "The record is written, and the request had `Prefer: return=minimal`."),
+    ]
+}
 
 /// Writes one record and answers with its position.
 pub(crate) async fn produce(

@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 
 use axum::{
     extract::{Path, Request, State},
-    http::{HeaderMap, HeaderValue},
+    http::{HeaderMap, HeaderValue, Method},
     response::Response,
 };
 use tidemark_client::Fetched;
@@ -24,10 +24,42 @@ use crate::{
     preferences::Format,
     question::Question,
     room::{FREE_BYTES, Share},
+    route::Route,
+    schema::{any, array, bytes, object, one_of, string, unsigned},
+    topic_replay,
 };
 
 /// A broker that answers a waiting fetch early with nothing is not asked again before this.
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) fn routes() -> Vec<Route> {
+    let topic = Route::new(Method::GET, "/v1/streams/{topic}/records", "replayStream", topic_replay::replay)
+        .summary("Returns records of all partitions, oldest first.")
+        .query("cursor", string(), "Continues after an earlier response.");
+    let partition =
+        Route::new(Method::GET, "/v1/streams/{topic}/partitions/{partition}/records", "replayPartition", replay)
+            .summary("Returns records of one partition.");
+    vec![describe_replay(topic), describe_replay(partition)]
+}
+
+/// Adds the parameters and responses that both replay routes have.
+fn describe_replay(route: Route) -> Route {
+    route
+        .query("offset", string(), "Begins at an offset, at `earliest` or at `latest`.")
+        .query("timestamp", string(), "Begins at a time: milliseconds since 1970, or RFC 3339.")
+        .query("tail", unsigned(), "Begins this many offsets before the end.")
+        .query("limit", unsigned(), "The largest number of records.")
+        .query("max_bytes", unsigned(), "The largest response. The first record is always complete.")
+        .query("max_wait", unsigned(), "Milliseconds to wait for new records.")
+        .query("isolation", one_of(&["read_uncommitted", "read_committed"]), "The isolation level.")
+        .query("format", one_of(&["json", "text", "base64"]), "The encoding of keys and values in JSON.")
+        .header("Last-Event-ID", string(), "Continues an event stream after this event.")
+        .response(200, "application/json", object(&[("records", array(any()))]))
+        .response(200, "application/x-ndjson", string())
+        .response(200, "application/octet-stream", bytes())
+        .response(200, "text/event-stream", string())
+        .status(204, "No record arrived in time.")
+}
 
 /// Reads records of one partition.
 pub(crate) async fn replay(

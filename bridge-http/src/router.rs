@@ -1,34 +1,48 @@
-//! Which path is served by whom. Not here: connections.
+//! Collects the route table from the modules and builds the router from it. `server` handles connections.
 
-use axum::{Router, http::Method, routing::get};
+use axum::{
+    Router,
+    extract::{Request, State},
+    http::Method,
+    routing::{MethodFilter, on},
+};
 
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
-    health, produce, replay, streams, topic_replay,
+    route::Route,
 };
 
-/// All routes. Paths were judged before they come here.
+/// Returns the rows of all modules.
+pub(crate) fn table() -> Vec<Route> {
+    let modules = [
+        crate::health::routes(),
+        crate::openapi::routes(),
+        crate::streams::routes(),
+        crate::replay::routes(),
+        crate::produce::routes(),
+    ];
+    modules.into_iter().flatten().collect()
+}
+
+/// Builds the router. The server validates each path before it calls the router.
 pub(crate) fn router(bridge: Bridge) -> Router {
-    Router::new()
-        .route("/", get(health::root))
-        .route("/healthy", get(health::healthy))
-        .route("/ready", get(health::ready))
-        .route("/metrics", get(health::metrics))
-        .route("/v1/streams", get(streams::list))
-        .route("/v1/streams/{topic}", get(streams::topic))
-        .route("/v1/streams/{topic}/records", get(topic_replay::replay).post(produce::produce))
-        .route("/v1/streams/{topic}/partitions/{partition}", get(streams::partition))
-        .route("/v1/streams/{topic}/partitions/{partition}/records", get(replay::replay))
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(method_not_allowed)
-        .with_state(bridge)
+    let mut router = Router::new();
+    for Route { method, path, handler, .. } in table() {
+        // Only methods that HTTP does not define lack a filter.
+        let Ok(filter) = MethodFilter::try_from(method) else { continue };
+        router = router.route(path, on(filter, move |State(bridge), request: Request| handler(request, bridge)));
+    }
+    router.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed).with_state(bridge)
 }
 
 async fn unknown_path() -> Problem {
-    Problem::new(Kind::UnknownPath, "see / for what is served")
+    Problem::new(Kind::UnknownPath, "/v1/openapi.json lists all paths")
 }
 
 async fn method_not_allowed(method: Method) -> Problem {
-    Problem::new(Kind::MethodNotAllowed, format!("{method} is not served here; the allow header lists what is"))
+    Problem::new(
+        Kind::MethodNotAllowed,
+        format!("this path does not support {method}; the Allow header lists its methods"),
+    )
 }

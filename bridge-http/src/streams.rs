@@ -4,11 +4,44 @@
 use axum::{
     Json,
     extract::{Path, Request, State},
+    http::Method,
 };
 use serde_json::{Value, json};
 use tidemark_client::{ClientError, KafkaError, admin::OffsetSpec, error::Subject};
 
-use crate::{bridge::Bridge, error::Problem, path, query::Query};
+use crate::{
+    bridge::Bridge,
+    error::Problem,
+    path,
+    query::Query,
+    route::Route,
+    schema::{any, array, boolean, integer, nullable, object, string, unsigned},
+};
+
+pub(crate) fn routes() -> Vec<Route> {
+    let stream = object(&[("topic", string()), ("partitions", unsigned()), ("internal", boolean())]);
+    let replicas = object(&[
+        ("partition", unsigned()),
+        ("leader", nullable(integer())),
+        ("replicas", array(integer())),
+        ("isr", array(integer())),
+    ]);
+    let offsets = object(&[("earliest", integer()), ("latest", integer()), ("at?", any())]);
+    vec![
+        Route::new(Method::GET, "/v1/streams", "listStreams", list).summary("Lists all topics.").response(
+            200,
+            "application/json",
+            object(&[("streams", array(stream))]),
+        ),
+        Route::new(Method::GET, "/v1/streams/{topic}", "getStream", topic)
+            .summary("Returns the partitions of a topic.")
+            .response(200, "application/json", object(&[("topic", string()), ("partitions", array(replicas))])),
+        Route::new(Method::GET, "/v1/streams/{topic}/partitions/{partition}", "getStreamPartition", partition)
+            .summary("Returns the first and the next offset of a partition.")
+            .query("timestamp", string(), "Also returns the offset at this time.")
+            .response(200, "application/json", offsets),
+    ]
+}
 
 /// All topics, the cluster's own ones marked.
 pub(crate) async fn list(State(bridge): State<Bridge>, request: Request) -> Result<Json<Value>, Problem> {
