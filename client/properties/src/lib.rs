@@ -5,6 +5,7 @@
 //! backslashes. Not here: what a key means.
 
 mod escapes;
+pub mod jaas;
 mod lines;
 mod text;
 

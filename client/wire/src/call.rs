@@ -4,22 +4,25 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::{
     messages::{
-        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest, AlterPartitionReassignmentsRequest,
-        ApiVersionsRequest, ConsumerGroupDescribeRequest, CreatePartitionsRequest, CreateTopicsRequest,
-        DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest,
-        DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-        DescribeShareGroupOffsetsRequest, DescribeTransactionsRequest, ElectLeadersRequest, EndTxnRequest,
+        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest, AlterClientQuotasRequest,
+        AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
+        ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+        DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+        DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+        DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest, DescribeShareGroupOffsetsRequest,
+        DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest,
         FetchRequest, FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
         JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
         ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, RequestHeader, ShareGroupDescribeRequest,
-        SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest, WriteTxnMarkersRequest,
+        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, RequestHeader, SaslAuthenticateRequest,
+        SaslHandshakeRequest, ShareGroupDescribeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+        UnregisterBrokerRequest, WriteTxnMarkersRequest,
     },
     protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes},
 };
 
 use super::{
-    answer::{cluster, fetch, groups, offsets, produce, quorum, topics, transactions},
+    answer::{cluster, fetch, groups, offsets, produce, quorum, security, topics, transactions},
     frame::LENGTH_LEN,
     shape::{self, Shape, ShapeError},
 };
@@ -97,6 +100,15 @@ calls! {
     SyncGroupRequest, "SyncGroup", groups::SYNC_GROUP, throttles since 2;
     HeartbeatRequest, "Heartbeat", groups::HEARTBEAT, throttles since 2;
     LeaveGroupRequest, "LeaveGroup", groups::LEAVE_GROUP, throttles since 2;
+    SaslHandshakeRequest, "SaslHandshake", security::SASL_HANDSHAKE;
+    SaslAuthenticateRequest, "SaslAuthenticate", security::SASL_AUTHENTICATE;
+    DescribeAclsRequest, "DescribeAcls", security::DESCRIBE_ACLS, throttles since 1;
+    CreateAclsRequest, "CreateAcls", security::CREATE_ACLS, throttles since 1;
+    DeleteAclsRequest, "DeleteAcls", security::DELETE_ACLS, throttles since 1;
+    DescribeClientQuotasRequest, "DescribeClientQuotas", security::DESCRIBE_CLIENT_QUOTAS, throttles since 0;
+    AlterClientQuotasRequest, "AlterClientQuotas", security::ALTER_CLIENT_QUOTAS, throttles since 0;
+    DescribeUserScramCredentialsRequest, "DescribeUserScramCredentials", security::DESCRIBE_USER_SCRAM_CREDENTIALS, throttles since 0;
+    AlterUserScramCredentialsRequest, "AlterUserScramCredentials", security::ALTER_USER_SCRAM_CREDENTIALS, throttles since 0;
     ListTransactionsRequest, "ListTransactions", transactions::LIST_TRANSACTIONS, throttles since 0;
     DescribeTransactionsRequest, "DescribeTransactions", transactions::DESCRIBE_TRANSACTIONS, throttles since 0;
     DescribeProducersRequest, "DescribeProducers", transactions::DESCRIBE_PRODUCERS, throttles since 0;

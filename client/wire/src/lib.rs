@@ -12,6 +12,9 @@ pub mod follower_lag;
 pub mod frame;
 pub mod mirror;
 mod own_message;
+pub mod scram;
+mod secret;
 pub mod shape;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};
+pub use secret::Secret;

@@ -6,5 +6,6 @@ pub(super) mod groups;
 pub(super) mod offsets;
 pub(super) mod produce;
 pub(super) mod quorum;
+pub(super) mod security;
 pub(super) mod topics;
 pub(super) mod transactions;
