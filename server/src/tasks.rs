@@ -36,7 +36,7 @@ pub enum TaskKind {
     /// Talks to the controller.
     Membership,
     /// Starts and stops Raft groups.
-    Groups,
+    RaftGroups,
     /// Changes the members of groups that are led here.
     Reconcile,
     /// Finds new leaders for groups whose leader's broker is gone, and the first leader of one new group.
@@ -53,8 +53,6 @@ pub enum TaskKind {
     Confirm,
     /// Coordinates consumer groups: their deadlines, their log's leaders, their writes.
     Coordinator,
-    /// The HTTP bridge.
-    Bridge,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
     /// Waits for SIGTERM and Ctrl-C.

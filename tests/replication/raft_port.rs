@@ -1,6 +1,6 @@
 //! The R rows of docs/bad-input.md at the door of a real process: hostile bytes at a broker's port for other brokers. After each
 //! row a record is acknowledged by the one broker that is attacked and one other, over connections that were there before. R1 waits
-//! for TLS; R10 and R12 are the rooms' own (`raft::group::tests`).
+//! for TLS; R10 and R12 are the rooms' own (`raft::consensus::tests`).
 
 use std::{
     io::{Read, Write},

@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_server::{
-    node::recover::{Fate, Found, Group, RecoverError, Recovery},
+    node::recover::{Fate, Found, RaftGroupReport, RecoverError, Recovery},
     os::{
         disk::{RealDisk, SharedDisk},
         random::Random,
@@ -71,7 +71,7 @@ impl Recover {
         let disk: SharedDisk = Arc::new(RealDisk);
         let recovery = Recovery::open(&disk, &dirs, &Random::os()).map_err(failure)?;
         let mut out = output::stdout();
-        let groups: Vec<&Group> = std::iter::once(&recovery.metadata).chain(&recovery.partitions).collect();
+        let groups: Vec<&RaftGroupReport> = std::iter::once(&recovery.metadata).chain(&recovery.partitions).collect();
         if self.json {
             let shown = groups.iter().filter(|group| self.all || group.fate != Fate::Well);
             shown.map(|group| line(group)).try_for_each(|line| writeln!(out, "{line}"))?;
@@ -111,7 +111,7 @@ impl Recover {
         Ok(left.into_iter().map(|node| cluster.data(node.id)).collect())
     }
 
-    fn print(&self, out: &mut impl Write, recovery: &Recovery, groups: &[&Group]) -> std::io::Result<()> {
+    fn print(&self, out: &mut impl Write, recovery: &Recovery, groups: &[&RaftGroupReport]) -> std::io::Result<()> {
         let brokers = ids(&recovery.brokers());
         writeln!(out, "cluster {}, directories of brokers {brokers}", recovery.cluster_id())?;
         for dir in &recovery.empty {
@@ -193,11 +193,11 @@ fn failure(error: RecoverError) -> Failure {
     }
 }
 
-fn name(group: &Group) -> String {
+fn name(group: &RaftGroupReport) -> String {
     format!("{}-{}", group.topic, group.key.1)
 }
 
-fn outcome(group: &Group, found: Option<&Found>) -> &'static str {
+fn outcome(group: &RaftGroupReport, found: Option<&Found>) -> &'static str {
     match (group.fate, found) {
         (Fate::Gone, _) => "no log is left",
         (Fate::Well, _) => "stays",
@@ -207,7 +207,7 @@ fn outcome(group: &Group, found: Option<&Found>) -> &'static str {
 }
 
 /// A line for each log that is left; one for a group without any.
-fn rows_of(group: &Group) -> Vec<Vec<String>> {
+fn rows_of(group: &RaftGroupReport) -> Vec<Vec<String>> {
     let dash = || "-".to_owned();
     if group.found.is_empty() {
         let cells = [name(group), ids(&group.brokers), dash(), dash(), dash(), dash(), outcome(group, None).to_owned()];
@@ -228,7 +228,7 @@ fn rows_of(group: &Group) -> Vec<Vec<String>> {
     group.found.iter().map(row).collect()
 }
 
-fn line(group: &Group) -> Value {
+fn line(group: &RaftGroupReport) -> Value {
     let log = |found: &Found| {
         let remains = &found.remains;
         json!({

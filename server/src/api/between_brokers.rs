@@ -10,7 +10,7 @@ use kafka_protocol::{
 };
 
 use super::{
-    context::Broker,
+    context::BrokerServices,
     forwarded::{ForwardError, answer_forwarded},
 };
 
@@ -35,7 +35,7 @@ pub(super) fn frame<R: Request>(request: &R, version: i16) -> Result<Bytes, Stri
 /// # Errors
 /// There is no answer; the request may have been carried out all the same.
 pub(super) async fn ask<R: Request>(
-    broker: &Arc<Broker>,
+    broker: &Arc<BrokerServices>,
     to: i32,
     request: &R,
     version: i16,

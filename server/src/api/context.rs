@@ -15,7 +15,7 @@ use crate::{
 
 /// The broker's services, shared by all connections.
 #[derive(Debug)]
-pub struct Broker {
+pub struct BrokerServices {
     /// This broker's id.
     pub node_id: i32,
     /// Partitions with a replica here.
@@ -36,7 +36,7 @@ pub struct Broker {
     pub config: ApiConfig,
 }
 
-impl Broker {
+impl BrokerServices {
     /// `transaction.partition.verification.enable`, as it was at the start or changed since.
     pub fn verifies_transactions(&self) -> bool {
         let image = self.controller.image();
@@ -111,7 +111,7 @@ impl ConnectionInfo {
 #[derive(Debug, Clone)]
 pub struct RequestContext {
     /// The broker's services.
-    pub broker: Arc<Broker>,
+    pub broker: Arc<BrokerServices>,
     /// The connection it came on.
     pub connection: Arc<ConnectionInfo>,
     /// API version.
@@ -119,5 +119,5 @@ pub struct RequestContext {
     /// As the request's header says; may be null.
     pub client_id: Option<StrBytes>,
     /// The broker that the client asked: another one where it forwarded the request.
-    pub asked_at: i32,
+    pub received_by: i32,
 }

@@ -38,7 +38,7 @@ use super::{
         },
         Resource::{Cluster, Group, Topic, TransactionalId},
     },
-    context::{Broker, ConnectionInfo, RequestContext},
+    context::{BrokerServices, ConnectionInfo, RequestContext},
     forwarded::{ToController, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
@@ -475,7 +475,7 @@ pub struct Dispatched {
 /// Takes frames to handlers. Shared by all connections.
 #[derive(Debug)]
 pub struct Dispatcher {
-    broker: Arc<Broker>,
+    broker: Arc<BrokerServices>,
     metrics: Vec<ApiMetrics>,
 }
 
@@ -487,7 +487,7 @@ struct ApiMetrics {
 
 impl Dispatcher {
     /// For this broker; its metrics are named in `registry`.
-    pub fn new(broker: Arc<Broker>, registry: &Registry) -> Self {
+    pub fn new(broker: Arc<BrokerServices>, registry: &Registry) -> Self {
         let metrics = APIS.iter().map(|api| {
             let labels = [("api", api.name)];
             ApiMetrics {
@@ -520,7 +520,7 @@ impl Dispatcher {
             connection: connection.clone(),
             version,
             client_id,
-            asked_at: self.broker.node_id,
+            received_by: self.broker.node_id,
         };
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16

@@ -151,7 +151,7 @@ impl Cache {
     }
 
     /// Makes room for a session; false if there is none to be had.
-    fn has_room(&mut self, partitions: usize, now: Instant) -> bool {
+    fn has_capacity(&mut self, partitions: usize, now: Instant) -> bool {
         if partitions > PARTITIONS_MAX {
             return false;
         }
@@ -251,7 +251,7 @@ impl FetchSessions {
     /// The new session's id, or 0 if there is no room for one.
     fn create(&self, wanted: Vec<Wanted>, told: &[Told], by_id: bool, now: Instant) -> i32 {
         let mut cache = self.cache();
-        if !cache.has_room(wanted.len(), now) {
+        if !cache.has_capacity(wanted.len(), now) {
             return NO_SESSION;
         }
         let mut session = Session { epoch: next_epoch(INITIAL_EPOCH), by_id, ..Session::default() };

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     between_brokers,
-    context::{Broker, ConnectionInfo, RequestContext},
+    context::{BrokerServices, ConnectionInfo, RequestContext},
     dispatch::{Api, Judged},
     forward::{Forward, ForwardError},
     reply::{Handling, Part, Reply},
@@ -98,7 +98,7 @@ impl ToController {
 ///
 /// # Errors
 /// This broker is not the controller, or takes no such request. Nothing was done.
-pub async fn answer_forwarded(broker: &Arc<Broker>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
+pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
     let refused = |why: String| ForwardError::Refused(why);
     let judged = Judged::of(frame).map_err(|refusal| refused(refusal.to_string()))?;
     let is_asked = between_brokers::ASKED.contains(&judged.api.key);
@@ -117,7 +117,7 @@ pub async fn answer_forwarded(broker: &Arc<Broker>, from: i32, frame: Bytes) -> 
         connection: Arc::new(connection),
         version: judged.version,
         client_id: judged.client_id,
-        asked_at: from,
+        received_by: from,
     };
     let reply = judged.api.handle(&context, judged.body).map_err(refused)?.reply().await.map_err(refused)?;
     if reply.not_controller {

@@ -1,7 +1,7 @@
 //! Kafka's own topics, which clients see and must not write: which they are, and how they are made when first needed. Not
 //! here: what is written there.
 
-use super::context::Broker;
+use super::context::BrokerServices;
 use crate::{
     controller::NewTopic, coordinator::partition_for, group::OFFSETS_TOPIC, metadata::Image, txn::TRANSACTIONS_TOPIC,
 };
@@ -39,7 +39,7 @@ pub(super) fn is_internal(name: &str) -> bool {
 /// The partition of one of them whose leader coordinates a group or a transactional id. Coordinators know it: one that runs keeps to the
 /// count of partitions that it began with, however the topic grows. As in Kafka, a topic that is still to be made will have as many as
 /// it is to have.
-pub(super) fn coordinated_by(broker: &Broker, topic: &str, key: &str) -> i32 {
+pub(super) fn coordinated_by(broker: &BrokerServices, topic: &str, key: &str) -> i32 {
     let (known, planned) = match topic {
         OFFSETS_TOPIC => (broker.groups.partition_for(key), &broker.config.offsets_topic),
         _ => (broker.transactions.partition_for(key), &broker.config.transactions_topic),
@@ -52,7 +52,7 @@ pub(super) fn coordinated_by(broker: &Broker, topic: &str, key: &str) -> i32 {
 }
 
 /// A topic that a client needs and nobody has described: with the broker's defaults, or as Kafka makes its own.
-pub(super) fn automatic(broker: &Broker, name: &str) -> NewTopic {
+pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
     let topic = match name {
         OFFSETS_TOPIC => &broker.config.offsets_topic,
         TRANSACTIONS_TOPIC => &broker.config.transactions_topic,
@@ -79,7 +79,7 @@ pub(super) fn automatic(broker: &Broker, name: &str) -> NewTopic {
 }
 
 /// Brokers that are down count, and so do voters that were never up: a factor is for life.
-fn replicas(broker: &Broker, image: &Image) -> i16 {
+fn replicas(broker: &BrokerServices, image: &Image) -> i16 {
     let brokers = image.brokers().len().max(broker.controller.quorum().voters.len());
     brokers.clamp(1, REPLICAS_MAX) as i16
 }

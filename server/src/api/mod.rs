@@ -40,7 +40,7 @@ mod until_led;
 pub(crate) mod tests;
 
 pub use access::{Access, Operation, Resource};
-pub use context::{ApiConfig, Broker, ConnectionInfo, RequestContext};
+pub use context::{ApiConfig, BrokerServices, ConnectionInfo, RequestContext};
 pub use dispatch::{Dispatched, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;
 pub use forward::{Forward, ForwardError, Forwarding};

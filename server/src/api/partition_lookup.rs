@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kafka_protocol::{error::ResponseError, messages::BrokerId};
 
 use super::{
-    context::Broker,
+    context::BrokerServices,
     topic::{Leader, describe},
 };
 use crate::{
@@ -23,7 +23,7 @@ const NO_LEADER: BrokerId = BrokerId(-1);
 /// # Errors
 /// UNKNOWN_TOPIC_OR_PARTITION (3) if the image has no such partition, NOT_LEADER_OR_FOLLOWER (6) if it is not here.
 pub(super) fn partition_of(
-    broker: &Broker,
+    broker: &BrokerServices,
     topic: Option<&Arc<Topic>>,
     partition: i32,
 ) -> Result<Arc<Partition>, ResponseError> {
@@ -35,7 +35,7 @@ pub(super) fn partition_of(
 }
 
 /// Who leads the partition, for a client that asked in the wrong place or epoch (KIP-951); -1 for what is not known.
-pub(super) fn leader_of(broker: &Broker, topic: Option<&Arc<Topic>>, partition: i32) -> Leader {
+pub(super) fn leader_of(broker: &BrokerServices, topic: Option<&Arc<Topic>>, partition: i32) -> Leader {
     let unknown = Leader { id: NO_LEADER, epoch: NO_EPOCH };
     let Some((topic, info)) = topic.and_then(|topic| Some((topic, topic.partition(partition)?))) else {
         return unknown;

@@ -42,11 +42,11 @@ pub(super) fn check_logger_owner(context: &RequestContext, name: &str) -> Result
     let refuse = |message: String| Err(ResourceError { code: ResponseError::InvalidRequest.code(), message });
     let here = context.broker.node_id;
     match name.parse::<i32>() {
-        Ok(id) if id == here && context.asked_at == here => Ok(()),
-        Ok(id) if id == context.asked_at => {
+        Ok(id) if id == here && context.received_by == here => Ok(()),
+        Ok(id) if id == context.received_by => {
             refuse(format!("Change the loggers of broker {id} in a request that changes nothing else."))
         }
-        Ok(id) => refuse(format!("Unexpected node id. Expected {}, but received {id}", context.asked_at)),
+        Ok(id) => refuse(format!("Unexpected node id. Expected {}, but received {id}", context.received_by)),
         Err(_) => refuse(format!("Node id must be an integer, but it is: {name}")),
     }
 }

@@ -77,14 +77,19 @@ impl ImageListener for Follow {
 }
 
 /// Broker 1 of cluster `test-cluster`, alone, registered at registered.test:1.
-pub(crate) async fn broker(config: ApiConfig) -> Broker {
+pub(crate) async fn broker(config: ApiConfig) -> BrokerServices {
     let broker = broker_over(1, Memory::default(), config, |controller| controller);
     broker.controller.register_broker("test-cluster", "registered.test", 1, Some("r1")).await.unwrap();
     broker
 }
 
 /// A broker over a metadata log, with its controller made as it shall be.
-fn broker_over(node_id: i32, log: Memory, config: ApiConfig, made: impl FnOnce(Controller) -> Controller) -> Broker {
+fn broker_over(
+    node_id: i32,
+    log: Memory,
+    config: ApiConfig,
+    made: impl FnOnce(Controller) -> Controller,
+) -> BrokerServices {
     let (disk, random, clock) = (Arc::new(SimDisk::new()), Random::seeded(7), Clock::manual(1_000_000));
     let config_of_storage = StorageConfig::new(PathBuf::from("/data"), node_id);
     // a second start, so that there is an epoch before the leader's own
@@ -120,7 +125,17 @@ fn broker_over(node_id: i32, log: Memory, config: ApiConfig, made: impl FnOnce(C
     let groups = GroupCoordinator::new(GroupConfig::default(), partitions.clone(), clock.clone(), random.clone());
     let transactions = TxnCoordinator::new(TxnConfig::default(), partitions.clone(), clock.clone());
     let fetch_sessions = FetchSessions::new(random);
-    Broker { node_id, partitions, controller, groups, transactions, forward: None, fetch_sessions, clock, config }
+    BrokerServices {
+        node_id,
+        partitions,
+        controller,
+        groups,
+        transactions,
+        forward: None,
+        fetch_sessions,
+        clock,
+        config,
+    }
 }
 
 /// A dispatcher, and a connection that came in by listener.test:9.
@@ -138,7 +153,7 @@ impl Client {
         Self::of(Arc::new(broker(config).await))
     }
 
-    pub(crate) fn of(broker: Arc<Broker>) -> Self {
+    pub(crate) fn of(broker: Arc<BrokerServices>) -> Self {
         Self { dispatcher: Dispatcher::new(broker, &Registry::new()), connection: Arc::new(connection_info()) }
     }
 

@@ -4,7 +4,7 @@ use kafka_protocol::{error::ResponseError, messages::BrokerId, protocol::StrByte
 use uuid::Uuid;
 
 use super::{
-    context::{Broker, RequestContext},
+    context::{BrokerServices, RequestContext},
     error_code::NONE,
 };
 use crate::metadata::{self, Image, PartitionInfo};
@@ -66,7 +66,7 @@ impl Described {
 /// What is known of a partition: from this broker's own replica where it is the only one, else as its leader reported it, or as
 /// its group here knows it where that is newer.
 pub(super) fn describe(
-    broker: &Broker,
+    broker: &BrokerServices,
     image: &Image,
     (topic_id, index): (Uuid, i32),
     info: &PartitionInfo,

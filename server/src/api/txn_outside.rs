@@ -19,8 +19,8 @@ use kafka_protocol::{
 };
 
 use super::{
-    between_brokers::ask, context::Broker, error_code::NONE, handlers::write_txn_markers, partition_lookup::leader_of,
-    topic::text,
+    between_brokers::ask, context::BrokerServices, error_code::NONE, handlers::write_txn_markers,
+    partition_lookup::leader_of, topic::text,
 };
 use crate::{
     controller::{ControllerError, ProposeError},
@@ -31,11 +31,11 @@ const VERSION: i16 = 1;
 
 /// Over the broker's services; without them nothing is done any more.
 #[derive(Debug)]
-pub struct TxnOutside(Weak<Broker>);
+pub struct TxnOutside(Weak<BrokerServices>);
 
 impl TxnOutside {
     /// Of a broker.
-    pub fn new(broker: &Arc<Broker>) -> Arc<Self> {
+    pub fn new(broker: &Arc<BrokerServices>) -> Arc<Self> {
         Arc::new(Self(Arc::downgrade(broker)))
     }
 }
@@ -76,7 +76,11 @@ impl Outside for TxnOutside {
 }
 
 /// By the broker that leads them. Where nobody does, another time.
-fn sort(broker: &Broker, partitions: TopicPartitions, left: &mut MarkersLeft) -> BTreeMap<i32, TopicPartitions> {
+fn sort(
+    broker: &BrokerServices,
+    partitions: TopicPartitions,
+    left: &mut MarkersLeft,
+) -> BTreeMap<i32, TopicPartitions> {
     let image = broker.controller.image();
     let mut by_leader: BTreeMap<i32, TopicPartitions> = BTreeMap::new();
     for (name, of_topic) in partitions {
@@ -97,7 +101,7 @@ fn sort(broker: &Broker, partitions: TopicPartitions, left: &mut MarkersLeft) ->
 
 /// Has one broker write a marker. Gives the partitions that do not have it yet.
 async fn write(
-    broker: &Arc<Broker>,
+    broker: &Arc<BrokerServices>,
     leader: i32,
     marker: &Marker,
     mut partitions: TopicPartitions,

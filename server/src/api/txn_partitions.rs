@@ -13,7 +13,8 @@ use kafka_protocol::{
 use tokio::time::Instant;
 
 use super::{
-    between_brokers::ask, context::Broker, internal_topic::coordinated_by, partition_lookup::leader_of, topic::text,
+    between_brokers::ask, context::BrokerServices, internal_topic::coordinated_by, partition_lookup::leader_of,
+    topic::text,
 };
 use crate::{
     group::OFFSETS_TOPIC,
@@ -64,7 +65,11 @@ pub(super) type Refused = Vec<(String, i32, ResponseError)>;
 
 /// Asks the transaction's coordinator, wherever it is, whether the partitions belong to the transaction; those of clients that leave
 /// it to brokers are added.
-pub(super) async fn verify_or_add(broker: &Arc<Broker>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
+pub(super) async fn verify_or_add(
+    broker: &Arc<BrokerServices>,
+    writer: &Writer,
+    partitions: &TopicPartitions,
+) -> Refused {
     let deadline = Instant::now() + ENDS_WITHIN;
     let mut pause = RETRY.0;
     loop {
@@ -78,7 +83,7 @@ pub(super) async fn verify_or_add(broker: &Arc<Broker>, writer: &Writer, partiti
     }
 }
 
-async fn asked(broker: &Arc<Broker>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
+async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
     let all = |error: ResponseError| -> Refused {
         let of_topic = |(topic, of_topic): (&String, &std::collections::BTreeSet<i32>)| {
             of_topic.iter().map(|index| (topic.clone(), *index, error)).collect::<Vec<_>>()
@@ -128,7 +133,7 @@ fn told(error: ResponseError, spoken: Spoken) -> ResponseError {
     }
 }
 
-fn coordinator(broker: &Broker, transactional_id: &str) -> Option<i32> {
+fn coordinator(broker: &BrokerServices, transactional_id: &str) -> Option<i32> {
     let image = broker.controller.image();
     let topic = image.topic(TRANSACTIONS_TOPIC)?;
     let partition = coordinated_by(broker, TRANSACTIONS_TOPIC, transactional_id);
@@ -136,6 +141,6 @@ fn coordinator(broker: &Broker, transactional_id: &str) -> Option<i32> {
 }
 
 /// Where a group's offsets are, as a partition of a transaction.
-pub(super) fn offsets_partition(broker: &Broker, group_id: &str) -> TopicPartitions {
+pub(super) fn offsets_partition(broker: &BrokerServices, group_id: &str) -> TopicPartitions {
     TopicPartitions::from([(OFFSETS_TOPIC.to_owned(), [coordinated_by(broker, OFFSETS_TOPIC, group_id)].into())])
 }

@@ -53,9 +53,9 @@ impl Unacknowledged {
             first.clear();
         }
         let first = first.entry(batch.key).or_insert(batch.base_sequence);
-        let is_behind = batch.base_sequence > *first;
+        let follows_unacknowledged = batch.base_sequence > *first;
         *first = batch.base_sequence.min(*first);
-        is_behind
+        follows_unacknowledged
     }
 
     /// It is acknowledged, and then the log knows its producer; or it is not, and then it comes again or never.

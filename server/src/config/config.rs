@@ -86,19 +86,19 @@ impl Config {
     /// The first value that does not fit.
     pub fn resolve(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::check(properties)?;
-        let node_id: i32 = settings.number("node.id", Some("broker.id"), 1)?;
+        let node_id: i32 = settings.kafka_value("node.id", Some("broker.id"), 1)?;
         let net = connections::config(&settings)?;
         let mut storage = StorageConfig::new(settings.data_dir()?, node_id);
-        storage.reserve_bytes = settings.own("tidemark.disk.reserve.bytes")?;
-        storage.checkpoint_bytes = settings.own("tidemark.checkpoint.bytes")?;
-        storage.scrub_interval = Duration::from_millis(settings.own("tidemark.scrub.interval.ms")?);
-        let plaintext: bool = settings.own("tidemark.allow.plaintext")?;
+        storage.reserve_bytes = settings.tidemark_value("tidemark.disk.reserve.bytes")?;
+        storage.checkpoint_bytes = settings.tidemark_value("tidemark.checkpoint.bytes")?;
+        storage.scrub_interval = Duration::from_millis(settings.tidemark_value("tidemark.scrub.interval.ms")?);
+        let plaintext: bool = settings.tidemark_value("tidemark.allow.plaintext")?;
         let cluster = ClusterConfig::resolve(&settings, node_id, plaintext)?;
         let broker_defaults = settings.broker_defaults(node_id, in_force(node_id, &net, cluster.as_ref()));
         storage.lone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
         let http = settings.first(&["tidemark.http.listener"]).unwrap_or("127.0.0.1:8080");
         let metadata_snapshot_bytes =
-            settings.number("metadata.log.max.record.bytes.between.snapshots", None, SNAPSHOT_BYTES)?;
+            settings.kafka_value("metadata.log.max.record.bytes.between.snapshots", None, SNAPSHOT_BYTES)?;
         Ok(Self {
             kafka_listener: settings.listener("listeners", "127.0.0.1:9092", plaintext)?,
             http_listener: match http {
@@ -111,21 +111,21 @@ impl Config {
             storage,
             partitions: PartitionsConfig {
                 node_id,
-                retention_check_interval_ms: settings.number("log.retention.check.interval.ms", None, 300_000)?,
+                retention_check_interval_ms: settings.kafka_value("log.retention.check.interval.ms", None, 300_000)?,
                 metadata_segment_bytes: metadata_snapshot_bytes / SEGMENTS_PER_SNAPSHOT,
-                replica_lag_ms_max: settings.number("replica.lag.time.max.ms", None, 30_000)?,
+                replica_lag_ms_max: settings.kafka_value("replica.lag.time.max.ms", None, 30_000)?,
                 cleaner: settings.cleaner()?,
-                producer_id_expiration_ms: settings.number("producer.id.expiration.ms", None, 86_400_000)?,
+                producer_id_expiration_ms: settings.kafka_value("producer.id.expiration.ms", None, 86_400_000)?,
                 broker_defaults: broker_defaults.clone(),
             },
             controller: ControllerConfig {
                 node_id,
-                default_partitions: settings.number("num.partitions", None, 1)?,
-                default_replication_factor: settings.number("default.replication.factor", None, 1)?,
-                partitions_max: settings.own("tidemark.partitions.max")?,
-                replicas_per_broker_max: settings.own("tidemark.replicas.per.broker.max")?,
+                default_partitions: settings.kafka_value("num.partitions", None, 1)?,
+                default_replication_factor: settings.kafka_value("default.replication.factor", None, 1)?,
+                partitions_max: settings.tidemark_value("tidemark.partitions.max")?,
+                replicas_per_broker_max: settings.tidemark_value("tidemark.replicas.per.broker.max")?,
                 broker_defaults,
-                session_timeout_ms: settings.number("broker.session.timeout.ms", None, SESSION_TIMEOUT_MS)?,
+                session_timeout_ms: settings.kafka_value("broker.session.timeout.ms", None, SESSION_TIMEOUT_MS)?,
                 balance_interval_ms: settings.balance_interval_ms()?,
                 snapshot_bytes: metadata_snapshot_bytes,
             },
@@ -161,10 +161,10 @@ fn in_force(node_id: i32, net: &NetConfig, cluster: Option<&ClusterConfig>) -> B
 
 fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
     Ok(ApiConfig {
-        auto_create_topics: settings.number("auto.create.topics.enable", None, true)?,
-        delete_topics: settings.number("delete.topic.enable", None, true)?,
-        verify_transactions: settings.number("transaction.partition.verification.enable", None, true)?,
-        described_partitions_max: settings.number("max.request.partition.size.limit", None, 2000)?,
+        auto_create_topics: settings.kafka_value("auto.create.topics.enable", None, true)?,
+        delete_topics: settings.kafka_value("delete.topic.enable", None, true)?,
+        verify_transactions: settings.kafka_value("transaction.partition.verification.enable", None, true)?,
+        described_partitions_max: settings.kafka_value("max.request.partition.size.limit", None, 2000)?,
         rack_aware: settings.rack_aware()?,
         offsets_topic: groups::internal_topic(settings, "offsets.topic")?,
         transactions_topic: groups::internal_topic(settings, "transaction.state.log")?,

@@ -17,18 +17,18 @@ const REQUEST_BYTES_MAX_MIN: usize = 16 << 20;
 pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
     let default = NetConfig::default();
     let memory_bytes_max =
-        settings.number("tidemark.request.memory.bytes", None, request_memory_bytes(memory::total_bytes()))?;
+        settings.kafka_value("tidemark.request.memory.bytes", None, request_memory_bytes(memory::total_bytes()))?;
     let request_bytes_max = (memory_bytes_max / 4).clamp(REQUEST_BYTES_MAX_MIN, default.request_bytes_max);
     let overrides = settings.first(&["max.connections.per.ip.overrides"]);
     Ok(NetConfig {
-        request_bytes_max: settings.number("socket.request.max.bytes", None, request_bytes_max)?,
+        request_bytes_max: settings.kafka_value("socket.request.max.bytes", None, request_bytes_max)?,
         memory_bytes_max,
-        connections_max: settings.number("max.connections", None, default.connections_max)?,
-        connections_per_ip_max: settings.number("max.connections.per.ip", None, default.connections_per_ip_max)?,
+        connections_max: settings.kafka_value("max.connections", None, default.connections_max)?,
+        connections_per_ip_max: settings.kafka_value("max.connections.per.ip", None, default.connections_per_ip_max)?,
         connections_per_ip_overrides: overrides.map_or(default.connections_per_ip_overrides, str::to_owned),
-        connections_per_s: settings.number("max.connection.creation.rate", None, default.connections_per_s)?,
-        connections_per_ip_per_s: settings.own("tidemark.connections.per.ip.per.second")?,
-        idle_max: Duration::from_millis(settings.number("connections.max.idle.ms", None, 600_000)?),
+        connections_per_s: settings.kafka_value("max.connection.creation.rate", None, default.connections_per_s)?,
+        connections_per_ip_per_s: settings.tidemark_value("tidemark.connections.per.ip.per.second")?,
+        idle_max: Duration::from_millis(settings.kafka_value("connections.max.idle.ms", None, 600_000)?),
         ..default
     })
 }

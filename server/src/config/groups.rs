@@ -14,37 +14,37 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
     let default = GroupConfig::default();
     let minutes = default.offsets_retention_ms / MINUTE_MS;
     let config = GroupConfig {
-        session_timeout_min_ms: settings.number(
+        session_timeout_min_ms: settings.kafka_value(
             "group.min.session.timeout.ms",
             None,
             default.session_timeout_min_ms,
         )?,
-        session_timeout_max_ms: settings.number(
+        session_timeout_max_ms: settings.kafka_value(
             "group.max.session.timeout.ms",
             None,
             default.session_timeout_max_ms,
         )?,
-        initial_rebalance_delay_ms: settings.number(
+        initial_rebalance_delay_ms: settings.kafka_value(
             "group.initial.rebalance.delay.ms",
             None,
             default.initial_rebalance_delay_ms,
         )?,
         group_size_max: at_least_one(settings, "group.max.size", default.group_size_max)?,
-        offset_metadata_bytes_max: settings.number(
+        offset_metadata_bytes_max: settings.kafka_value(
             "offset.metadata.max.bytes",
             None,
             default.offset_metadata_bytes_max,
         )?,
         offsets_retention_ms: MINUTE_MS
             * i64::from(at_least_one(settings, "offsets.retention.minutes", minutes as i32)?),
-        retention_check_interval_ms: settings.number(
+        retention_check_interval_ms: settings.kafka_value(
             "offsets.retention.check.interval.ms",
             None,
             default.retention_check_interval_ms,
         )?,
-        commit_timeout_ms: settings.number("offsets.commit.timeout.ms", None, default.commit_timeout_ms)?,
-        load_buffer_bytes: settings.number("offsets.load.buffer.size", None, default.load_buffer_bytes)?,
-        batch_bytes_max: settings.number("message.max.bytes", None, default.batch_bytes_max)?,
+        commit_timeout_ms: settings.kafka_value("offsets.commit.timeout.ms", None, default.commit_timeout_ms)?,
+        load_buffer_bytes: settings.kafka_value("offsets.load.buffer.size", None, default.load_buffer_bytes)?,
+        batch_bytes_max: settings.kafka_value("message.max.bytes", None, default.batch_bytes_max)?,
         consumer: consumer(settings)?,
     };
     if config.session_timeout_min_ms > config.session_timeout_max_ms {
@@ -80,7 +80,7 @@ fn list(text: &str) -> Vec<&str> {
 
 /// `group.consumer.`, what stands before each name, and the name.
 fn times(settings: &Settings<'_>, before: &str, default: ConsumerTimes) -> Result<ConsumerTimes, ConfigError> {
-    let time = |name: &str, default| settings.number(&format!("group.consumer.{before}{name}"), None, default);
+    let time = |name: &str, default| settings.kafka_value(&format!("group.consumer.{before}{name}"), None, default);
     Ok(ConsumerTimes {
         session_timeout_ms: time("session.timeout.ms", default.session_timeout_ms)?,
         heartbeat_interval_ms: time("heartbeat.interval.ms", default.heartbeat_interval_ms)?,
@@ -150,7 +150,7 @@ pub(super) fn internal_topic(settings: &Settings<'_>, prefix: &str) -> Result<In
 }
 
 pub(super) fn at_least_one(settings: &Settings<'_>, key: &str, default: i32) -> Result<i32, ConfigError> {
-    match settings.number(key, None, default)? {
+    match settings.kafka_value(key, None, default)? {
         value if value < 1 => {
             Err(ConfigError::not_allowed(key, &value.to_string(), &format!("a whole number from 1 to {}", i32::MAX)))
         }

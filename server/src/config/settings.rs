@@ -79,29 +79,30 @@ impl<'a> Settings<'a> {
     }
 
     /// A number or a boolean, under its own key or else under an older one.
-    pub fn number<T: Typed>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
+    pub fn kafka_value<T: Typed>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
         let key = if self.first(&[key]).is_some() { key } else { other.unwrap_or(key) };
         self.first(&[key]).map_or(Ok(default), |text| typed(key, text))
     }
 
-    pub fn own<T: Typed>(&self, key: &str) -> Result<T, ConfigError> {
+    pub fn tidemark_value<T: Typed>(&self, key: &str) -> Result<T, ConfigError> {
         let default = OWN_KEYS.iter().find(|(name, _)| *name == key).map_or("", |(_, default)| *default);
         typed(key, self.first(&[key]).unwrap_or(default))
     }
 
     pub fn balance_interval_ms(&self) -> Result<Option<i64>, ConfigError> {
-        let on: bool = self.number("auto.leader.rebalance.enable", None, true)?;
-        let seconds: i64 = self.number("leader.imbalance.check.interval.seconds", None, BALANCE_INTERVAL_MS / 1000)?;
+        let on: bool = self.kafka_value("auto.leader.rebalance.enable", None, true)?;
+        let seconds: i64 =
+            self.kafka_value("leader.imbalance.check.interval.seconds", None, BALANCE_INTERVAL_MS / 1000)?;
         Ok(on.then(|| seconds.max(1).saturating_mul(1000)))
     }
 
     pub fn cleaner(&self) -> Result<CleanerConfig, ConfigError> {
         let usual = CleanerConfig::default();
         Ok(CleanerConfig {
-            enabled: self.number("log.cleaner.enable", None, usual.enabled)?,
-            backoff_ms: self.number("log.cleaner.backoff.ms", None, usual.backoff_ms)?,
-            map_bytes: self.number("log.cleaner.dedupe.buffer.size", None, usual.map_bytes)?,
-            bytes_per_second: self.number("log.cleaner.io.max.bytes.per.second", None, usual.bytes_per_second)?,
+            enabled: self.kafka_value("log.cleaner.enable", None, usual.enabled)?,
+            backoff_ms: self.kafka_value("log.cleaner.backoff.ms", None, usual.backoff_ms)?,
+            map_bytes: self.kafka_value("log.cleaner.dedupe.buffer.size", None, usual.map_bytes)?,
+            bytes_per_second: self.kafka_value("log.cleaner.io.max.bytes.per.second", None, usual.bytes_per_second)?,
         })
     }
 

@@ -26,13 +26,13 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<TxnConfig, ConfigError> 
             "transaction.remove.expired.transaction.cleanup.interval.ms",
             default.expiry_interval_ms,
         )?,
-        batch_bytes_max: settings.number("message.max.bytes", None, default.batch_bytes_max)?,
-        load_buffer_bytes: settings.number(
+        batch_bytes_max: settings.kafka_value("message.max.bytes", None, default.batch_bytes_max)?,
+        load_buffer_bytes: settings.kafka_value(
             "transaction.state.log.load.buffer.size",
             None,
             default.load_buffer_bytes,
         )?,
-        commit_timeout_ms: settings.number("request.timeout.ms", None, default.commit_timeout_ms)?,
+        commit_timeout_ms: settings.kafka_value("request.timeout.ms", None, default.commit_timeout_ms)?,
         shard_bytes_max: default.shard_bytes_max,
     })
 }

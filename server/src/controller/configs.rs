@@ -129,7 +129,7 @@ pub fn owner_keys(owner: &ConfigOwner) -> &'static [TopicKey] {
 
 impl Resource {
     /// Its own settings, if it is there.
-    fn own(&self, image: &Image, asked_at: i32) -> Result<BTreeMap<String, String>, ControllerError> {
+    fn own(&self, image: &Image, received_by: i32) -> Result<BTreeMap<String, String>, ControllerError> {
         match self {
             Self::Topic(name) if name.is_empty() => {
                 Err(InvalidRequest("Default topic resources are not allowed.".into()))
@@ -139,8 +139,8 @@ impl Resource {
                 let topic = image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.clone()))?;
                 Ok(topic.configs.clone())
             }
-            Self::Broker(Some(id)) if *id != asked_at => {
-                Err(InvalidRequest(format!("Unexpected broker id, expected {asked_at}, but received {id}")))
+            Self::Broker(Some(id)) if *id != received_by => {
+                Err(InvalidRequest(format!("Unexpected broker id, expected {received_by}, but received {id}")))
             }
             Self::Broker(id) => Ok(image.broker_configs(id.unwrap_or(-1)).cloned().unwrap_or_default()),
             Self::Owner(owner) if owner.name().is_empty() => {
@@ -204,11 +204,11 @@ impl Controller {
     pub async fn incremental_alter_configs(
         &self,
         resources: &[(Resource, Vec<ConfigChange>)],
-        asked_at: i32,
+        received_by: i32,
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
         match self.decide().await {
-            Ok(_deciding) => self.change(resources, asked_at, validate_only).await,
+            Ok(_deciding) => self.change(resources, received_by, validate_only).await,
             Err(error) => resources.iter().map(|_| Err(error.clone())).collect(),
         }
     }
@@ -217,7 +217,7 @@ impl Controller {
     async fn change(
         &self,
         resources: &[(Resource, Vec<ConfigChange>)],
-        asked_at: i32,
+        received_by: i32,
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
         let mut seen = HashSet::new();
@@ -229,7 +229,7 @@ impl Controller {
                 answers.push(Err(InvalidRequest("Each resource must appear at most once.".into())));
                 continue;
             }
-            answers.push(match self.plan_changes(resource, changes, asked_at) {
+            answers.push(match self.plan_changes(resource, changes, received_by) {
                 Ok(records) if !validate_only => self.commit(&records).await,
                 planned => planned.map(drop),
             });
@@ -241,11 +241,11 @@ impl Controller {
         &self,
         resource: &Resource,
         changes: &[ConfigChange],
-        asked_at: i32,
+        received_by: i32,
     ) -> Result<Vec<MetadataRecord>, ControllerError> {
         let image = self.image.load();
         // as in Kafka, a value that no topic may have is refused as such before the topic is looked for
-        let (own, missing) = match resource.own(&image, asked_at) {
+        let (own, missing) = match resource.own(&image, received_by) {
             Err(error @ ControllerError::NoSuchTopic(_)) => (BTreeMap::new(), Some(error)),
             own => (own?, None),
         };
@@ -296,7 +296,7 @@ impl Controller {
     pub async fn alter_configs(
         &self,
         resources: &[(Resource, NewConfigs)],
-        asked_at: i32,
+        received_by: i32,
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
         // what is to be dropped is what there is when nobody else decides
@@ -309,7 +309,7 @@ impl Controller {
             .iter()
             .map(|(resource, configs)| {
                 let named: HashSet<&str> = configs.iter().map(|(key, _)| key.as_str()).collect();
-                let own = resource.own(&image, asked_at).unwrap_or_default();
+                let own = resource.own(&image, received_by).unwrap_or_default();
                 let dropped = own.into_keys().filter(|key| !named.contains(key.as_str()));
                 let deletes = dropped.map(|key| ConfigChange { key, op: ConfigOp::Delete, value: None });
                 let sets = configs.iter().map(|(key, value)| ConfigChange {
@@ -320,7 +320,7 @@ impl Controller {
                 (resource.clone(), sets.chain(deletes).collect())
             })
             .collect();
-        self.change(&changes, asked_at, validate_only).await
+        self.change(&changes, received_by, validate_only).await
     }
 }
 

@@ -10,6 +10,7 @@
 
 mod agent;
 mod balance;
+mod capacity;
 mod client_quotas;
 mod configs;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
@@ -28,7 +29,6 @@ mod reassignment;
 mod registration;
 mod reports;
 mod role;
-mod room;
 mod serve;
 mod sessions;
 mod snapshot;

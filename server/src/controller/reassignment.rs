@@ -2,10 +2,10 @@
 //! carries it out and reports its members; the plan is done when they are those of the target (`reports`).
 
 use super::{
+    capacity::check_replicas,
     controller::Controller,
     error::ControllerError::{self, InvalidReplicationFactor, NoSuchPartition},
     placement::check_assignment,
-    room::check_replicas,
 };
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, PartitionInfo, Replica, Topic};
 
@@ -108,7 +108,7 @@ fn plan(
         if !info.is_reassigning() {
             return Err(ControllerError::NoReassignmentInProgress);
         }
-        return Ok(aim(known, *partition, info, kept(info, &info.replicas)));
+        return Ok(set_target(known, *partition, info, kept(info, &info.replicas)));
     };
     check_assignment(image, brokers, None)?;
     let factor = info.wanted().len();
@@ -116,7 +116,7 @@ fn plan(
         let what = format!("The replication factor is changed from {factor} to {}", brokers.len());
         return Err(InvalidReplicationFactor(what));
     }
-    Ok(aim(known, *partition, info, on_brokers(info, brokers)))
+    Ok(set_target(known, *partition, info, on_brokers(info, brokers)))
 }
 
 /// These replicas again, but for those that are lost meanwhile: others take their places.
@@ -171,7 +171,7 @@ fn without(topic: &Topic, partition: i32, info: &PartitionInfo, broker_id: i32) 
 }
 
 /// Records that make the leader work towards these members.
-fn aim(topic: &Topic, partition: i32, info: &PartitionInfo, target: Vec<Replica>) -> Vec<MetadataRecord> {
+fn set_target(topic: &Topic, partition: i32, info: &PartitionInfo, target: Vec<Replica>) -> Vec<MetadataRecord> {
     let topic_id = topic.id;
     if info.wanted() == target {
         return Vec::new();
@@ -214,11 +214,11 @@ fn plan_replacement(
     let next = Replica::new(lost.broker_id, info.last_incarnation + 1);
     if info.wanted().contains(&lost) {
         let instead = info.wanted().iter().map(|replica| if *replica == lost { next } else { *replica });
-        return Ok(aim(topic, partition, info, instead.collect()));
+        return Ok(set_target(topic, partition, info, instead.collect()));
     }
     // it leaves anyway; that another was wanted in its place says that it is lost, and need not be waited for
-    let aimed = |target| MetadataRecord::PartitionTarget { topic_id, partition, target };
-    Ok(vec![aimed(Some(vec![next])), aimed(info.target.clone())])
+    let target_record = |target| MetadataRecord::PartitionTarget { topic_id, partition, target };
+    Ok(vec![target_record(Some(vec![next])), target_record(info.target.clone())])
 }
 
 #[cfg(test)]

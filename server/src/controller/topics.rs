@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use uuid::Uuid;
 
 use super::{
+    capacity::{check_partitions, check_replicas, of_groups},
     configs::check_topic_configs,
     controller::Controller,
     error::ControllerError::{
         self, InvalidAssignment, InvalidPartitions, InvalidReplicationFactor, InvalidRequest, InvalidTopic,
     },
     placement::{Placer, check_assignment, check_available, manual},
-    room::{check_partitions, check_replicas, of_groups},
     warnings,
 };
 use crate::metadata::{Image, MetadataRecord, PartitionInfo, Topic, check_topic_name, first_replicas};

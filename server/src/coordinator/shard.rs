@@ -37,7 +37,7 @@ enum ShardState<M: Machine> {
     /// Here, once it is loaded; and what is to be done with it then.
     Loading(Vec<Later<M>>),
     /// Here.
-    Led(Box<M>),
+    Active(Box<M>),
 }
 
 type Later<M> = Box<dyn FnOnce(&mut M, At<'_, <M as Machine>::Config>) + Send>;
@@ -72,7 +72,7 @@ impl<M: Machine> Shard<M> {
         match &mut *state {
             ShardState::Away => Err(CoordinatorError::NotCoordinator.into()),
             ShardState::Loading { .. } => Err(CoordinatorError::LoadInProgress.into()),
-            ShardState::Led(led) => {
+            ShardState::Active(led) => {
                 let due_before = led.due_ms();
                 let result = act(led, self.at());
                 if led.due_ms() < due_before {
@@ -117,7 +117,7 @@ impl<M: Machine> Shard<M> {
         if let ShardState::Loading(later) = &mut *state {
             later.drain(..).for_each(|act| act(&mut led, self.at()));
         }
-        *state = ShardState::Led(Box::new(led));
+        *state = ShardState::Active(Box::new(led));
     }
 
     /// It is coordinated elsewhere. Whoever waits is told so.

@@ -1,5 +1,5 @@
 //! What members of consumer groups ask of a shard, and how a group goes from one protocol to the other. What a step changes is
-//! written before anybody is told, and taken back if it cannot be. Not here: the steps (`consumer`), classic groups (`led`).
+//! written before anybody is told, and taken back if it cannot be. Not here: the steps (`consumer`), classic groups (`shard`).
 
 use tokio::sync::oneshot;
 
@@ -9,9 +9,9 @@ use super::{
     error::GroupError,
     groups::GroupEntry,
     kind::GroupKind,
-    led::{At, Led},
     message::{JoinGroup, JoinRefused, Joined},
     record::RecordKey,
+    shard::{At, GroupShard},
     written::WrittenWhat,
 };
 use crate::coordinator::RecordBytes;
@@ -19,7 +19,7 @@ use crate::coordinator::RecordBytes;
 /// An answer, and who to wait for before it is given.
 pub(super) type Answering<A> = (A, Option<oneshot::Receiver<()>>);
 
-impl Led {
+impl GroupShard {
     /// See [`consumer::Group::heartbeat`]. A member that joins makes the group, and makes a consumer group of a classic one.
     pub fn consumer_heartbeat(
         &mut self,

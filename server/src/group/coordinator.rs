@@ -9,13 +9,13 @@ use super::{
     classic::Group,
     config::GroupConfig,
     consumer::{ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatAnswer},
+    context::GroupContext,
     error::GroupError,
-    led::Led,
     message::{
         CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinGroup, JoinRefused, Joined,
         LeavingMember, LeftMember, ListFilter, ListedGroup, PartitionResults, SyncGroup, Synced,
     },
-    surroundings::Surroundings,
+    shard::GroupShard,
 };
 use crate::{
     coordinator::{Shard, Shards},
@@ -33,17 +33,17 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// [`GroupError::CoordinatorLoadInProgress`].
 #[derive(Debug)]
 pub struct GroupCoordinator {
-    surroundings: Arc<Surroundings>,
+    context: Arc<GroupContext>,
     random: Random,
-    shards: Shards<Led>,
+    shards: Shards<GroupShard>,
 }
 
 impl GroupCoordinator {
     /// Over this broker's partitions; it leads nothing before [`Self::start`].
     pub fn new(config: GroupConfig, partitions: Arc<Partitions>, clock: Clock, random: Random) -> Arc<Self> {
-        let surroundings = Arc::new(Surroundings::new(config, partitions.broker_id()));
-        let shards = Shards::new(OFFSETS_TOPIC, surroundings.clone(), surroundings.limits(), partitions, clock);
-        Arc::new(Self { surroundings, random, shards })
+        let context = Arc::new(GroupContext::new(config, partitions.broker_id()));
+        let shards = Shards::new(OFFSETS_TOPIC, context.clone(), context.limits(), partitions, clock);
+        Arc::new(Self { context, random, shards })
     }
 
     /// Follows leaderships and deadlines until `stop` says so. Call it once.
@@ -55,7 +55,7 @@ impl GroupCoordinator {
     /// Follows a change of the metadata: where [`OFFSETS_TOPIC`] is, and which topics are gone, whose offsets go too. Call it
     /// after the partitions have followed.
     pub fn follow(&self, old: &Image, new: &Image) {
-        self.surroundings.follow(new);
+        self.context.follow(new);
         self.shards.follow(new);
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             for shard in self.shards.all() {
@@ -70,12 +70,12 @@ impl GroupCoordinator {
         self.shards.partition_for(group_id)
     }
 
-    fn shard(&self, group_id: &str) -> Result<Arc<Shard<Led>>, GroupError> {
+    fn shard(&self, group_id: &str) -> Result<Arc<Shard<GroupShard>>, GroupError> {
         Ok(self.shards.of(group_id)?)
     }
 
     /// The shard of a group with members, which has a name.
-    fn named(&self, group_id: &str) -> Result<Arc<Shard<Led>>, GroupError> {
+    fn named(&self, group_id: &str) -> Result<Arc<Shard<GroupShard>>, GroupError> {
         if group_id.is_empty() { Err(GroupError::InvalidGroupId) } else { self.shard(group_id) }
     }
 
@@ -87,7 +87,7 @@ impl GroupCoordinator {
         let member_id = request.member_id.clone();
         let refused = |error| JoinRefused { error, member_id: member_id.clone() };
         let shard = self.named(&request.group_id).map_err(refused)?;
-        Group::check_session_timeout(request.session_timeout_ms, &self.surroundings).map_err(refused)?;
+        Group::check_session_timeout(request.session_timeout_ms, &self.context).map_err(refused)?;
         let (sender, joined) = oneshot::channel();
         let new_id = || self.random.uuid().to_string();
         let among_consumers = shard.with(|led, at| {
@@ -104,7 +104,7 @@ impl GroupCoordinator {
         joined.await.unwrap_or_else(|_| Err(refused(GroupError::NotCoordinator)))
     }
 
-    async fn once_written(shard: &Shard<Led>, done: Option<oneshot::Receiver<()>>) -> Result<(), GroupError> {
+    async fn once_written(shard: &Shard<GroupShard>, done: Option<oneshot::Receiver<()>>) -> Result<(), GroupError> {
         match done {
             Some(done) => shard.committed(done).await,
             None => Ok(()),
@@ -277,6 +277,6 @@ impl GroupCoordinator {
 
     /// What it follows.
     pub fn config(&self) -> &GroupConfig {
-        &self.surroundings
+        &self.context
     }
 }

@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 
 use super::{
     error::GroupError,
-    led::{At, Led},
     message::PartitionResults,
+    shard::{At, GroupShard},
     written::{Done, WrittenWhat, offset_record},
 };
 use crate::coordinator::RecordBytes;
@@ -19,7 +19,7 @@ const TOMBSTONES_MAX: usize = 1000;
 /// A deletion that is on its way.
 type Deleting = oneshot::Receiver<()>;
 
-impl Led {
+impl GroupShard {
     /// Deletes a group without members, and its offsets.
     pub fn delete_group(&mut self, id: &str, at: At<'_>) -> Result<Deleting, GroupError> {
         let entry = self.entry(id).ok_or(GroupError::GroupIdNotFound)?;

@@ -36,7 +36,7 @@ const NOW: i64 = 1_800_000_000_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A broker's partitions and its coordinator.
-struct House {
+struct Fixture {
     disk: SimDisk,
     clock: Clock,
     partitions: Arc<Partitions>,
@@ -50,19 +50,19 @@ fn quick() -> GroupConfig {
     GroupConfig { initial_rebalance_delay_ms: 0, session_timeout_min_ms: 1, ..GroupConfig::default() }
 }
 
-impl House {
+impl Fixture {
     /// With the topic of offsets and another, `t`.
     async fn new(config: GroupConfig) -> Self {
         let disk = SimDisk::new();
         disk.create_dir_all(Path::new("/data")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
         let (key, max) = ("max.message.bytes".to_owned(), config.batch_bytes_max.to_string());
-        let mut house = Self::open(disk, Image::default(), config);
-        house.create(OFFSETS_ID, OFFSETS_TOPIC, PARTITIONS);
-        house.apply(&[MetadataRecord::TopicConfig { topic_id: OFFSETS_ID, key, value: Some(max) }]);
-        house.create(TOPIC_ID, "t", 1);
-        house.loaded().await;
-        house
+        let mut fixture = Self::open(disk, Image::default(), config);
+        fixture.create(OFFSETS_ID, OFFSETS_TOPIC, PARTITIONS);
+        fixture.apply(&[MetadataRecord::TopicConfig { topic_id: OFFSETS_ID, key, value: Some(max) }]);
+        fixture.create(TOPIC_ID, "t", 1);
+        fixture.loaded().await;
+        fixture
     }
 
     fn open(disk: SimDisk, image: Image, group_config: GroupConfig) -> Self {
@@ -126,9 +126,9 @@ impl House {
 
     /// What a start after a power cut finds.
     async fn after_power_cut(&self, config: GroupConfig) -> Self {
-        let house = Self::open(self.disk.power_cut(3), self.image.clone(), config);
-        house.loaded().await;
-        house
+        let fixture = Self::open(self.disk.power_cut(3), self.image.clone(), config);
+        fixture.loaded().await;
+        fixture
     }
 
     async fn join(&self, group: &str, member_id: &str) -> Result<Joined, JoinRefused> {
@@ -201,7 +201,7 @@ impl House {
     }
 }
 
-impl Drop for House {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }

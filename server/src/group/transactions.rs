@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 
 use super::{
     error::GroupError,
-    led::{At, Led},
     message::OffsetsTransaction,
+    shard::{At, GroupShard},
     written::WrittenWhat,
 };
 use crate::{coordinator::RecordBytes, partition::AppendOptions};
@@ -16,7 +16,7 @@ use crate::{coordinator::RecordBytes, partition::AppendOptions};
 /// A coordinator's batches have no sequence.
 const NO_SEQUENCE: i32 = -1;
 
-impl Led {
+impl GroupShard {
     /// Appends records in a producer's transaction.
     pub(super) fn append_in(
         &self,

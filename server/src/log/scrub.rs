@@ -1,6 +1,6 @@
 //! Looking for rot in sealed segments: every byte is read and held against the running checksums of the index, which also
 //! cover what a batch's own does not. What lies between two rows and has changed is set aside, and so is what a reader stumbled
-//! upon. Not here: when, and how fast (`raft::scrub`).
+//! upon. Not here: when, and how fast (`raft::storage::scrub`).
 
 use std::path::PathBuf;
 

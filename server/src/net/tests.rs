@@ -42,7 +42,7 @@ use crate::{
 };
 
 /// A room under test.
-struct Room {
+struct Fixture {
     net: Arc<Net>,
     registry: Registry,
     shutdown: watch::Sender<bool>,
@@ -50,7 +50,7 @@ struct Room {
     serving: JoinHandle<()>,
 }
 
-impl Room {
+impl Fixture {
     async fn new(config: NetConfig) -> Self {
         let registry = Registry::new();
         let dispatcher = Dispatcher::new(Arc::new(broker(ApiConfig::default()).await), &registry);
@@ -140,15 +140,15 @@ async fn in_order(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
 
 #[tokio::test]
 async fn answers_come_in_the_order_of_the_requests() {
-    let room = Room::new(NetConfig::default()).await;
-    in_order(room.connect().await).await;
-    in_order(room.connect_tcp().await).await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    in_order(fixture.connect().await).await;
+    in_order(fixture.connect_tcp().await).await;
 }
 
 #[tokio::test]
 async fn a_frame_byte_by_byte_is_a_frame() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect().await;
     for byte in api_versions(5) {
         stream.write_all(&[byte]).await.unwrap();
         tokio::task::yield_now().await;
@@ -158,16 +158,16 @@ async fn a_frame_byte_by_byte_is_a_frame() {
 
 #[tokio::test]
 async fn a_long_frame_arrives_whole_and_its_memory_is_given_back() {
-    let room = Room::new(NetConfig::default()).await;
-    let free = room.net.budget.free_bytes();
-    let mut stream = room.connect_tcp().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let free = fixture.net.budget.free_bytes();
+    let mut stream = fixture.connect_tcp().await;
     for id in 0..3 {
         stream.write_all(&long_request(id, 3 << 20)).await.unwrap();
         assert_eq!(next_answer(&mut stream).await, id);
     }
     drop(stream);
     let given_back = async {
-        while room.net.budget.free_bytes() != free {
+        while fixture.net.budget.free_bytes() != free {
             tokio::task::yield_now().await;
         }
     };
@@ -190,39 +190,39 @@ async fn bad_lengths_and_foreign_protocols_close_at_once() {
         (&[0, 0, 0, 8, 0, 99, 0, 0, 0, 0, 0, 0], "api_key"),
     ];
     for (bytes, reason) in cases {
-        let room = Room::new(NetConfig::default()).await;
-        let mut stream = room.connect().await;
+        let fixture = Fixture::new(NetConfig::default()).await;
+        let mut stream = fixture.connect().await;
         stream.write_all(bytes).await.unwrap();
         assert!(is_closed(&mut stream).await, "{bytes:?}");
-        assert!(room.closed(reason), "{reason}: {}", room.registry.render());
-        assert_eq!(room.net.budget.free_bytes(), 256 << 20);
+        assert!(fixture.closed(reason), "{reason}: {}", fixture.registry.render());
+        assert_eq!(fixture.net.budget.free_bytes(), 256 << 20);
     }
 }
 
 #[tokio::test]
 async fn lengths_that_are_only_claimed_take_no_memory_from_others() {
-    let room = Room::new(NetConfig { memory_bytes_max: 20 << 20, ..NetConfig::default() }).await;
+    let fixture = Fixture::new(NetConfig { memory_bytes_max: 20 << 20, ..NetConfig::default() }).await;
     let mut silent = Vec::new();
     for _ in 0..200 {
-        let mut stream = room.connect().await;
+        let mut stream = fixture.connect().await;
         stream.write_all(&(16_u32 << 20).to_be_bytes()).await.unwrap();
         stream.write_all(&[0; 100]).await.unwrap();
         silent.push(stream);
     }
-    let mut stream = room.connect().await;
+    let mut stream = fixture.connect().await;
     stream.write_all(&long_request(1, 1 << 18)).await.unwrap();
     assert_eq!(next_answer(&mut stream).await, 1);
-    assert_eq!(room.net.metrics.connections.get(), 201);
+    assert_eq!(fixture.net.metrics.connections.get(), 201);
 }
 
 #[tokio::test(start_paused = true)]
 async fn reading_pauses_while_memory_is_short() {
-    let room = Room::new(NetConfig { memory_bytes_max: 1 << 20, ..NetConfig::default() }).await;
+    let fixture = Fixture::new(NetConfig { memory_bytes_max: 1 << 20, ..NetConfig::default() }).await;
     let long = long_request(1, 700 << 10);
-    let (mut first, mut second) = (room.connect().await, room.connect().await);
+    let (mut first, mut second) = (fixture.connect().await, fixture.connect().await);
     let half = long.len() / 2;
     first.write_all(&long[..half]).await.unwrap();
-    while room.net.budget.free_bytes() > 512 << 10 {
+    while fixture.net.budget.free_bytes() > 512 << 10 {
         tokio::task::yield_now().await;
     }
     let sent = tasks::spawn(TaskKind::Connection, {
@@ -241,25 +241,25 @@ async fn reading_pauses_while_memory_is_short() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_and_slow_peers_are_closed_on_time() {
-    let room = Room::new(NetConfig::default()).await;
+    let fixture = Fixture::new(NetConfig::default()).await;
     let begin = Instant::now();
-    let mut slow = room.connect().await;
+    let mut slow = fixture.connect().await;
     slow.write_all(&api_versions(1)[..10]).await.unwrap();
-    assert!(is_closed(&mut slow).await && room.closed("slow_frame"));
+    assert!(is_closed(&mut slow).await && fixture.closed("slow_frame"));
     assert_eq!(begin.elapsed().as_secs(), 30);
     let begin = Instant::now();
-    let mut idle = room.connect().await;
+    let mut idle = fixture.connect().await;
     tokio::time::sleep(Duration::from_secs(500)).await;
     idle.write_all(&api_versions(1)).await.unwrap();
     assert_eq!(next_answer(&mut idle).await, 1);
-    assert!(is_closed(&mut idle).await && room.closed("idle"));
+    assert!(is_closed(&mut idle).await && fixture.closed("idle"));
     assert_eq!(begin.elapsed().as_secs(), 1100);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_never_reads_is_closed() {
-    let room = Room::new(NetConfig::default()).await;
-    let stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let stream = fixture.connect().await;
     let (reading, mut writing) = tokio::io::split(stream);
     let begin = Instant::now();
     let mut sent = 0;
@@ -268,15 +268,15 @@ async fn a_peer_that_never_reads_is_closed() {
         sent += 1;
         assert!(sent < 1000);
     }
-    assert!(room.closed("slow_reader"), "{}", room.registry.render());
+    assert!(fixture.closed("slow_reader"), "{}", fixture.registry.render());
     assert_eq!(begin.elapsed().as_secs(), 30);
     drop(reading);
 }
 
 #[tokio::test]
 async fn a_peer_that_closed_its_sending_side_still_gets_its_answers() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect_tcp().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect_tcp().await;
     stream.write_all(&[api_versions(1), api_versions(2)].concat()).await.unwrap();
     stream.shutdown().await.unwrap();
     assert_eq!((next_answer(&mut stream).await, next_answer(&mut stream).await), (1, 2));
@@ -285,38 +285,38 @@ async fn a_peer_that_closed_its_sending_side_still_gets_its_answers() {
 
 #[tokio::test]
 async fn too_many_connections_are_refused_and_others_stay() {
-    let room = Room::new(NetConfig { connections_per_ip_max: 2, ..NetConfig::default() }).await;
-    let _bridge = (room.connect().await, room.connect().await, room.connect().await);
-    let (mut first, mut second) = (room.connect_tcp().await, room.connect_tcp().await);
+    let fixture = Fixture::new(NetConfig { connections_per_ip_max: 2, ..NetConfig::default() }).await;
+    let _bridge = (fixture.connect().await, fixture.connect().await, fixture.connect().await);
+    let (mut first, mut second) = (fixture.connect_tcp().await, fixture.connect_tcp().await);
     for stream in [&mut first, &mut second] {
         stream.write_all(&api_versions(8)).await.unwrap();
         assert_eq!(next_answer(stream).await, 8, "those inside the process count for nobody");
     }
-    let mut third = room.connect_tcp().await;
+    let mut third = fixture.connect_tcp().await;
     assert!(is_closed(&mut third).await);
-    assert!(room.registry.render().contains("tidemark_connections_refused_total{reason=\"per_ip\"} 1\n"));
+    assert!(fixture.registry.render().contains("tidemark_connections_refused_total{reason=\"per_ip\"} 1\n"));
     first.write_all(&api_versions(9)).await.unwrap();
     assert_eq!(next_answer(&mut first).await, 9);
 }
 
 #[tokio::test]
 async fn slow_frames_from_one_address_hold_up_no_other() {
-    let room = Room::new(NetConfig { memory_bytes_max: 8 << 20, ..NetConfig::default() }).await;
+    let fixture = Fixture::new(NetConfig { memory_bytes_max: 8 << 20, ..NetConfig::default() }).await;
     let long = long_request(1, 1 << 20);
     let mut slow = Vec::new();
     // enough of them for the whole budget
     for _ in 0..8 {
-        let mut stream = room.connect_tcp_from("127.0.0.1").await;
+        let mut stream = fixture.connect_tcp_from("127.0.0.1").await;
         stream.write_all(&long[..128 << 10]).await.unwrap();
         slow.push(stream);
     }
-    while room.net.budget.free_bytes() > 7 << 20 {
+    while fixture.net.budget.free_bytes() > 7 << 20 {
         tokio::task::yield_now().await;
     }
-    let mut other = room.connect_tcp_from("127.0.0.2").await;
+    let mut other = fixture.connect_tcp_from("127.0.0.2").await;
     other.write_all(&long).await.unwrap();
     assert_eq!(timeout(Duration::from_secs(20), next_answer(&mut other)).await.unwrap(), 1);
-    assert!(room.net.budget.free_bytes() >= 6 << 20, "a quarter is for one address");
+    assert!(fixture.net.budget.free_bytes() >= 6 << 20, "a quarter is for one address");
     // they get their turn one after the other
     let rest = slow.iter_mut().map(async |stream| {
         stream.write_all(&long[128 << 10..]).await.unwrap();
@@ -327,21 +327,21 @@ async fn slow_frames_from_one_address_hold_up_no_other() {
 
 #[tokio::test]
 async fn shutdown_ends_listeners_and_connections() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut idle = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut idle = fixture.connect().await;
     idle.write_all(&api_versions(1)).await.unwrap();
     assert_eq!(next_answer(&mut idle).await, 1);
-    assert!(!room.serving.is_finished());
-    room.shutdown.send(true).unwrap();
-    timeout(Duration::from_secs(20), room.serving).await.unwrap().unwrap();
+    assert!(!fixture.serving.is_finished());
+    fixture.shutdown.send(true).unwrap();
+    timeout(Duration::from_secs(20), fixture.serving).await.unwrap().unwrap();
     assert!(is_closed(&mut idle).await);
-    assert_eq!(room.net.metrics.connections.get(), 0);
+    assert_eq!(fixture.net.metrics.connections.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
-    let room = Room::new(NetConfig { write_max: Duration::from_secs(3600), ..NetConfig::default() }).await;
-    let stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig { write_max: Duration::from_secs(3600), ..NetConfig::default() }).await;
+    let stream = fixture.connect().await;
     let (reading, mut writing) = tokio::io::split(stream);
     let full = async {
         for id in 0.. {
@@ -350,8 +350,8 @@ async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
     };
     assert!(timeout(Duration::from_secs(1), full).await.is_err(), "the broker takes no more");
     let begin = Instant::now();
-    room.shutdown.send(true).unwrap();
-    timeout(Duration::from_secs(60), room.serving).await.unwrap().unwrap();
+    fixture.shutdown.send(true).unwrap();
+    timeout(Duration::from_secs(60), fixture.serving).await.unwrap().unwrap();
     assert_eq!(begin.elapsed(), NetConfig::default().drain_max);
     drop(reading);
 }
@@ -360,8 +360,8 @@ async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
 async fn a_slow_line_brings_a_long_request_unless_memory_is_short() {
     let long = long_request(1, 1 << 20);
     for (memory_bytes_max, comes) in [(256 << 20, true), (2 << 20, false)] {
-        let room = Room::new(NetConfig { memory_bytes_max, ..NetConfig::default() }).await;
-        let mut stream = room.connect().await;
+        let fixture = Fixture::new(NetConfig { memory_bytes_max, ..NetConfig::default() }).await;
+        let mut stream = fixture.connect().await;
         for piece in long.chunks(6 * 1024) {
             tokio::time::sleep(Duration::from_secs(1)).await;
             if stream.write_all(piece).await.is_err() {
@@ -371,15 +371,15 @@ async fn a_slow_line_brings_a_long_request_unless_memory_is_short() {
         if comes {
             assert_eq!(next_answer(&mut stream).await, 1);
         } else {
-            assert!(is_closed(&mut stream).await && room.closed("slow_frame"));
+            assert!(is_closed(&mut stream).await && fixture.closed("slow_frame"));
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_line_gets_a_long_answer() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect().await;
     stream.write_all(&long_request(1, 1 << 20)).await.unwrap();
     let mut left = stream.read_u32().await.unwrap() as usize;
     assert!(left > 1 << 20);
@@ -438,12 +438,12 @@ async fn ready_answers_behind_one_that_waits_are_held_up_to_a_bound() {
 
 #[tokio::test]
 async fn requests_are_counted_by_api() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect().await;
     stream.write_all(&[api_versions(1), api_versions(2)].concat()).await.unwrap();
     next_answer(&mut stream).await;
     next_answer(&mut stream).await;
-    let text = room.registry.render();
+    let text = fixture.registry.render();
     assert!(text.contains("tidemark_requests_total{api=\"ApiVersions\"} 2\n"), "{text}");
     assert!(text.contains("tidemark_request_seconds_count{api=\"ApiVersions\"} 2\n"), "{text}");
     assert!(text.contains("tidemark_connections 1\n"), "{text}");
@@ -481,8 +481,8 @@ fn fetch_from_t(correlation_id: i32, offset: i64, max_wait_ms: i32) -> Vec<u8> {
 
 #[tokio::test]
 async fn produces_that_wait_for_their_commit_keep_their_place() {
-    let room = Room::new(NetConfig { pipelined_max: 5, ..NetConfig::default() }).await;
-    let mut stream = room.connect_tcp().await;
+    let fixture = Fixture::new(NetConfig { pipelined_max: 5, ..NetConfig::default() }).await;
+    let mut stream = fixture.connect_tcp().await;
     stream.write_all(&create_t()).await.unwrap();
     assert_eq!(next_answer(&mut stream).await, 0);
     let mut requests = Vec::new();
@@ -509,19 +509,19 @@ async fn produces_that_wait_for_their_commit_keep_their_place() {
 
 #[tokio::test]
 async fn a_long_poll_ends_with_its_peer() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect().await;
     stream.write_all(&create_t()).await.unwrap();
     assert_eq!(next_answer(&mut stream).await, 0);
     stream.write_all(&fetch_from_t(1, 0, i32::MAX)).await.unwrap();
-    let asked = || room.registry.render().contains("tidemark_requests_total{api=\"Fetch\"} 1\n");
+    let asked = || fixture.registry.render().contains("tidemark_requests_total{api=\"Fetch\"} 1\n");
     while !asked() {
         tokio::task::yield_now().await;
     }
-    assert!(!room.closed("peer"));
+    assert!(!fixture.closed("peer"));
     drop(stream);
     let closed = async {
-        while !room.closed("peer") {
+        while !fixture.closed("peer") {
             tokio::task::yield_now().await;
         }
     };
@@ -530,8 +530,8 @@ async fn a_long_poll_ends_with_its_peer() {
 
 #[tokio::test]
 async fn acks_0_that_fails_closes_the_connection() {
-    let room = Room::new(NetConfig::default()).await;
-    let mut stream = room.connect().await;
+    let fixture = Fixture::new(NetConfig::default()).await;
+    let mut stream = fixture.connect().await;
     stream.write_all(&produce_to_t(1, 0, 10)).await.unwrap();
-    assert!(is_closed(&mut stream).await && room.closed("handler"));
+    assert!(is_closed(&mut stream).await && fixture.closed("handler"));
 }

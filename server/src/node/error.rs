@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     controller::ControllerError,
-    raft::{GroupError, StorageError},
+    raft::{RaftGroupError, StorageError},
 };
 
 /// The broker did not start. Nothing was acknowledged.
@@ -37,7 +37,7 @@ pub enum StartError {
     Listen(std::io::Error),
     /// A Raft group could not be started.
     #[error("the metadata's group could not be started: {0}")]
-    Group(#[from] GroupError),
+    RaftGroup(#[from] RaftGroupError),
 }
 
 /// The broker could not go on.

@@ -10,7 +10,7 @@ use super::{
     metadata_log::{self, PartitionLog},
 };
 use crate::{
-    api::{Broker, Dispatcher, FetchSessions, Forward, TxnOutside},
+    api::{BrokerServices, Dispatcher, FetchSessions, Forward, TxnOutside},
     config::{ClusterConfig, Config},
     controller::{Controller, ImageHandle, Registration},
     group::GroupCoordinator,
@@ -96,9 +96,9 @@ impl Node {
             Some(links) => controller.in_cluster(Box::new(links)),
             None => controller,
         });
-        let rooms = (&partitions, &controller, &follower);
-        take_place(cluster.as_ref(), config, &storage, rooms, (&host, port), (&random, stop.subscribe())).await?;
-        let broker = Arc::new(Broker {
+        let modules = (&partitions, &controller, &follower);
+        take_place(cluster.as_ref(), config, &storage, modules, (&host, port), (&random, stop.subscribe())).await?;
+        let broker = Arc::new(BrokerServices {
             node_id,
             partitions: partitions.clone(),
             controller,
@@ -235,11 +235,11 @@ async fn take_place(
     cluster: Option<&Cluster>,
     config: &Config,
     storage: &Storage,
-    rooms: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
+    modules: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
     (host, port): (&str, u16),
     (random, stop): (&Random, watch::Receiver<bool>),
 ) -> Result<(), StartError> {
-    let (partitions, controller, follower) = rooms;
+    let (partitions, controller, follower) = modules;
     let cluster_id = storage.properties().cluster_id.clone();
     let Some(cluster) = cluster else {
         follower.start(controller)?;
@@ -257,7 +257,7 @@ async fn take_place(
         rack: config.rack.clone(),
     };
     tokio::select! {
-        entered = cluster.enter(storage, rooms, registration, stop) => entered,
+        entered = cluster.enter(storage, modules, registration, stop) => entered,
         said_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, said_by }),
     }
 }

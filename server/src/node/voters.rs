@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::metadata_log::PartitionLog;
 use crate::{
     controller::{VoterChange, VoterError},
-    raft::{GroupError, NodeId},
+    raft::{NodeId, RaftGroupError},
 };
 
 /// How often a broker that catches up is looked at.
@@ -77,9 +77,9 @@ impl PartitionLog {
     }
 }
 
-fn refused(error: GroupError) -> VoterError {
+fn refused(error: RaftGroupError) -> VoterError {
     match error {
-        GroupError::NotLeader { leader } => VoterError::NotLeader { leader: leader.map(NodeId::broker) },
+        RaftGroupError::NotLeader { leader } => VoterError::NotLeader { leader: leader.map(NodeId::broker) },
         error => VoterError::NotInTime(error.to_string()),
     }
 }

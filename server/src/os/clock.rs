@@ -38,8 +38,8 @@ impl Clock {
                     Ok(since) => i64::try_from(since.as_millis()).unwrap_or(i64::MAX),
                     Err(before) => -i64::try_from(before.duration().as_millis()).unwrap_or(i64::MAX),
                 };
-                #[cfg(feature = "test-doors")]
-                let now_ms = now_ms.saturating_add(super::test_doors::clock_jump_ms());
+                #[cfg(feature = "test-hooks")]
+                let now_ms = now_ms.saturating_add(super::test_hooks::clock_jump_ms());
                 now_ms
             }
             Kind::Manual(now_ms) => now_ms.load(Ordering::Relaxed),

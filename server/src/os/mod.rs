@@ -14,6 +14,6 @@ pub mod network;
 #[cfg(test)]
 pub mod planted;
 pub mod random;
-#[cfg(feature = "test-doors")]
-mod test_doors;
+#[cfg(feature = "test-hooks")]
+mod test_hooks;
 pub mod thread;

@@ -1,5 +1,5 @@
 //! Bugs that a run of the tests plants, to see that they find them. In builds for tests only: whoever asks stands behind `cfg(test)`,
-//! and `tests/architecture` holds that. Not here: which tests find which bug (`raft::group::tests::planted`).
+//! and `tests/architecture` holds that. Not here: which tests find which bug (`raft::consensus::tests::planted`).
 
 use std::sync::OnceLock;
 

@@ -7,14 +7,14 @@ use std::{
 };
 
 use super::{partition::Partition, partitions::Partitions, presence::Presence};
-use crate::raft::{GroupError, Groups, NodeId, Role};
+use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
 
 /// A group that could not be started is tried again after so long.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 impl Partitions {
     /// Lets members talk to those on other brokers. Without it every partition has one replica.
-    pub fn join_groups(&self, groups: Groups) {
+    pub fn join_groups(&self, groups: RaftGroups) {
         // once, at start
         let _first_wins = self.groups.set(groups);
     }
@@ -27,11 +27,11 @@ impl Partitions {
             for partition in self.all() {
                 failed |= !partition.start_group(groups).await;
             }
-            let doomed = self.doomed.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            for partition in &doomed {
+            let to_delete = self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            for partition in &to_delete {
                 self.remove(groups, partition).await;
             }
-            if !doomed.is_empty() {
+            if !to_delete.is_empty() {
                 // what takes their places
                 self.make_missing();
             }
@@ -49,8 +49,8 @@ impl Partitions {
     ///
     /// # Errors
     /// Its log cannot be read, or written.
-    pub async fn start_metadata_group(&self, node: NodeId) -> Result<(), GroupError> {
-        let groups = self.groups.get().ok_or(GroupError::NotRunning)?;
+    pub async fn start_metadata_group(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         let replica = &self.metadata_log().replica;
         match replica.role() {
             Role::Solo { .. } => groups.into_group(replica, node).await?,
@@ -74,8 +74,8 @@ impl Partitions {
     ///
     /// # Errors
     /// It is not the only member, or does not lead; or the disk's.
-    pub async fn end_metadata_group(&self) -> Result<(), GroupError> {
-        let groups = self.groups.get().ok_or(GroupError::NotRunning)?;
+    pub async fn end_metadata_group(&self) -> Result<(), RaftGroupError> {
+        let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         groups.into_solo(&self.metadata_log().replica).await
     }
 
@@ -89,17 +89,17 @@ impl Partitions {
         }
     }
 
-    async fn remove(&self, groups: &Groups, partition: &Arc<Partition>) {
+    async fn remove(&self, groups: &RaftGroups, partition: &Arc<Partition>) {
         if let Err(error) = groups.stop(&partition.replica).await {
             tracing::error!(topic_id = %partition.topic_id(), partition = partition.partition_index(), %error, "group does not stop");
         }
-        self.bury(partition);
+        self.finish_deletion(partition);
     }
 }
 
 impl Partition {
     /// Makes it what it shall be. False if that did not come about.
-    async fn start_group(&self, groups: &Groups) -> bool {
+    async fn start_group(&self, groups: &RaftGroups) -> bool {
         let presence = self.presence();
         let done = match (&*presence, self.role()) {
             (Presence::Solo, Role::Leader { .. }) => groups.into_solo(&self.replica).await,

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
     metadata::{PartitionInfo, Replica},
-    raft::{GroupError, GroupStatus, NodeId, Role, Standing},
+    raft::{NodeId, RaftGroupError, RaftGroupStatus, Role, Standing},
 };
 
 /// Who is in sync changes without an event.
@@ -94,7 +94,7 @@ impl Partition {
             found.leader_epoch == role.epoch() && at.elapsed() < LOOK_AGAIN_AFTER
         };
         if let Some((_, found)) = looked.found.as_ref().filter(fresh) {
-            return Some(Leadership { members: self.aim.reached(role.epoch()), ..found.clone() });
+            return Some(Leadership { members: self.reassignment.reached(role.epoch()), ..found.clone() });
         }
         let known = looked.of.filter(|(epoch, _)| *epoch == role.epoch());
         let of = known.unwrap_or_else(|| (role.epoch(), Instant::now()));
@@ -116,7 +116,7 @@ impl Partition {
             }
             Role::Follower { .. } => return None,
         };
-        let members = self.aim.reached(leader_epoch);
+        let members = self.reassignment.reached(leader_epoch);
         Some(Leadership { topic_id, partition, leader_epoch, in_sync, members })
     }
 
@@ -145,9 +145,9 @@ impl Partition {
     ///
     /// # Errors
     /// It is not so yet; it may still come about.
-    pub async fn change_members(&self, members: &[NodeId]) -> Result<(), GroupError> {
-        let groups = self.groups.get().ok_or(GroupError::NotRunning)?;
-        let GroupStatus { role, learners: mut strays, .. } = groups.status(&self.replica)?;
+    pub async fn change_members(&self, members: &[NodeId]) -> Result<(), RaftGroupError> {
+        let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
+        let RaftGroupStatus { role, learners: mut strays, .. } = groups.status(&self.replica)?;
         strays.retain(|learner| !members.contains(learner));
         if !strays.is_empty() {
             // left by a change that was given up
@@ -155,9 +155,9 @@ impl Partition {
         }
         groups.change(&self.replica, members).await?;
         if !groups.status(&self.replica)?.consists_of(members) {
-            return Err(GroupError::Refused("a change that was given up let another member follow".to_owned()));
+            return Err(RaftGroupError::Refused("a change that was given up let another member follow".to_owned()));
         }
-        self.aim.reach(role.epoch(), members);
+        self.reassignment.reach(role.epoch(), members);
         // so that it is reported at once, and with who is in sync now
         self.looked.forget();
         self.waiters.wake_reporter();
@@ -166,7 +166,7 @@ impl Partition {
 
     /// Whether it has the members that the metadata wants instead of others.
     pub fn has_reached_target(&self) -> bool {
-        !self.aim.reached(self.role().epoch()).is_empty()
+        !self.reassignment.reached(self.role().epoch()).is_empty()
     }
 
     /// Whether the others of its group are gone for good, and this member has all that was committed.
@@ -178,8 +178,8 @@ impl Partition {
     ///
     /// # Errors
     /// It is not so yet; it may still come about.
-    pub async fn go_on_alone(&self, info: &PartitionInfo) -> Result<bool, GroupError> {
-        let groups = self.groups.get().ok_or(GroupError::NotRunning)?;
+    pub async fn go_on_alone(&self, info: &PartitionInfo) -> Result<bool, RaftGroupError> {
+        let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         groups.go_on_alone(&self.replica, |node| info.is_gone(node.into())).await
     }
 
@@ -215,7 +215,7 @@ impl Partition {
     }
 
     /// How its group is; none for a partition with one replica.
-    pub fn group_status(&self) -> Option<GroupStatus> {
+    pub fn group_status(&self) -> Option<RaftGroupStatus> {
         self.groups.get()?.status(&self.replica).ok()
     }
 
@@ -230,9 +230,9 @@ impl Partition {
     ///
     /// # Errors
     /// This broker does not lead, or it did not come about in time.
-    pub async fn admit(&self, node: NodeId) -> Result<(), GroupError> {
-        let groups = self.groups.get().ok_or(GroupError::NotRunning)?;
-        let GroupStatus { voters, learners, .. } = groups.status(&self.replica)?;
+    pub async fn admit(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
+        let RaftGroupStatus { voters, learners, .. } = groups.status(&self.replica)?;
         let is_former = |known: &NodeId| known.broker() == node.broker() && *known != node;
         if voters.iter().any(is_former) && !voters.contains(&node) {
             let kept = voters.into_iter().filter(|known| !is_former(known));
@@ -249,24 +249,24 @@ impl Partition {
     ///
     /// # Errors
     /// This broker does not lead, or it did not come about in time.
-    pub async fn give_vote(&self, node: NodeId) -> Result<(), GroupError> {
-        self.groups.get().ok_or(GroupError::NotRunning)?.give_vote(&self.replica, node).await
+    pub async fn give_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        self.groups.get().ok_or(RaftGroupError::NotRunning)?.give_vote(&self.replica, node).await
     }
 
     /// Takes a member's vote; it goes on following.
     ///
     /// # Errors
     /// This broker does not lead, or it did not come about in time.
-    pub async fn take_vote(&self, node: NodeId) -> Result<(), GroupError> {
-        self.groups.get().ok_or(GroupError::NotRunning)?.take_vote(&self.replica, node).await
+    pub async fn take_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        self.groups.get().ok_or(RaftGroupError::NotRunning)?.take_vote(&self.replica, node).await
     }
 
     /// Lets members go that have no vote.
     ///
     /// # Errors
     /// This broker does not lead, or it did not come about in time.
-    pub async fn forget(&self, nodes: &[NodeId]) -> Result<(), GroupError> {
-        self.groups.get().ok_or(GroupError::NotRunning)?.forget(&self.replica, nodes).await
+    pub async fn forget(&self, nodes: &[NodeId]) -> Result<(), RaftGroupError> {
+        self.groups.get().ok_or(RaftGroupError::NotRunning)?.forget(&self.replica, nodes).await
     }
 }
 

@@ -8,7 +8,7 @@ use super::{
     append::{AckLevel, AppendError},
     partition::Partition,
 };
-use crate::raft::{Groups, Replica, Role, SpreadError};
+use crate::raft::{RaftGroups, Replica, Role, SpreadError};
 
 /// A group of two or more commits with two at least.
 const ALWAYS_MET: usize = 2;
@@ -17,7 +17,7 @@ const ALWAYS_MET: usize = 2;
 #[derive(Debug)]
 pub struct Spread {
     replica: Arc<Replica>,
-    groups: Groups,
+    groups: RaftGroups,
     /// `replica.lag.time.max.ms`.
     lag_ms_max: u64,
     needed: usize,

@@ -14,7 +14,6 @@
 //! Locks: the replica's (append, read), the waiters' (never held together with a call out). None is held over an await.
 //! Not here: the wire, topics' metadata, segments' bytes.
 
-mod aim;
 mod append;
 mod compaction;
 mod damaged;
@@ -30,6 +29,7 @@ mod offsets;
 mod partition;
 mod partitions;
 mod presence;
+mod reassignment;
 mod retention;
 mod settings;
 mod unreadable;

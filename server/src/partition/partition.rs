@@ -8,11 +8,11 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::{
-    aim::Aim,
     append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Proposing, appended},
     leadership::Looked,
     partitions::PartitionsConfig,
     presence::Presence,
+    reassignment::ReassignmentTarget,
     settings::PartitionSettings,
     validate::{Validated, validate},
     waiters::{Awaited, CommitError, FetchWaiter, Waiters},
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     log::{SequenceError, VerifiedAt},
     os::clock::Clock,
-    raft::{Condition, Groups, Proposed, Replica, ReplicaError, ReplicaKey, Role},
+    raft::{Condition, Proposed, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
 };
 
 /// A producer's state on a partition (DescribeProducers).
@@ -52,11 +52,11 @@ pub struct Partition {
     pub(super) broker_id: i32,
     /// `replica.lag.time.max.ms`.
     pub(super) lag_ms_max: u64,
-    pub(super) groups: Arc<OnceLock<Groups>>,
+    pub(super) groups: Arc<OnceLock<RaftGroups>>,
     /// What the metadata says of it.
     presence: ArcSwap<Presence>,
     pub(super) looked: Looked,
-    pub(super) aim: Aim,
+    pub(super) reassignment: ReassignmentTarget,
     /// Replicas that the metadata gives the partition; `usize::MAX` before it is told.
     pub(super) replication_factor: AtomicUsize,
 }
@@ -65,7 +65,7 @@ pub struct Partition {
 pub(super) struct Shared<'a> {
     pub clock: Clock,
     pub roles: Arc<Notify>,
-    pub groups: Arc<OnceLock<Groups>>,
+    pub groups: Arc<OnceLock<RaftGroups>>,
     pub config: &'a PartitionsConfig,
 }
 
@@ -94,7 +94,7 @@ impl Partition {
             groups,
             presence: ArcSwap::from_pointee(Presence::Solo),
             looked: Looked::default(),
-            aim: Aim::default(),
+            reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
         }
     }
@@ -207,14 +207,14 @@ impl Partition {
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
-    /// Whether an append would be taken now, as far as its group is concerned; else it should wait for [`Self::room`].
-    pub fn has_room(&self) -> bool {
-        self.replica.has_room()
+    /// Whether an append would be taken now, as far as its group is concerned; else it should wait for [`Self::wait_for_capacity`].
+    pub fn has_capacity(&self) -> bool {
+        self.replica.has_capacity()
     }
 
     /// Waits until that is so.
-    pub async fn room(&self) {
-        self.replica.room().await;
+    pub async fn wait_for_capacity(&self) {
+        self.replica.wait_for_capacity().await;
     }
 
     /// First offset there is.

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
     os::clock::Clock,
-    raft::{Durability, Groups, Replica, ReplicaKey, ReplicaKind, Storage, StorageError},
+    raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Storage, StorageError},
 };
 
 /// Broker-wide settings of this room.
@@ -107,7 +107,7 @@ pub struct Partitions {
     /// not be made.
     missing: Mutex<HashMap<ReplicaKey, Missing>>,
     /// Members that go once their groups have stopped; until then their directories are theirs.
-    pub(super) doomed: Mutex<Vec<Arc<Partition>>>,
+    pub(super) to_delete: Mutex<Vec<Arc<Partition>>>,
     /// Told when there are members to be started or to go.
     pub(super) presence_changed: Notify,
     /// Told of each change of a role.
@@ -115,7 +115,7 @@ pub struct Partitions {
     /// Told of each change of the role in the metadata's log.
     pub(super) metadata_roles: Arc<Notify>,
     /// Set in a cluster.
-    pub(super) groups: Arc<OnceLock<Groups>>,
+    pub(super) groups: Arc<OnceLock<RaftGroups>>,
     pub(super) orphans: Orphans,
 }
 
@@ -158,7 +158,7 @@ impl Partitions {
             metadata_log,
             recovered: RwLock::new(recovered),
             missing: Mutex::default(),
-            doomed: Mutex::default(),
+            to_delete: Mutex::default(),
             presence_changed: Notify::new(),
             roles: Arc::default(),
             metadata_roles,
@@ -297,7 +297,7 @@ impl Partitions {
                 }
             },
         };
-        partition.aim.follow(info.target.as_ref());
+        partition.reassignment.follow(info.target.as_ref());
         partition.replication_factor.store(info.replicas.len(), Ordering::Relaxed);
         match (partition.replica.durability(), settings.write_caching) {
             (Durability::Journaled, true) => cached.push(partition.replica.clone()),
@@ -334,7 +334,7 @@ impl Partitions {
         let (roles, groups) = (self.roles.clone(), Arc::clone(&self.groups));
         let shared = Shared { clock: self.clock.clone(), roles, groups, config: &self.config };
         if let (Presence::Member { node, .. }, true) = (presence, replica.is_nameless()) {
-            replica.is_called(*node);
+            replica.set_unreadable_member(*node);
         }
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));
         partition.becomes(presence);
@@ -376,21 +376,21 @@ impl Partitions {
         if partition.replica.node().is_none() {
             return self.delete_files(partition);
         }
-        self.doomed.lock().unwrap_or_else(PoisonError::into_inner).push(partition.clone());
+        self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).push(partition.clone());
         self.presence_changed.notify_one();
     }
 
     /// Whether a directory is still one of a member that goes.
     fn has_doomed_in(&self, dir: &str) -> bool {
-        let any = !self.doomed.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
+        let any = !self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
         any && self.storage.has_replica_in(dir)
     }
 
     /// Removes a member whose group has stopped.
-    pub(super) fn bury(&self, doomed: &Arc<Partition>) {
+    pub(super) fn finish_deletion(&self, to_delete: &Arc<Partition>) {
         let _nobody_makes = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
-        self.delete_files(doomed);
-        self.doomed.lock().unwrap_or_else(PoisonError::into_inner).retain(|one| !Arc::ptr_eq(one, doomed));
+        self.delete_files(to_delete);
+        self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).retain(|one| !Arc::ptr_eq(one, to_delete));
     }
 
     fn delete_files(&self, partition: &Partition) {

@@ -20,7 +20,9 @@ use crate::{
         },
         random::Random,
     },
-    raft::{Carrier, CarrierError, GroupTiming, Groups, Lane, NodeId, ReplicaKind, Role, Storage, StorageConfig},
+    raft::{
+        Carrier, CarrierError, Lane, NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Role, Storage, StorageConfig,
+    },
 };
 
 mod anew;
@@ -31,7 +33,7 @@ const DIR: &str = "/data/broker";
 const ID: Uuid = Uuid::from_u128(77);
 const NOW: i64 = 1_800_000_000_000;
 
-struct House {
+struct Fixture {
     disk: SimDisk,
     clock: Clock,
     storage: Arc<Storage>,
@@ -39,7 +41,7 @@ struct House {
     image: Image,
 }
 
-impl House {
+impl Fixture {
     fn new() -> Self {
         let disk = SimDisk::new();
         disk.create_dir_all(Path::new("/data")).unwrap();
@@ -79,11 +81,11 @@ impl House {
 
     /// A topic `t` of one partition with these settings.
     fn topic(settings: &[(&str, &str)]) -> (Self, Arc<Partition>) {
-        let mut house = Self::new();
-        house.apply(&create(ID, "t"));
-        house.set(settings);
-        let partition = house.partition();
-        (house, partition)
+        let mut fixture = Self::new();
+        fixture.apply(&create(ID, "t"));
+        fixture.set(settings);
+        let partition = fixture.partition();
+        (fixture, partition)
     }
 
     fn set(&mut self, settings: &[(&str, &str)]) {
@@ -155,19 +157,19 @@ fn base_offsets(partition: &Partition, offset: i64) -> Vec<i64> {
 
 #[tokio::test]
 async fn what_is_committed_is_seen_and_survives() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     for offset in 0..5 {
         assert_eq!(committed(append(&partition, NOW)).await, offset);
     }
     assert_eq!(base_offsets(&partition, 2), [2, 3, 4]);
-    let again = house.after_power_cut(3);
+    let again = fixture.after_power_cut(3);
     assert_eq!(base_offsets(&again.partition(), 0), [0, 1, 2, 3, 4]);
     assert!(again.partition().leader_epoch() > partition.leader_epoch());
 }
 
 #[tokio::test]
 async fn a_long_poll_is_woken_by_the_commit_and_nothing_is_seen_before_it() {
-    let (_house, partition) = House::topic(&[]);
+    let (_fixture, partition) = Fixture::topic(&[]);
     let fetched = partition.fetch(&params(0)).unwrap();
     assert_eq!(fetched.records.bytes, 0);
     let waiter = FetchWaiter::new(1);
@@ -182,7 +184,7 @@ async fn a_long_poll_is_woken_by_the_commit_and_nothing_is_seen_before_it() {
 /// look again, without an end and without letting the group stop.
 #[tokio::test]
 async fn a_fetch_of_a_partition_that_goes_is_refused_though_its_replica_is_there() {
-    let (_house, partition) = House::topic(&[]);
+    let (_fixture, partition) = Fixture::topic(&[]);
     committed(append(&partition, NOW)).await;
     partition.end();
     assert!(partition.role().leads());
@@ -198,24 +200,24 @@ async fn a_fetch_of_a_partition_that_goes_is_refused_though_its_replica_is_there
 
 #[tokio::test]
 async fn a_topic_made_anew_under_its_name_is_empty_and_the_old_one_is_gone() {
-    let (mut house, old) = House::topic(&[]);
+    let (mut fixture, old) = Fixture::topic(&[]);
     committed(append(&old, NOW)).await;
     let other = Uuid::from_u128(78);
-    house.apply(&[MetadataRecord::DeleteTopic { topic_id: ID }]);
-    house.apply(&create(other, "t"));
-    assert!(house.partitions.get(ID, 0).is_none());
+    fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: ID }]);
+    fixture.apply(&create(other, "t"));
+    assert!(fixture.partitions.get(ID, 0).is_none());
     assert!(matches!(old.append(&batch(NOW, 9), &AppendOptions::client(AckLevel::None)), Err(AppendError::NotLeader)));
     assert!(matches!(old.fetch(&params(0)), Err(FetchError::NotLeader)));
-    let new = house.partitions.get(other, 0).unwrap();
+    let new = fixture.partitions.get(other, 0).unwrap();
     assert_eq!((new.log_end_offset(), committed(append(&new, NOW)).await), (0, 0));
-    assert_eq!(house.after_power_cut(1).partitions.get(other, 0).unwrap().log_end_offset(), 1);
+    assert_eq!(fixture.after_power_cut(1).partitions.get(other, 0).unwrap().log_end_offset(), 1);
 }
 
 #[tokio::test]
 async fn what_the_image_does_not_know_is_set_aside_at_the_start() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     committed(append(&partition, NOW)).await;
-    let again = House::open(house.disk.process_killed(), Image::default());
+    let again = Fixture::open(fixture.disk.process_killed(), Image::default());
     assert!(again.partitions.is_empty());
     let names: Vec<String> = again.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
     assert!(names.iter().any(|name| name.starts_with("t-0.") && name.ends_with("-stray")), "{names:?}");
@@ -226,20 +228,20 @@ async fn what_the_image_does_not_know_is_set_aside_at_the_start() {
 async fn a_deletion_that_was_cut_short_is_carried_out_at_the_start() {
     let delete = [MetadataRecord::DeleteTopic { topic_id: ID }];
     for step in 0.. {
-        let (mut house, partition) = House::topic(&[]);
+        let (mut fixture, partition) = Fixture::topic(&[]);
         committed(append(&partition, NOW)).await;
-        let begun = house.disk.steps();
+        let begun = fixture.disk.steps();
         if step > 0 {
-            house.disk.crash_at(begun + step);
-            house.apply(&delete);
+            fixture.disk.crash_at(begun + step);
+            fixture.apply(&delete);
         }
-        for left in [house.disk.process_killed(), house.disk.power_cut(step)] {
-            let again = House::open_without(left, Image::default(), Some(ID));
+        for left in [fixture.disk.process_killed(), fixture.disk.power_cut(step)] {
+            let again = Fixture::open_without(left, Image::default(), Some(ID));
             let names = again.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
             let names: Vec<String> = names.filter(|name| name.starts_with("t-0")).collect();
             assert!(names.is_empty(), "step {step}: {names:?}");
         }
-        if house.disk.steps() < begun + step {
+        if fixture.disk.steps() < begun + step {
             assert!(step > 4, "{step} steps");
             return;
         }
@@ -248,65 +250,65 @@ async fn a_deletion_that_was_cut_short_is_carried_out_at_the_start() {
 
 #[tokio::test]
 async fn segment_bytes_and_segment_ms_roll() {
-    let (mut house, partition) = House::topic(&[("segment.bytes", "1048576")]);
+    let (mut fixture, partition) = Fixture::topic(&[("segment.bytes", "1048576")]);
     for _ in 0..3 {
         let large = batch(NOW, 600_000);
         partition.append(&large, &AppendOptions::client(AckLevel::None)).unwrap();
     }
-    assert_eq!(house.files(".log").len(), 3);
-    house.set(&[("segment.ms", "1000"), ("segment.bytes", "1073741824")]);
+    assert_eq!(fixture.files(".log").len(), 3);
+    fixture.set(&[("segment.ms", "1000"), ("segment.bytes", "1073741824")]);
     append(&partition, NOW + 500);
-    assert_eq!(house.files(".log").len(), 3);
+    assert_eq!(fixture.files(".log").len(), 3);
     append(&partition, NOW + 1500);
-    assert_eq!(house.files(".log").len(), 4);
+    assert_eq!(fixture.files(".log").len(), 4);
 }
 
 #[tokio::test]
 async fn index_interval_bytes_sets_how_many_rows_there_are() {
     let mut rows = Vec::new();
     for interval in ["4096", "100000"] {
-        let (house, partition) = House::topic(&[("index.interval.bytes", interval)]);
+        let (fixture, partition) = Fixture::topic(&[("index.interval.bytes", interval)]);
         for _ in 0..100 {
             partition.append(&batch(NOW, 1000), &AppendOptions::client(AckLevel::None)).unwrap();
         }
-        house.storage.checkpoint().unwrap();
-        rows.push(house.files(".index")[0].1);
+        fixture.storage.checkpoint().unwrap();
+        rows.push(fixture.files(".index")[0].1);
     }
     assert!(rows[0] > rows[1] * 4, "{rows:?}");
 }
 
 #[tokio::test]
 async fn retention_ms_and_retention_bytes_and_cleanup_policy_drop_old_segments() {
-    let (mut house, partition) = House::topic(&[("segment.bytes", "1048576")]);
+    let (mut fixture, partition) = Fixture::topic(&[("segment.bytes", "1048576")]);
     for round in 0..4 {
         let large = batch(NOW - 10_000 + round, 900_000);
         committed(partition.append(&large, &AppendOptions::client(AckLevel::All)).unwrap()).await;
     }
     committed(append(&partition, NOW)).await;
-    house.partitions.apply_retention().await;
+    fixture.partitions.apply_retention().await;
     assert_eq!(partition.log_start_offset(), 0, "a week is the default");
-    house.set(&[("retention.bytes", "2000000")]);
-    house.partitions.apply_retention().await;
-    assert_eq!((partition.log_start_offset(), house.files(".log").len()), (1, 3));
-    house.set(&[("retention.ms", "5000"), ("cleanup.policy", "compact")]);
-    house.partitions.apply_retention().await;
+    fixture.set(&[("retention.bytes", "2000000")]);
+    fixture.partitions.apply_retention().await;
+    assert_eq!((partition.log_start_offset(), fixture.files(".log").len()), (1, 3));
+    fixture.set(&[("retention.ms", "5000"), ("cleanup.policy", "compact")]);
+    fixture.partitions.apply_retention().await;
     assert_eq!(partition.log_start_offset(), 1, "compact keeps");
-    house.set(&[("cleanup.policy", "delete")]);
-    house.partitions.apply_retention().await;
+    fixture.set(&[("cleanup.policy", "delete")]);
+    fixture.partitions.apply_retention().await;
     assert_eq!(partition.log_start_offset(), 3, "the active segment holds a young record");
-    house.clock.set(NOW + 20 * 365 * 86_400_000);
-    house.partitions.apply_retention().await;
+    fixture.clock.set(NOW + 20 * 365 * 86_400_000);
+    fixture.partitions.apply_retention().await;
     assert_eq!(partition.log_start_offset(), 3, "a clock that jumped is not believed");
-    let again = house.after_power_cut(9);
+    let again = fixture.after_power_cut(9);
     assert_eq!((again.partition().log_start_offset(), again.partition().log_end_offset()), (3, 5));
 }
 
 #[tokio::test]
 async fn retention_bytes_0_lets_nothing_stay() {
-    let (house, partition) = House::topic(&[("retention.bytes", "0")]);
+    let (fixture, partition) = Fixture::topic(&[("retention.bytes", "0")]);
     committed(append(&partition, NOW)).await;
     assert_eq!(base_offsets(&partition, 0), [0], "until retention looks at it");
-    house.partitions.apply_retention().await;
+    fixture.partitions.apply_retention().await;
     assert_eq!((partition.log_start_offset(), partition.log_end_offset()), (1, 1));
     assert_eq!(committed(append(&partition, NOW)).await, 1);
     assert_eq!(base_offsets(&partition, 1), [1]);
@@ -314,15 +316,15 @@ async fn retention_bytes_0_lets_nothing_stay() {
 
 #[tokio::test]
 async fn a_volatile_log_that_keeps_nothing_shows_each_record_first() {
-    let mut house = House::new();
+    let mut fixture = Fixture::new();
     let [made, partition] = create(ID, "t");
     let config = |key: &str, value: &str| MetadataRecord::TopicConfig {
         topic_id: ID,
         key: key.to_owned(),
         value: Some(value.to_owned()),
     };
-    house.apply(&[made, partition, config("tidemark.storage", "volatile"), config("retention.bytes", "0")]);
-    let partition = house.partition();
+    fixture.apply(&[made, partition, config("tidemark.storage", "volatile"), config("retention.bytes", "0")]);
+    let partition = fixture.partition();
     for offset in 0..5 {
         assert_eq!(committed(append(&partition, NOW)).await, offset);
         assert_eq!(base_offsets(&partition, offset), [offset]);
@@ -331,101 +333,101 @@ async fn a_volatile_log_that_keeps_nothing_shows_each_record_first() {
 
 #[tokio::test]
 async fn delete_records_moves_the_start_for_good() {
-    let (mut house, partition) = House::topic(&[]);
+    let (mut fixture, partition) = Fixture::topic(&[]);
     for _ in 0..5 {
         committed(append(&partition, NOW)).await;
     }
     assert_eq!(partition.delete_records(2).unwrap().low_watermark().await.unwrap(), 2);
     assert!(matches!(partition.fetch(&params(1)), Err(FetchError::OffsetOutOfRange { log_start_offset: 2, .. })));
     assert!(matches!(partition.delete_records(6), Err(DeleteRecordsError::OffsetOutOfRange { .. })));
-    assert_eq!(house.after_power_cut(5).partition().log_start_offset(), 2);
+    assert_eq!(fixture.after_power_cut(5).partition().log_start_offset(), 2);
     assert_eq!(partition.delete_records(-1).unwrap().low_watermark().await.unwrap(), 5);
-    house.set(&[("cleanup.policy", "compact")]);
+    fixture.set(&[("cleanup.policy", "compact")]);
     assert!(matches!(partition.delete_records(5), Err(DeleteRecordsError::PolicyViolation)));
 }
 
 /// As in Kafka, which uses the smaller of the two.
 #[tokio::test]
 async fn min_insync_replicas_never_asks_for_more_replicas_than_there_are() {
-    let (house, partition) = House::topic(&[("min.insync.replicas", "2")]);
+    let (fixture, partition) = Fixture::topic(&[("min.insync.replicas", "2")]);
     assert_eq!(committed(append(&partition, NOW)).await, 0);
-    assert_eq!(house.after_power_cut(1).partition().log_end_offset(), 1);
+    assert_eq!(fixture.after_power_cut(1).partition().log_end_offset(), 1);
 }
 
 #[tokio::test]
 async fn with_one_replica_acks_1_promises_what_acks_all_does() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     for offset in 0..20 {
         let append = partition.append(&batch(NOW, 9), &AppendOptions::client(AckLevel::Leader)).unwrap();
         assert_eq!(committed(append).await, offset);
         assert_eq!(partition.high_watermark(), offset + 1, "it is visible");
-        let after = house.after_power_cut(offset as u64).partition().log_end_offset();
+        let after = fixture.after_power_cut(offset as u64).partition().log_end_offset();
         assert_eq!(after, offset + 1, "it survives a power cut");
     }
 }
 
 #[tokio::test]
 async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_power_cut_takes() {
-    let (mut house, partition) = House::topic(&[("write.caching", "true")]);
-    house.storage.sync().unwrap();
-    let syncs = house.storage.journal_syncs();
+    let (mut fixture, partition) = Fixture::topic(&[("write.caching", "true")]);
+    fixture.storage.sync().unwrap();
+    let syncs = fixture.storage.journal_syncs();
     for _ in 0..10 {
         let append = append(&partition, NOW);
         let mut wait = Box::pin(append.done());
         let ready = wait.as_mut().poll(&mut Context::from_waker(&noop_waker()));
         assert!(ready.is_ready(), "committed at once");
     }
-    assert_eq!(house.storage.journal_syncs(), syncs);
-    let found = |house: &House, seed| house.after_power_cut(seed).partition().log_end_offset();
-    assert!((0..20).any(|seed| found(&house, seed) < 10), "a power cut may take them");
-    house.set(&[("flush.messages", "2")]);
+    assert_eq!(fixture.storage.journal_syncs(), syncs);
+    let found = |fixture: &Fixture, seed| fixture.after_power_cut(seed).partition().log_end_offset();
+    assert!((0..20).any(|seed| found(&fixture, seed) < 10), "a power cut may take them");
+    fixture.set(&[("flush.messages", "2")]);
     append(&partition, NOW);
-    assert!((0..20).all(|seed| found(&house, seed) == 11), "flush.messages: those before it too");
+    assert!((0..20).all(|seed| found(&fixture, seed) == 11), "flush.messages: those before it too");
     append(&partition, NOW);
     append(&partition, NOW);
-    assert!((0..20).all(|seed| found(&house, seed) == 13), "flush.messages");
-    house.set(&[("flush.messages", "9223372036854775807")]);
+    assert!((0..20).all(|seed| found(&fixture, seed) == 13), "flush.messages");
+    fixture.set(&[("flush.messages", "9223372036854775807")]);
     append(&partition, NOW);
     // it counts for what was written before it was said
-    house.set(&[("flush.ms", "1")]);
+    fixture.set(&[("flush.ms", "1")]);
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !(0..20).all(|seed| found(&house, seed) == 14) {
+    while !(0..20).all(|seed| found(&fixture, seed) == 14) {
         assert!(Instant::now() < deadline, "flush.ms");
         tokio::task::yield_now().await;
     }
-    house.set(&[("write.caching", "false")]);
+    fixture.set(&[("write.caching", "false")]);
     committed(append(&partition, NOW)).await;
-    assert!((0..20).all(|seed| found(&house, seed) == 15));
+    assert!((0..20).all(|seed| found(&fixture, seed) == 15));
 }
 
 #[tokio::test]
 async fn a_volatile_topic_has_no_directory_and_starts_anew() {
-    let mut house = House::new();
+    let mut fixture = Fixture::new();
     let [made, partition] = create(ID, "t");
     let (key, value) = ("tidemark.storage".to_owned(), Some("volatile".to_owned()));
-    house.apply(&[made, partition, MetadataRecord::TopicConfig { topic_id: ID, key, value }]);
-    let partition = house.partition();
+    fixture.apply(&[made, partition, MetadataRecord::TopicConfig { topic_id: ID, key, value }]);
+    let partition = fixture.partition();
     assert_eq!(committed(append(&partition, NOW)).await, 0);
     assert_eq!(base_offsets(&partition, 0), [0]);
-    assert!(!house.disk.exists(&Path::new(DIR).join("t-0")));
-    let again = House::open(house.disk.process_killed(), house.image.clone());
+    assert!(!fixture.disk.exists(&Path::new(DIR).join("t-0")));
+    let again = Fixture::open(fixture.disk.process_killed(), fixture.image.clone());
     assert_eq!(again.partition().log_end_offset(), 0);
 }
 
 #[tokio::test]
 async fn a_broker_wide_setting_reaches_topics_that_do_not_say_otherwise() {
-    let (mut house, partition) = House::topic(&[]);
+    let (mut fixture, partition) = Fixture::topic(&[]);
     let key = "message.max.bytes".to_owned();
-    house.apply(&[MetadataRecord::BrokerConfig { broker_id: -1, key, value: Some("50".into()) }]);
+    fixture.apply(&[MetadataRecord::BrokerConfig { broker_id: -1, key, value: Some("50".into()) }]);
     let refused = partition.append(&batch(NOW, 100), &AppendOptions::client(AckLevel::All));
     assert!(matches!(refused, Err(AppendError::MessageTooLarge { max: 50, .. })));
-    house.set(&[("max.message.bytes", "5000")]);
+    fixture.set(&[("max.message.bytes", "5000")]);
     assert!(partition.append(&batch(NOW, 100), &AppendOptions::client(AckLevel::All)).is_ok());
 }
 
 #[tokio::test]
 async fn offsets_are_found_by_meaning_and_by_epoch() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     for timestamp in [100, 300, 200] {
         committed(append(&partition, NOW + timestamp)).await;
     }
@@ -435,7 +437,7 @@ async fn offsets_are_found_by_meaning_and_by_epoch() {
     assert_eq!(find(&partition, OffsetSpec::MaxTimestamp).offset, 1);
     assert_eq!(find(&partition, OffsetSpec::Timestamp(NOW + 150)).offset, 1);
     assert_eq!(find(&partition, OffsetSpec::Timestamp(NOW + 301)), FoundOffset::NONE);
-    let again = house.after_power_cut(2);
+    let again = fixture.after_power_cut(2);
     let partition = again.partition();
     let epoch = partition.leader_epoch();
     assert_eq!(partition.end_offset_for_epoch(0, epoch).unwrap(), (0, 3));
@@ -449,24 +451,24 @@ async fn offsets_are_found_by_meaning_and_by_epoch() {
 #[tokio::test]
 async fn nothing_is_compacted_by_a_clock_that_jumped() {
     for (years, shrinks) in [(0, true), (20, false)] {
-        let (house, partition) = House::topic(&[("cleanup.policy", "compact"), ("segment.bytes", "1048576")]);
+        let (fixture, partition) = Fixture::topic(&[("cleanup.policy", "compact"), ("segment.bytes", "1048576")]);
         for _ in 0..4 {
             let large = batch(NOW, 900_000);
             committed(partition.append(&large, &AppendOptions::client(AckLevel::All)).unwrap()).await;
         }
         let before = partition.size_bytes();
-        house.clock.set(NOW + years * 365 * 86_400_000);
-        house.partitions.compact_due(&mut Default::default()).await;
+        fixture.clock.set(NOW + years * 365 * 86_400_000);
+        fixture.partitions.compact_due(&mut Default::default()).await;
         assert_eq!(partition.size_bytes() < before, shrinks, "{years} years ahead");
     }
 }
 
 #[tokio::test]
 async fn sequences_are_judged_against_the_end_and_silent_producers_forgotten() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     let send = |sequence: i32, epoch: i16| {
         let mut builder = BatchBuilder::new().producer(9, epoch, sequence);
-        builder.append_plain(house.clock.wall_ms(), None, Some(b"v"));
+        builder.append_plain(fixture.clock.wall_ms(), None, Some(b"v"));
         partition.append(&builder.build().unwrap(), &AppendOptions::client(AckLevel::All))
     };
     let first = send(0, 1).unwrap();
@@ -476,16 +478,16 @@ async fn sequences_are_judged_against_the_end_and_silent_producers_forgotten() {
     assert!(matches!(send(2, 1), Err(AppendError::OutOfOrderSequence(_))));
     assert!(matches!(send(0, 0), Err(AppendError::InvalidProducerEpoch(_))));
     committed(send(1, 1).unwrap()).await;
-    let again = house.after_power_cut(4);
+    let again = fixture.after_power_cut(4);
     assert_eq!(again.partition().producers().len(), 1);
     assert_eq!(again.partition().producers()[0].last_sequence, 1);
     // where no entry is replayed, the log itself tells
-    house.storage.checkpoint().unwrap();
-    let again = house.after_power_cut(5);
+    fixture.storage.checkpoint().unwrap();
+    let again = fixture.after_power_cut(5);
     assert_eq!(again.partition().producers().first().map(|producer| producer.last_sequence), Some(1));
-    house.partitions.apply_retention().await;
-    house.clock.set(NOW + 2000);
-    house.partitions.apply_retention().await;
+    fixture.partitions.apply_retention().await;
+    fixture.clock.set(NOW + 2000);
+    fixture.partitions.apply_retention().await;
     assert!(partition.producers().is_empty());
     assert_eq!(send(77, 1).unwrap().placed().unwrap().base_offset, 2, "any sequence after that");
 }
@@ -499,18 +501,18 @@ async fn a_partition_that_could_not_be_made_is_made_once_there_is_room() {
         |disk| disk.limit_free_space(Some(100)),
     ];
     for lack in lacks {
-        let mut house = House::new();
-        lack(&house.disk);
-        house.apply(&create(ID, "t"));
-        house.partitions.apply_retention().await;
-        assert!(house.partitions.get(ID, 0).is_none());
-        house.disk.mend();
-        house.disk.limit_free_space(None);
-        house.partitions.apply_retention().await;
-        assert_eq!(committed(append(&house.partition(), NOW)).await, 0);
-        let replicas = house.storage.replicas().len();
+        let mut fixture = Fixture::new();
+        lack(&fixture.disk);
+        fixture.apply(&create(ID, "t"));
+        fixture.partitions.apply_retention().await;
+        assert!(fixture.partitions.get(ID, 0).is_none());
+        fixture.disk.mend();
+        fixture.disk.limit_free_space(None);
+        fixture.partitions.apply_retention().await;
+        assert_eq!(committed(append(&fixture.partition(), NOW)).await, 0);
+        let replicas = fixture.storage.replicas().len();
         for seed in 0..4 {
-            let after = house.after_power_cut(seed);
+            let after = fixture.after_power_cut(seed);
             assert_eq!((base_offsets(&after.partition(), 0), after.storage.replicas().len()), (vec![0], replicas));
             let entries = after.disk.read_dir(Path::new(DIR)).unwrap();
             assert!(!entries.iter().any(|entry| entry.name.ends_with("-stray")), "{entries:?}");
@@ -520,13 +522,13 @@ async fn a_partition_that_could_not_be_made_is_made_once_there_is_room() {
 
 #[tokio::test]
 async fn a_missing_partition_of_a_deleted_topic_is_not_made() {
-    let mut house = House::new();
-    house.disk.fail(Fault::Open("partition.metadata", 24));
-    house.apply(&create(ID, "t"));
-    house.apply(&[MetadataRecord::DeleteTopic { topic_id: ID }]);
-    house.disk.mend();
-    house.partitions.apply_retention().await;
-    assert!(house.partitions.get(ID, 0).is_none());
+    let mut fixture = Fixture::new();
+    fixture.disk.fail(Fault::Open("partition.metadata", 24));
+    fixture.apply(&create(ID, "t"));
+    fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: ID }]);
+    fixture.disk.mend();
+    fixture.partitions.apply_retention().await;
+    assert!(fixture.partitions.get(ID, 0).is_none());
 }
 
 /// Reaches nobody.
@@ -540,39 +542,39 @@ impl Carrier for Alone {
 
 #[tokio::test]
 async fn a_log_that_was_lost_goes_on_above_the_epoch_that_clients_have_seen() {
-    let mut house = House::new();
+    let mut fixture = Fixture::new();
     let (topic_id, partition, leader) = (ID, 0, 1);
     let state = MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch: 7, isr: vec![1] };
     let records = [create(ID, "t").to_vec(), vec![state]].concat();
-    house.apply(&records);
-    assert_eq!(house.partition().role(), Role::Solo { epoch: 8 });
-    let append = house.partition().append(&batch(NOW, 10), &AppendOptions::client(AckLevel::All)).unwrap();
+    fixture.apply(&records);
+    assert_eq!(fixture.partition().role(), Role::Solo { epoch: 8 });
+    let append = fixture.partition().append(&batch(NOW, 10), &AppendOptions::client(AckLevel::All)).unwrap();
     assert_eq!(append.done().await.unwrap().leader_epoch, 8);
     // what it reported by then is what a start finds
-    house.apply(&[MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch: 8, isr: vec![1] }]);
-    assert_eq!(house.partition().role(), Role::Solo { epoch: 8 }, "it is its own epoch");
-    let again = house.after_power_cut(1).partition();
+    fixture.apply(&[MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch: 8, isr: vec![1] }]);
+    assert_eq!(fixture.partition().role(), Role::Solo { epoch: 8 }, "it is its own epoch");
+    let again = fixture.after_power_cut(1).partition();
     assert_eq!(again.role(), Role::Solo { epoch: 9 });
     assert_eq!(again.end_offset_for_epoch(8, -1).unwrap(), (8, 1));
 }
 
 #[tokio::test]
 async fn a_member_of_another_incarnation_is_made_once_the_old_one_has_gone() {
-    let mut house = House::new();
+    let mut fixture = Fixture::new();
     let replicas = |incarnation| vec![metadata::Replica::new(1, incarnation), metadata::Replica::new(2, 0)];
     let mut records = create(ID, "t");
     records[1] = MetadataRecord::CreatePartition { topic_id: ID, partition: 0, replicas: replicas(0) };
-    house.apply(&records);
-    assert_eq!(house.partition().replica.node(), Some(NodeId::new(1, 0)));
+    fixture.apply(&records);
+    assert_eq!(fixture.partition().replica.node(), Some(NodeId::new(1, 0)));
     let (topic_id, partition, last_incarnation) = (ID, 0, 1);
     let replaced = MetadataRecord::PartitionReplicas { topic_id, partition, replicas: replicas(1), last_incarnation };
-    house.apply(&[replaced]);
+    fixture.apply(&[replaced]);
     // the old one's group may still write to its directory
-    house.partitions.make_missing();
-    assert!(house.partitions.get(ID, 0).is_none());
-    let House { partitions, storage, disk, .. } = house;
+    fixture.partitions.make_missing();
+    assert!(fixture.partitions.get(ID, 0).is_none());
+    let Fixture { partitions, storage, disk, .. } = fixture;
     let partitions = Arc::new(partitions);
-    partitions.join_groups(Groups::new(Arc::new(Alone), GroupTiming::default()).unwrap());
+    partitions.join_groups(RaftGroups::new(Arc::new(Alone), RaftGroupTiming::default()).unwrap());
     let made = async {
         loop {
             if let Some(made) = partitions.get(ID, 0) {
@@ -594,17 +596,17 @@ async fn a_member_of_another_incarnation_is_made_once_the_old_one_has_gone() {
 
 #[tokio::test]
 async fn a_member_that_is_dropped_stays_until_the_group_is_known_to_be_without_it() {
-    let mut house = House::new();
+    let mut fixture = Fixture::new();
     let (topic_id, partition, old) = (ID, 0, first_replicas(&[2]));
-    let aim = |target| MetadataRecord::PartitionTarget { topic_id, partition, target };
+    let reassignment = |target| MetadataRecord::PartitionTarget { topic_id, partition, target };
     let mut records = create(ID, "t");
     records[1] = MetadataRecord::CreatePartition { topic_id, partition, replicas: old.clone() };
-    house.apply(&records);
-    house.apply(&[aim(Some(vec![metadata::Replica::new(1, 1)]))]);
-    let member = house.partition();
-    house.apply(&[aim(Some(old.clone()))]);
-    assert!(Arc::ptr_eq(&house.partition(), &member), "it may be the only voter by now");
-    house.apply(&[MetadataRecord::PartitionReplicas { topic_id, partition, replicas: old, last_incarnation: 1 }]);
-    house.apply(&[aim(None)]);
-    assert!(house.partitions.get(ID, 0).is_none());
+    fixture.apply(&records);
+    fixture.apply(&[reassignment(Some(vec![metadata::Replica::new(1, 1)]))]);
+    let member = fixture.partition();
+    fixture.apply(&[reassignment(Some(old.clone()))]);
+    assert!(Arc::ptr_eq(&fixture.partition(), &member), "it may be the only voter by now");
+    fixture.apply(&[MetadataRecord::PartitionReplicas { topic_id, partition, replicas: old, last_incarnation: 1 }]);
+    fixture.apply(&[reassignment(None)]);
+    assert!(fixture.partitions.get(ID, 0).is_none());
 }

@@ -15,43 +15,28 @@
 //! Locks, in the order they may nest: a replica's log or the list of replicas, then the journal's. Not here: Kafka's rules for
 //! batches, topics, APIs.
 
-mod boot;
-mod captured;
-mod carrier;
-mod checkpoint;
 mod commit;
-mod compaction;
 mod condition;
+mod consensus;
 mod error;
-mod flush;
-mod group;
-mod leftovers;
-mod meta_properties;
 mod node_id;
-mod recovery;
-mod reopen;
 mod replica;
 mod role;
-mod room;
-mod scrub;
 mod storage;
-mod survivor;
-mod whole_file;
 
-#[cfg(test)]
-mod tests;
-
-pub use carrier::{Carrier, CarrierError, Lane};
 pub use commit::{CommitListener, Visible};
-pub use compaction::{CompactionOrder, CompactionTotals};
 pub use condition::Condition;
-pub use error::{ReplicaError, StorageError};
-pub use group::{
-    FollowerStatus, GroupError, GroupStatus, GroupTiming, Groups, Proposal, Proposed, ServeError, SpreadError, Standing,
+pub use consensus::{
+    Carrier, CarrierError, FollowerStatus, Lane, Proposal, Proposed, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
+    RaftGroups, ServeError, SpreadError, Standing,
 };
-pub use meta_properties::{MetaProperties, random_id, random_incarnation};
+pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;
 pub use replica::{Appending, Durability, Replica};
 pub use role::Role;
-pub use storage::{ReplicaKey, ReplicaKind, Storage, StorageConfig};
-pub use survivor::{Remains, Sole};
+pub use storage::{
+    compaction::{CompactionOrder, CompactionTotals},
+    directory::{ReplicaKey, ReplicaKind, Storage, StorageConfig},
+    meta_properties::{MetaProperties, random_id, random_incarnation},
+    survivor::{Remains, Sole},
+};

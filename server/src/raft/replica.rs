@@ -20,11 +20,11 @@ use tokio::sync::oneshot;
 
 use super::{
     commit::{CommitListener, Visible},
+    consensus::{RaftGroup, RaftMember},
     error::ReplicaError,
-    group::{Group, Member},
     node_id::NodeId,
     role::Role,
-    storage::Shared,
+    storage::directory::Shared,
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailed, Record, ReplicaId},
@@ -64,7 +64,7 @@ pub struct Replica {
     held: RwLock<Held>,
     role: ArcSwap<Role>,
     /// The running group; none for a replica that is alone, or whose group was not started.
-    pub(super) group: ArcSwapOption<Group>,
+    pub(super) group: ArcSwapOption<RaftGroup>,
     pub(super) durability: AtomicU8,
     pub(super) announced: AtomicBool,
     /// Below it nothing is truncated any more.
@@ -86,7 +86,7 @@ pub struct Replica {
 pub(super) struct Held {
     pub state: State,
     /// Of a member of a group.
-    pub member: Option<Box<Member>>,
+    pub member: Option<Box<RaftMember>>,
 }
 
 /// The log, or why there is none.
@@ -128,7 +128,7 @@ impl Replica {
         id: ReplicaId,
         boot_epoch: i32,
         shared: Arc<Shared>,
-        (mut state, member): (State, Option<Box<Member>>),
+        (mut state, member): (State, Option<Box<RaftMember>>),
         durability: Durability,
     ) -> Arc<Self> {
         let (mut role, mut committed) = (Role::Solo { epoch: boot_epoch }, 0);
@@ -186,7 +186,7 @@ impl Replica {
     }
 
     /// It was this member, and its log cannot be read: it promises nothing more, and another takes its place.
-    pub fn is_called(&self, node: NodeId) {
+    pub fn set_unreadable_member(&self, node: NodeId) {
         // once, at start
         let _first_wins = self.unreadable.set(node);
     }

@@ -14,14 +14,14 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     config::TxnConfig,
-    errands::{Errand, Errands},
     error::TxnError,
-    led::{At, Led, Shared, Step},
+    jobs::{Job, JobQueue},
     message::{
         AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
         TransactionFilter,
     },
     outside::{Marker, MarkersLeft, Outside},
+    shard::{At, Shared, Step, TxnShard},
     transaction::{TopicPartitions, add_all},
     version::TransactionVersion,
 };
@@ -49,7 +49,7 @@ const HEARD_OF_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct TxnCoordinator {
     shared: Arc<Shared>,
-    shards: Shards<Led>,
+    shards: Shards<TxnShard>,
     outside: OnceLock<Arc<dyn Outside>>,
 }
 
@@ -57,7 +57,7 @@ impl TxnCoordinator {
     /// Over this broker's partitions; it leads nothing before [`Self::start`].
     pub fn new(config: TxnConfig, partitions: Arc<Partitions>, clock: Clock) -> Arc<Self> {
         let (limits, level) = (config.limits(), AtomicI16::new(TransactionVersion::EPOCH_BUMP.0));
-        let shared = Arc::new(Shared { config, level, errands: Errands::default() });
+        let shared = Arc::new(Shared { config, level, jobs: JobQueue::default() });
         let shards = Shards::new(TRANSACTIONS_TOPIC, shared.clone(), limits, partitions, clock);
         Arc::new(Self { shared, shards, outside: OnceLock::new() })
     }
@@ -70,7 +70,7 @@ impl TxnCoordinator {
         tasks::spawn(TaskKind::Coordinator, async move {
             tokio::select! {
                 () = coordinator.shards.run(stop) => {}
-                () = coordinator.run_errands() => {}
+                () = coordinator.run_jobs() => {}
             }
         });
     }
@@ -97,7 +97,7 @@ impl TxnCoordinator {
         self.shards.partition_for(transactional_id)
     }
 
-    fn shard(&self, transactional_id: &str) -> Result<Arc<Shard<Led>>, TxnError> {
+    fn shard(&self, transactional_id: &str) -> Result<Arc<Shard<TxnShard>>, TxnError> {
         if transactional_id.is_empty() {
             Err(TxnError::InvalidRequest)
         } else {
@@ -109,7 +109,7 @@ impl TxnCoordinator {
     async fn change<A>(
         &self,
         transactional_id: &str,
-        mut act: impl FnMut(&mut Led, Option<i64>, At<'_>) -> Result<Step<A>, TxnError>,
+        mut act: impl FnMut(&mut TxnShard, Option<i64>, At<'_>) -> Result<Step<A>, TxnError>,
     ) -> Result<A, TxnError> {
         let shard = self.shard(transactional_id)?;
         let mut new_id = None;
@@ -191,22 +191,22 @@ impl TxnCoordinator {
         Ok(listed)
     }
 
-    async fn run_errands(&self) {
+    async fn run_jobs(&self) {
         let mut under_way = FuturesUnordered::new();
         loop {
             tokio::select! {
-                errands = self.shared.errands.take() => under_way.extend(errands.into_iter().map(|errand| self.run(errand))),
+                jobs = self.shared.jobs.take() => under_way.extend(jobs.into_iter().map(|job| self.run(job))),
                 Some(()) = under_way.next() => {}
             }
         }
     }
 
-    async fn run(&self, errand: Errand) {
-        match errand {
-            Errand::Finish { transactional_id, marker, partitions } => {
+    async fn run(&self, job: Job) {
+        match job {
+            Job::Finish { transactional_id, marker, partitions } => {
                 self.finish(&transactional_id, marker, partitions).await;
             }
-            Errand::Abort { transactional_id: id, producer } => {
+            Job::Abort { transactional_id: id, producer } => {
                 match self.change(&id, |led, new_id, at| led.abort(&id, producer, new_id, at)).await {
                     Ok(()) => tracing::info!(transactional_id = %id, "transaction took too long and is aborted"),
                     // it has ended meanwhile, or another coordinator looks after it

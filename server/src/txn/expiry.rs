@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::{
     error::TxnError,
-    led::{At, Led, Written, weight},
     record,
+    shard::{At, TxnShard, Written, weight},
     transaction::Transaction,
 };
 
@@ -17,7 +17,7 @@ const IDLE_MS_MIN: i64 = 60_000;
 /// Between two looks for room.
 const CROWDED_MS: u64 = 1000;
 
-impl Led {
+impl TxnShard {
     /// Forgets ids that nobody has used for long.
     pub(super) fn expire(&mut self, at: At<'_>, now_ms: i64) {
         let config = &at.config.config;

@@ -18,13 +18,13 @@
 
 mod config;
 mod coordinator;
-mod errands;
 mod error;
 mod expiry;
-mod led;
+mod jobs;
 mod message;
 mod outside;
 mod record;
+mod shard;
 mod state;
 mod transaction;
 mod version;

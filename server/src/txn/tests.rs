@@ -68,7 +68,7 @@ impl Outside for World {
 }
 
 /// A broker's partitions and its coordinator.
-struct House {
+struct Fixture {
     disk: SimDisk,
     clock: Clock,
     partitions: Arc<Partitions>,
@@ -78,7 +78,7 @@ struct House {
     stop: watch::Sender<bool>,
 }
 
-impl House {
+impl Fixture {
     async fn new(config: TxnConfig) -> Self {
         let disk = SimDisk::new();
         disk.create_dir_all(Path::new("/data")).unwrap();
@@ -114,9 +114,9 @@ impl House {
         coordinator.start(world.clone(), stop.subscribe());
         coordinator.follow(&image);
         coordinator.set_version(TransactionVersion::EPOCH_BUMP);
-        let house = Self { disk, clock, partitions, coordinator, image, world, stop };
-        house.until(|| house.coordinator.list(&TransactionFilter::default()).is_ok() && house.is_led()).await;
-        house
+        let fixture = Self { disk, clock, partitions, coordinator, image, world, stop };
+        fixture.until(|| fixture.coordinator.list(&TransactionFilter::default()).is_ok() && fixture.is_led()).await;
+        fixture
     }
 
     fn is_led(&self) -> bool {
@@ -169,7 +169,7 @@ impl House {
     }
 }
 
-impl Drop for House {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }

@@ -36,11 +36,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterConfigsRequest) -> Handling {
-    let (controller, asked_at) = (context.broker.controller.clone(), context.asked_at);
+    let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
     Handling::decided(context.version, async move {
         let parsed = request.resources.iter().map(parse).collect();
         let decide = |readable: Vec<_>| async move {
-            controller.alter_configs(&readable, asked_at, request.validate_only).await
+            controller.alter_configs(&readable, received_by, request.validate_only).await
         };
         let outcomes = resource::decided(parsed, decide).await;
         let responses =

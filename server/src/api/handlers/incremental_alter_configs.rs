@@ -58,7 +58,7 @@ fn is_logger(resource: &AlterConfigsResource) -> bool {
 }
 
 pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlterConfigsRequest) -> Handling {
-    let (controller, asked_at) = (context.broker.controller.clone(), context.asked_at);
+    let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
     let loggers = request.resources.iter().filter(|resource| is_logger(resource));
     let mut named: HashMap<&str, usize> = HashMap::new();
     loggers.clone().for_each(|resource| *named.entry(&resource.resource_name).or_default() += 1);
@@ -71,7 +71,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlter
     Handling::decided(context.version, async move {
         let parsed = request.resources.iter().filter(|resource| !is_logger(resource)).map(parse).collect();
         let decide = |readable: Vec<_>| async move {
-            controller.incremental_alter_configs(&readable, asked_at, request.validate_only).await
+            controller.incremental_alter_configs(&readable, received_by, request.validate_only).await
         };
         let mut outcomes = resource::decided(parsed, decide).await.into_iter();
         let responses = request.resources.into_iter().map(|resource| {

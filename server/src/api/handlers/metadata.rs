@@ -18,7 +18,7 @@ use crate::{
     api::{
         access::{OPERATIONS_NOT_ASKED, Resource},
         auto_create,
-        context::{Broker, RequestContext},
+        context::{BrokerServices, RequestContext},
         internal_topic::{automatic, is_internal},
         reply::Handling,
         topic::{Described, Endpoint, brokers, controller_id, describe, text},
@@ -109,7 +109,7 @@ fn refused(request: MetadataRequest, error: ResponseError) -> MetadataResponse {
     MetadataResponse::default().with_cluster_id(None).with_topics(topics.collect()).with_error_code(error.code())
 }
 
-fn missing(broker: &Broker, names: &[TopicName]) -> Vec<NewTopic> {
+fn missing(broker: &BrokerServices, names: &[TopicName]) -> Vec<NewTopic> {
     let image = broker.controller.image();
     let unknown = names.iter().filter(|name| image.topic(name).is_none() && check_topic_name(name).is_ok());
     unknown.map(|name| automatic(broker, name)).collect()

@@ -28,21 +28,22 @@ pub(in crate::api) static REQUEST: Shape = MirrorAppendRequest::SHAPE;
 /// Kafka's `request.timeout.ms` between brokers.
 const COMMIT_WAIT: Duration = Duration::from_secs(30);
 /// Without a majority no group has room: then the append says so.
-const ROOM_WAIT: Duration = Duration::from_secs(1);
+const CAPACITY_WAIT: Duration = Duration::from_secs(1);
 
 /// Appends at once, or once the partitions have room; answers when all is committed. The connection reads on meanwhile.
 pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> Handling {
     let image = context.broker.controller.image();
     let partitions: Vec<_> = request.partitions.into_iter().map(|asked| Target::find(context, &image, asked)).collect();
     let known = partitions.iter().filter_map(|target| target.partition.as_ref().ok());
-    let crowded: Vec<_> = known.filter(|partition| !partition.has_room()).cloned().collect();
-    if crowded.is_empty() {
+    let full_partitions: Vec<_> = known.filter(|partition| !partition.has_capacity()).cloned().collect();
+    if full_partitions.is_empty() {
         return append(context.version, partitions);
     }
     let version = context.version;
     // nothing is read meanwhile: a mirror that is faster than the group is slowed down by its own connection
     Handling::Exclusive(Box::pin(async move {
-        let _ = timeout(ROOM_WAIT, join_all(crowded.iter().map(|partition| partition.room()))).await;
+        let _ = timeout(CAPACITY_WAIT, join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity())))
+            .await;
         append(version, partitions).reply().await
     }))
 }

@@ -79,17 +79,17 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     drop_repeats(&mut request.topic_data);
     let image = context.broker.controller.image();
     let within = InTransaction::of(context, &image, &request);
-    let crowded = crowded(context, &image, &request);
+    let full_partitions = full_partitions(context, &image, &request);
     let is_open = !matches!(&within, Ok(Some(within)) if !within.is_open());
-    if is_open && crowded.is_empty() {
+    if is_open && full_partitions.is_empty() {
         return append(context, request, within.map(|within| within.map(|within| within.open()).unwrap_or_default()));
     }
     let context = context.clone();
     // nothing is read meanwhile: a producer that is faster than the group is slowed down by its own connection
     Handling::Exclusive(Box::pin(async move {
-        let room = join_all(crowded.iter().map(|partition| partition.room()));
+        let capacity = join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity()));
         // without a majority there is none: the append says so
-        let _ = timeout(wait_of(&request), room).await;
+        let _ = timeout(wait_of(&request), capacity).await;
         let verified = match within {
             Ok(Some(within)) => Ok(within.verify(&context.broker).await),
             Ok(None) => Ok(Verified::default()),
@@ -100,14 +100,14 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
 }
 
 /// Partitions of the request whose groups take no more now.
-fn crowded(context: &RequestContext, image: &Image, request: &ProduceRequest) -> Vec<Arc<Partition>> {
-    let mut crowded = Vec::new();
+fn full_partitions(context: &RequestContext, image: &Image, request: &ProduceRequest) -> Vec<Arc<Partition>> {
+    let mut full_partitions = Vec::new();
     for data in &request.topic_data {
         let Some(topic) = topic_of(context.version, image, data) else { continue };
         let known = data.partition_data.iter().filter_map(|data| context.broker.partitions.get(topic.id, data.index));
-        crowded.extend(known.filter(|partition| !partition.has_room()));
+        full_partitions.extend(known.filter(|partition| !partition.has_capacity()));
     }
-    crowded
+    full_partitions
 }
 
 fn wait_of(request: &ProduceRequest) -> Duration {
@@ -284,10 +284,10 @@ impl Work<'_> {
         for data in data.partition_data {
             let (index, batch) = (data.index, self.numbered(named, &data));
             let unacknowledged = &self.context.connection.unacknowledged;
-            let is_behind = batch.is_some_and(|batch| unacknowledged.begin(batch));
+            let follows_unacknowledged = batch.is_some_and(|batch| unacknowledged.begin(batch));
             let appended = match unknown_id {
                 true => Err(ResponseError::UnknownTopicId.into()),
-                false => self.append(topic, data, is_behind),
+                false => self.append(topic, data, follows_unacknowledged),
             };
             partitions.push(match appended {
                 Ok(append) => {
@@ -323,12 +323,12 @@ impl Work<'_> {
         Numbered::of(topic, data.index, data.records.as_deref()?)
     }
 
-    /// `is_behind`: its producer sent others before, which are not acknowledged.
+    /// `follows_unacknowledged`: its producer sent others before, which are not acknowledged.
     fn append(
         &self,
         topic: Option<&Arc<Topic>>,
         data: PartitionProduceData,
-        is_behind: bool,
+        follows_unacknowledged: bool,
     ) -> Result<Append, Failure> {
         let partition = partition_of(&self.context.broker, topic, data.index)?;
         let options = self.options.as_ref().map_err(|error| *error)?;
@@ -343,7 +343,7 @@ impl Work<'_> {
             Some(at) => options.verified(at),
             None => *options,
         };
-        options.terms.behind_unacknowledged = is_behind;
+        options.terms.behind_unacknowledged = follows_unacknowledged;
         partition.append(&records, &options).map_err(|error| Failure::of_append(error, partition.log_start_offset()))
     }
 

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use crate::{
     api::{
-        context::{Broker, RequestContext},
+        context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
         group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
         reply::{Handling, Reply},
@@ -104,7 +104,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
 }
 
 /// Has the transaction's coordinator vouch for the partition that the group's offsets are in, unless the transaction is open there.
-async fn verified(broker: &Arc<Broker>, writer: &Writer, group: &str, version: i16) -> Result<Option<VerifiedAt>, i16> {
+async fn verified(
+    broker: &Arc<BrokerServices>,
+    writer: &Writer,
+    group: &str,
+    version: i16,
+) -> Result<Option<VerifiedAt>, i16> {
     if writer.spoken != Spoken::Adding && !broker.verifies_transactions() {
         return Ok(None);
     }

@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 /// Brokers that can be reached, by id.
 #[derive(Debug, Clone, Default)]
-struct Reach(Arc<Mutex<BTreeMap<i32, Arc<Broker>>>>);
+struct Reach(Arc<Mutex<BTreeMap<i32, Arc<BrokerServices>>>>);
 
 impl Forward for Reach {
     fn forward(&self, to: i32, frame: Bytes) -> Forwarding {
@@ -49,7 +49,7 @@ impl Peers for Obedient {
 struct Pair {
     log: Memory,
     reach: Reach,
-    brokers: [Arc<Broker>; 2],
+    brokers: [Arc<BrokerServices>; 2],
 }
 
 impl Pair {
@@ -57,7 +57,7 @@ impl Pair {
         let (log, reach) = (Memory::default(), Reach::default());
         let brokers = [1, 2].map(|id| {
             let broker = broker_over(id, log.clone(), ApiConfig::default(), |made| made.in_cluster(Box::new(Obedient)));
-            Arc::new(Broker { forward: Some(Arc::new(reach.clone())), ..broker })
+            Arc::new(BrokerServices { forward: Some(Arc::new(reach.clone())), ..broker })
         });
         reach.0.lock().unwrap().insert(1, brokers[0].clone());
         let pair = Self { log, reach, brokers };

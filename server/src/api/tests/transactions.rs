@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const ID: &str = "t";
 
 /// A client of a broker that coordinates transactions; it ends with the sender.
-async fn client(mut config: ApiConfig) -> (Client, Arc<Broker>, watch::Sender<bool>) {
+async fn client(mut config: ApiConfig) -> (Client, Arc<BrokerServices>, watch::Sender<bool>) {
     // of the two that vote here, one is not a broker
     config.transactions_topic.replication_factor = Some(1);
     let (broker, stop) = (Arc::new(broker(config).await), watch::Sender::new(false));

@@ -11,10 +11,10 @@ const STEP_MS: i64 = 100;
 const TOPIC: Uuid = Uuid::from_u128(77);
 
 /// Who leads the partitions of a topic, each over brokers 1, 2 and 3: the Raft groups that are not there.
-type Groups = Arc<Mutex<Vec<(i32, i32)>>>;
+type RaftGroups = Arc<Mutex<Vec<(i32, i32)>>>;
 
 /// A leader that hands over at once.
-struct HandOver(Groups);
+struct HandOver(RaftGroups);
 
 impl Peers for HandOver {
     fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> Calling {
@@ -30,7 +30,7 @@ impl Peers for HandOver {
 
 struct Sim {
     log: Memory,
-    groups: Groups,
+    groups: RaftGroups,
     controllers: BTreeMap<i32, Controller>,
     /// Processes that run.
     agents: BTreeMap<i32, Agent>,
@@ -40,7 +40,7 @@ struct Sim {
 
 impl Sim {
     fn new() -> Self {
-        let (log, groups) = (Memory::default(), Groups::default());
+        let (log, groups) = (Memory::default(), RaftGroups::default());
         log.0.lock().unwrap().push(MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
         for partition in 0..6 {
             let replicas = first_replicas(&[1, 2, 3]);

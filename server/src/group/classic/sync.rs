@@ -25,7 +25,7 @@ impl Group {
             GroupState::PreparingRebalance => step.sync(token, Err(GroupError::RebalanceInProgress)),
             GroupState::CompletingRebalance => self.await_assignment(request, token, step),
             GroupState::Stable => {
-                self.has_synced(&request.member_id);
+                self.mark_synced(&request.member_id);
                 let synced = self.synced(&request.member_id);
                 step.sync(token, Ok(synced));
             }
@@ -56,7 +56,7 @@ impl Group {
             // its client asked again; nobody listens to the first answer, most likely
             step.sync(before, Err(GroupError::RebalanceInProgress));
         }
-        self.has_synced(&member_id);
+        self.mark_synced(&member_id);
         if self.is_leader(&member_id) {
             // copied: what is kept for long must not keep a whole request with it; nor is kept what is for nobody
             let for_members = assignments.into_iter().filter(|(id, _)| self.members.contains_key(id));
@@ -75,7 +75,7 @@ impl Group {
         self.members.keys().filter(|member_id| !assignments.contains_key(*member_id)).count()
     }
 
-    fn has_synced(&mut self, member_id: &str) {
+    fn mark_synced(&mut self, member_id: &str) {
         self.pending_syncs.remove(member_id);
         if self.pending_syncs.is_empty() {
             self.sync_ends_ms = None;

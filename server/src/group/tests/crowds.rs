@@ -5,8 +5,8 @@ use crate::group::{consumer::ConsumerHeartbeat, record::Partitions as Owned};
 
 /// So many classic members join and ask for what their leader assigned; what each was told. The group waits for the next as long as
 /// Kafka's does by default: a busy machine takes its time from one to another.
-async fn gather(house: &House, members: usize) -> Vec<Result<Synced, GroupError>> {
-    let requests = (0..members).map(|_| house.join("a", ""));
+async fn gather(fixture: &Fixture, members: usize) -> Vec<Result<Synced, GroupError>> {
+    let requests = (0..members).map(|_| fixture.join("a", ""));
     let joined: Vec<Joined> = futures_util::future::join_all(requests).await.into_iter().map(Result::unwrap).collect();
     let last = joined.iter().map(|joined| joined.generation_id).max().unwrap();
     assert!(joined.iter().all(|joined| joined.generation_id == last), "one generation");
@@ -15,7 +15,7 @@ async fn gather(house: &House, members: usize) -> Vec<Result<Synced, GroupError>
     let assigned: Vec<_> = joined.iter().map(|joined| (joined.member_id.as_str(), "x")).collect();
     let syncs = joined.iter().map(|one| {
         let assigned = if one.member_id == leader.member_id { assigned.as_slice() } else { &[] };
-        house.sync("a", one, assigned)
+        fixture.sync("a", one, assigned)
     });
     futures_util::future::join_all(syncs).await
 }
@@ -24,21 +24,21 @@ async fn gather(house: &House, members: usize) -> Vec<Result<Synced, GroupError>
 async fn a_thousand_members_become_stable_and_ten_thousand_where_a_record_may_be_large() {
     let config = GroupConfig::default();
     for (members, batch_bytes_max) in [(1000, config.batch_bytes_max), (10_000, 4 << 20)] {
-        let house = House::new(GroupConfig { batch_bytes_max, ..config.clone() }).await;
-        let synced = gather(&house, members).await;
+        let fixture = Fixture::new(GroupConfig { batch_bytes_max, ..config.clone() }).await;
+        let synced = gather(&fixture, members).await;
         assert!(synced.into_iter().all(|synced| synced.unwrap().assignment == "x"));
-        assert_eq!(house.coordinator.describe("a").unwrap().members.len(), members);
+        assert_eq!(fixture.coordinator.describe("a").unwrap().members.len(), members);
     }
 }
 
 #[tokio::test]
 async fn a_group_that_no_record_holds_is_told_so() {
-    let house = House::new(GroupConfig { batch_bytes_max: 4096, ..GroupConfig::default() }).await;
-    let synced = gather(&house, 100).await;
+    let fixture = Fixture::new(GroupConfig { batch_bytes_max: 4096, ..GroupConfig::default() }).await;
+    let synced = gather(&fixture, 100).await;
     assert!(synced.contains(&Err(GroupError::Unknown)), "the leader's assignment is not stored");
     let (unknown, again) = (GroupError::Unknown, GroupError::RebalanceInProgress);
     assert!(synced.iter().all(|synced| [Err(unknown), Err(again)].contains(synced)));
-    assert_eq!(house.coordinator.describe("a").unwrap().state, GroupState::PreparingRebalance, "they may join again");
+    assert_eq!(fixture.coordinator.describe("a").unwrap().state, GroupState::PreparingRebalance, "they may join again");
 }
 
 fn consumer(number: usize, member_epoch: i32, owned: Owned) -> ConsumerHeartbeat {
@@ -64,16 +64,16 @@ async fn ten_thousand_consumers_share_what_there_is() {
     const MEMBERS: usize = 10_000;
     const AT_ONCE: usize = 500;
     const TOPIC_PARTITIONS: i32 = 100;
-    let mut house = House::new(quick()).await;
-    house.create(Uuid::from_u128(60), "many", TOPIC_PARTITIONS);
+    let mut fixture = Fixture::new(quick()).await;
+    fixture.create(Uuid::from_u128(60), "many", TOPIC_PARTITIONS);
     let mut held = vec![(0, Owned::new()); MEMBERS];
     let mut rounds = 0;
-    while rounds == 0 || house.coordinator.describe_consumer_group("a").unwrap().state.name() != "Stable" {
+    while rounds == 0 || fixture.coordinator.describe_consumer_group("a").unwrap().state.name() != "Stable" {
         rounds += 1;
         assert!(rounds < 10, "they do not come to an end");
         for (first, some) in (0..).step_by(AT_ONCE).zip(held.chunks_mut(AT_ONCE)) {
             let beats = (first..).zip(some.iter()).map(|(number, (epoch, owned))| {
-                house.coordinator.consumer_heartbeat(consumer(number, *epoch, owned.clone()))
+                fixture.coordinator.consumer_heartbeat(consumer(number, *epoch, owned.clone()))
             });
             let answers = futures_util::future::join_all(beats).await;
             for ((epoch, owned), answer) in some.iter_mut().zip(answers) {
@@ -83,7 +83,7 @@ async fn ten_thousand_consumers_share_what_there_is() {
             }
         }
         // the assignment interval
-        house.clock.set(house.clock.wall_ms() + 1000);
+        fixture.clock.set(fixture.clock.wall_ms() + 1000);
     }
     let mut partitions: Vec<i32> = held.iter().flat_map(|(_, owned)| owned.values().flatten().copied()).collect();
     partitions.sort_unstable();
@@ -92,19 +92,19 @@ async fn ten_thousand_consumers_share_what_there_is() {
 
 #[tokio::test]
 async fn members_that_say_too_much_are_refused_and_the_others_stay() {
-    let house = House::new(quick()).await;
-    let first = house.stable("a").await;
+    let fixture = Fixture::new(quick()).await;
+    let first = fixture.stable("a").await;
     let says = |bytes: usize| JoinGroup {
         protocols: vec![("range".to_owned(), vec![0; bytes].into()), ("other".to_owned(), vec![0; bytes].into())],
         ..join("a", "")
     };
     let record = GroupConfig::default().batch_bytes_max;
-    let refused = house.coordinator.join(says(4 * record)).await.unwrap_err();
+    let refused = fixture.coordinator.join(says(4 * record)).await.unwrap_err();
     assert_eq!(refused.error, GroupError::GroupMaxSizeReached);
     let again = JoinGroup { member_id: first.member_id.clone(), ..says(4 * record) };
-    assert_eq!(house.coordinator.join(again).await.unwrap_err().error, GroupError::GroupMaxSizeReached);
-    assert_eq!(house.heartbeat("a", &first), Ok(()), "nothing of that has touched the group");
+    assert_eq!(fixture.coordinator.join(again).await.unwrap_err().error, GroupError::GroupMaxSizeReached);
+    assert_eq!(fixture.heartbeat("a", &first), Ok(()), "nothing of that has touched the group");
     // what fits is let in
-    let (other, again) = tokio::join!(house.coordinator.join(says(record)), house.join("a", &first.member_id));
+    let (other, again) = tokio::join!(fixture.coordinator.join(says(record)), fixture.join("a", &first.member_id));
     assert_eq!(again.unwrap().generation_id, other.unwrap().generation_id);
 }

@@ -16,86 +16,86 @@ fn groups_are_where_kafka_looks_for_them() {
 
 #[tokio::test]
 async fn a_consumer_joins_commits_and_leaves() {
-    let house = House::new(quick()).await;
-    let joined = house.stable("a").await;
+    let fixture = Fixture::new(quick()).await;
+    let joined = fixture.stable("a").await;
     assert_eq!((joined.generation_id, &joined.leader), (1, &joined.member_id));
-    assert_eq!(house.heartbeat("a", &joined), Ok(()));
-    let results = house.commit(by(&joined, simple("a", "t", 5))).await.unwrap();
+    assert_eq!(fixture.heartbeat("a", &joined), Ok(()));
+    let results = fixture.commit(by(&joined, simple("a", "t", 5))).await.unwrap();
     assert_eq!(results, [("t".to_owned(), vec![(0, Ok(()))])]);
-    assert_eq!(house.offset("a", "t"), 5);
-    assert_eq!(house.offset("a", "other"), -1);
-    assert_eq!(house.commit(simple("a", "t", 9)).await, Err(GroupError::UnknownMemberId), "the group has members");
+    assert_eq!(fixture.offset("a", "t"), 5);
+    assert_eq!(fixture.offset("a", "other"), -1);
+    assert_eq!(fixture.commit(simple("a", "t", 9)).await, Err(GroupError::UnknownMemberId), "the group has members");
     let stale = Joined { generation_id: 0, ..joined.clone() };
-    assert_eq!(house.commit(by(&stale, simple("a", "t", 9))).await, Err(GroupError::IllegalGeneration));
-    let described = house.coordinator.describe("a").unwrap();
+    assert_eq!(fixture.commit(by(&stale, simple("a", "t", 9))).await, Err(GroupError::IllegalGeneration));
+    let described = fixture.coordinator.describe("a").unwrap();
     assert_eq!((described.state, described.protocol_name.as_str()), (GroupState::Stable, "range"));
     assert_eq!(described.members[0].assignment, "all");
-    assert_eq!(house.coordinator.delete_group("a").await, Err(GroupError::NonEmptyGroup));
-    let deleted = house.coordinator.delete_offsets("a", vec![("t".to_owned(), vec![0])]).await.unwrap();
+    assert_eq!(fixture.coordinator.delete_group("a").await, Err(GroupError::NonEmptyGroup));
+    let deleted = fixture.coordinator.delete_offsets("a", vec![("t".to_owned(), vec![0])]).await.unwrap();
     assert_eq!(deleted[0].1, [(0, Err(GroupError::GroupSubscribedToTopic))]);
     let member_id = joined.member_id.clone();
     let leaving = LeavingMember { member_id, group_instance_id: None, reason: None };
-    assert_eq!(house.coordinator.leave("a", vec![leaving.clone()]).unwrap()[0].error, None);
-    assert_eq!(house.coordinator.leave("a", vec![leaving]).unwrap()[0].error, Some(GroupError::UnknownMemberId));
-    assert_eq!(house.coordinator.describe("a").unwrap().state, GroupState::Empty);
-    assert_eq!(house.offset("a", "t"), 5);
+    assert_eq!(fixture.coordinator.leave("a", vec![leaving.clone()]).unwrap()[0].error, None);
+    assert_eq!(fixture.coordinator.leave("a", vec![leaving]).unwrap()[0].error, Some(GroupError::UnknownMemberId));
+    assert_eq!(fixture.coordinator.describe("a").unwrap().state, GroupState::Empty);
+    assert_eq!(fixture.offset("a", "t"), 5);
 }
 
 #[tokio::test]
 async fn members_are_told_of_each_other() {
-    let house = House::new(quick()).await;
-    let first = house.stable("a").await;
-    let second = tokio::join!(house.join("a", ""), async {
-        house.until(|| house.heartbeat("a", &first) == Err(GroupError::RebalanceInProgress)).await;
-        house.join("a", &first.member_id).await
+    let fixture = Fixture::new(quick()).await;
+    let first = fixture.stable("a").await;
+    let second = tokio::join!(fixture.join("a", ""), async {
+        fixture.until(|| fixture.heartbeat("a", &first) == Err(GroupError::RebalanceInProgress)).await;
+        fixture.join("a", &first.member_id).await
     });
     let (second, first) = (second.0.unwrap(), second.1.unwrap());
     assert_eq!((first.members.len(), first.generation_id, second.generation_id), (2, 2, 2));
     let assigned = [(first.member_id.as_str(), "1"), (second.member_id.as_str(), "2")];
-    let (one, two) = tokio::join!(house.sync("a", &first, &assigned), house.sync("a", &second, &[]));
+    let (one, two) = tokio::join!(fixture.sync("a", &first, &assigned), fixture.sync("a", &second, &[]));
     assert_eq!((one.unwrap().assignment, two.unwrap().assignment), (Bytes::from("1"), Bytes::from("2")));
 }
 
 #[tokio::test]
 async fn a_member_that_is_silent_is_out_without_anybody_asking() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     let request = JoinGroup { session_timeout_ms: 300, ..join("a", "") };
-    let joined = house.coordinator.join(request).await.unwrap();
-    house.sync("a", &joined, &[]).await.unwrap();
-    house.until(|| house.coordinator.describe("a").unwrap().state == GroupState::Empty).await;
+    let joined = fixture.coordinator.join(request).await.unwrap();
+    fixture.sync("a", &joined, &[]).await.unwrap();
+    fixture.until(|| fixture.coordinator.describe("a").unwrap().state == GroupState::Empty).await;
 }
 
 #[tokio::test]
 async fn what_cannot_be_asked_is_refused() {
-    let house = House::new(GroupConfig { session_timeout_min_ms: 6000, ..quick() }).await;
-    let refused = house.join("", "").await.unwrap_err();
+    let fixture = Fixture::new(GroupConfig { session_timeout_min_ms: 6000, ..quick() }).await;
+    let refused = fixture.join("", "").await.unwrap_err();
     assert_eq!(refused.error, GroupError::InvalidGroupId);
     let short = JoinGroup { session_timeout_ms: 5999, ..join("a", "") };
-    assert_eq!(house.coordinator.join(short).await.unwrap_err().error, GroupError::InvalidSessionTimeout);
-    let refused = house.join("a", "c-1").await.unwrap_err();
+    assert_eq!(fixture.coordinator.join(short).await.unwrap_err().error, GroupError::InvalidSessionTimeout);
+    let refused = fixture.join("a", "c-1").await.unwrap_err();
     assert_eq!(refused, JoinRefused { error: GroupError::UnknownMemberId, member_id: "c-1".to_owned() });
-    let nobody = Joined { member_id: "c-1".to_owned(), ..house.stable("b").await };
-    assert_eq!(house.heartbeat("a", &nobody), Err(GroupError::UnknownMemberId));
-    assert_eq!(house.sync("a", &nobody, &[]).await, Err(GroupError::UnknownMemberId));
-    assert_eq!(house.commit(by(&nobody, simple("a", "t", 1))).await, Err(GroupError::GroupIdNotFound));
-    assert_eq!(house.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
-    assert_eq!(house.coordinator.delete_group("a").await, Err(GroupError::GroupIdNotFound));
-    assert_eq!(house.coordinator.delete_offsets("a", vec![]).await, Err(GroupError::GroupIdNotFound));
-    assert_eq!(house.offset("a", "t"), -1);
+    let nobody = Joined { member_id: "c-1".to_owned(), ..fixture.stable("b").await };
+    assert_eq!(fixture.heartbeat("a", &nobody), Err(GroupError::UnknownMemberId));
+    assert_eq!(fixture.sync("a", &nobody, &[]).await, Err(GroupError::UnknownMemberId));
+    assert_eq!(fixture.commit(by(&nobody, simple("a", "t", 1))).await, Err(GroupError::GroupIdNotFound));
+    assert_eq!(fixture.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
+    assert_eq!(fixture.coordinator.delete_group("a").await, Err(GroupError::GroupIdNotFound));
+    assert_eq!(fixture.coordinator.delete_offsets("a", vec![]).await, Err(GroupError::GroupIdNotFound));
+    assert_eq!(fixture.offset("a", "t"), -1);
 }
 
 #[tokio::test]
 async fn each_partition_of_a_commit_is_judged() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     let mut request = simple("a", "t", 5);
     let long =
         |metadata: String| PartitionCommit { partition: 1, offset: 6, leader_epoch: -1, metadata: Some(metadata) };
     request.topics[0].partitions.push(long("m".repeat(4097)));
-    let results = house.commit(request.clone()).await.unwrap();
+    let results = fixture.commit(request.clone()).await.unwrap();
     assert_eq!(results[0].1, [(0, Ok(())), (1, Err(GroupError::OffsetMetadataTooLarge))]);
     request.topics[0].partitions[1] = long("m".repeat(4096));
-    assert_eq!(house.commit(request).await.unwrap()[0].1, [(0, Ok(())), (1, Ok(()))]);
-    let all = house
+    assert_eq!(fixture.commit(request).await.unwrap()[0].1, [(0, Ok(())), (1, Ok(()))]);
+    let all = fixture
         .coordinator
         .fetch_offsets(&FetchOffsets {
             member_id: None,
@@ -109,21 +109,21 @@ async fn each_partition_of_a_commit_is_judged() {
     let mut huge = simple("a", "t", 1);
     huge.topics[0].partitions =
         (0..300).map(|partition| PartitionCommit { partition, ..long("m".repeat(4096)) }).collect();
-    assert_eq!(house.commit(huge).await, Err(GroupError::Unknown));
-    assert_eq!(house.offset("a", "t"), 5);
+    assert_eq!(fixture.commit(huge).await, Err(GroupError::Unknown));
+    assert_eq!(fixture.offset("a", "t"), 5);
 }
 
 #[tokio::test]
 async fn groups_are_listed_by_state_and_type() {
-    let house = House::new(quick()).await;
-    assert_eq!(house.coordinator.list(&ListFilter::default()).unwrap(), []);
-    house.stable("a").await;
-    house.commit(simple("b", "t", 1)).await.unwrap();
+    let fixture = Fixture::new(quick()).await;
+    assert_eq!(fixture.coordinator.list(&ListFilter::default()).unwrap(), []);
+    fixture.stable("a").await;
+    fixture.commit(simple("b", "t", 1)).await.unwrap();
     let listed = |states: &[&str], types: &[&str]| {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let filter = ListFilter { states: owned(states), types: owned(types) };
         let mut found: Vec<_> =
-            house.coordinator.list(&filter).unwrap().into_iter().map(|group| group.group_id).collect();
+            fixture.coordinator.list(&filter).unwrap().into_iter().map(|group| group.group_id).collect();
         found.sort();
         found
     };
@@ -135,11 +135,11 @@ async fn groups_are_listed_by_state_and_type() {
 
 #[tokio::test]
 async fn a_group_that_was_only_looked_at_leaves_nothing() {
-    let house = House::new(quick()).await;
-    let before = house.written_bytes();
+    let fixture = Fixture::new(quick()).await;
+    let before = fixture.written_bytes();
     let known = JoinGroup { requires_known_member_id: true, session_timeout_ms: 50, ..join("a", "") };
-    assert_eq!(house.coordinator.join(known).await.unwrap_err().error, GroupError::MemberIdRequired);
-    assert!(house.coordinator.describe("a").is_ok());
-    house.until(|| house.coordinator.describe("a") == Err(GroupError::GroupIdNotFound)).await;
-    assert_eq!(house.written_bytes(), before);
+    assert_eq!(fixture.coordinator.join(known).await.unwrap_err().error, GroupError::MemberIdRequired);
+    assert!(fixture.coordinator.describe("a").is_ok());
+    fixture.until(|| fixture.coordinator.describe("a") == Err(GroupError::GroupIdNotFound)).await;
+    assert_eq!(fixture.written_bytes(), before);
 }

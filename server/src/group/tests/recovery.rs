@@ -6,15 +6,15 @@ use crate::os::disk::sim::Fault;
 
 #[tokio::test]
 async fn groups_and_offsets_survive_a_power_cut() {
-    let house = House::new(quick()).await;
-    let joined = house.stable("a").await;
-    house.commit(by(&joined, simple("a", "t", 5))).await.unwrap();
-    house.commit(by(&joined, simple("a", "t", 7))).await.unwrap();
-    house.commit(simple("b", "t", 3)).await.unwrap();
-    let again = house.after_power_cut(quick()).await;
+    let fixture = Fixture::new(quick()).await;
+    let joined = fixture.stable("a").await;
+    fixture.commit(by(&joined, simple("a", "t", 5))).await.unwrap();
+    fixture.commit(by(&joined, simple("a", "t", 7))).await.unwrap();
+    fixture.commit(simple("b", "t", 3)).await.unwrap();
+    let again = fixture.after_power_cut(quick()).await;
     assert_eq!((again.offset("a", "t"), again.offset("b", "t")), (7, 3));
     assert_eq!(again.heartbeat("a", &joined), Ok(()), "it is a member of the same generation");
-    assert_eq!(again.coordinator.describe("a"), house.coordinator.describe("a"));
+    assert_eq!(again.coordinator.describe("a"), fixture.coordinator.describe("a"));
     assert_eq!(again.sync("a", &joined, &[]).await.unwrap().assignment, "all");
     again.commit(by(&joined, simple("a", "t", 8))).await.unwrap();
     assert_eq!(again.offset("a", "t"), 8);
@@ -22,96 +22,96 @@ async fn groups_and_offsets_survive_a_power_cut() {
 
 #[tokio::test]
 async fn what_is_deleted_does_not_come_back() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     for group in ["a", "b"] {
-        house.commit(simple(group, "t", 3)).await.unwrap();
-        house.commit(simple(group, "u", 4)).await.unwrap();
+        fixture.commit(simple(group, "t", 3)).await.unwrap();
+        fixture.commit(simple(group, "u", 4)).await.unwrap();
     }
-    house.coordinator.delete_group("a").await.unwrap();
-    assert_eq!(house.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
+    fixture.coordinator.delete_group("a").await.unwrap();
+    assert_eq!(fixture.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
     let asked = vec![("t".to_owned(), vec![0, 1])];
-    let deleted = house.coordinator.delete_offsets("b", asked).await.unwrap();
+    let deleted = fixture.coordinator.delete_offsets("b", asked).await.unwrap();
     assert_eq!(deleted[0].1, [(0, Ok(())), (1, Ok(()))]);
-    for house in [&house, &house.after_power_cut(quick()).await] {
-        assert_eq!((house.offset("a", "t"), house.offset("a", "u")), (-1, -1));
-        assert_eq!((house.offset("b", "t"), house.offset("b", "u")), (-1, 4));
-        assert_eq!(house.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
+    for fixture in [&fixture, &fixture.after_power_cut(quick()).await] {
+        assert_eq!((fixture.offset("a", "t"), fixture.offset("a", "u")), (-1, -1));
+        assert_eq!((fixture.offset("b", "t"), fixture.offset("b", "u")), (-1, 4));
+        assert_eq!(fixture.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
     }
-    house.commit(simple("a", "t", 9)).await.unwrap();
-    assert_eq!(house.offset("a", "t"), 9);
+    fixture.commit(simple("a", "t", 9)).await.unwrap();
+    assert_eq!(fixture.offset("a", "t"), 9);
 }
 
 #[tokio::test]
 async fn a_commit_before_a_deletion_goes_with_it_and_one_behind_it_stays() {
-    let house = House::new(quick()).await;
-    house.commit(simple("a", "u", 1)).await.unwrap();
+    let fixture = Fixture::new(quick()).await;
+    fixture.commit(simple("a", "u", 1)).await.unwrap();
     // all three are in the log before the first of them is settled
     let (before, deleted, behind) = tokio::join!(
-        house.commit(simple("a", "t", 2)),
-        house.coordinator.delete_group("a"),
-        house.commit(simple("a", "t", 3)),
+        fixture.commit(simple("a", "t", 2)),
+        fixture.coordinator.delete_group("a"),
+        fixture.commit(simple("a", "t", 3)),
     );
     assert!(before.is_ok() && deleted.is_ok());
     assert_eq!(behind, Err(GroupError::CoordinatorNotAvailable), "it is on its way out");
-    assert_eq!((house.offset("a", "t"), house.offset("a", "u")), (-1, -1));
-    assert_eq!(house.after_power_cut(quick()).await.offset("a", "t"), -1);
+    assert_eq!((fixture.offset("a", "t"), fixture.offset("a", "u")), (-1, -1));
+    assert_eq!(fixture.after_power_cut(quick()).await.offset("a", "t"), -1);
 }
 
 #[tokio::test]
 async fn offsets_of_a_deleted_topic_are_forgotten() {
-    let mut house = House::new(quick()).await;
-    house.commit(simple("a", "t", 3)).await.unwrap();
-    house.commit(simple("a", "u", 4)).await.unwrap();
-    house.apply(&[MetadataRecord::DeleteTopic { topic_id: TOPIC_ID }]);
-    house.until(|| house.offset("a", "t") == -1).await;
-    assert_eq!(house.offset("a", "u"), 4);
-    assert_eq!(house.after_power_cut(quick()).await.offset("a", "t"), -1);
+    let mut fixture = Fixture::new(quick()).await;
+    fixture.commit(simple("a", "t", 3)).await.unwrap();
+    fixture.commit(simple("a", "u", 4)).await.unwrap();
+    fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: TOPIC_ID }]);
+    fixture.until(|| fixture.offset("a", "t") == -1).await;
+    assert_eq!(fixture.offset("a", "u"), 4);
+    assert_eq!(fixture.after_power_cut(quick()).await.offset("a", "t"), -1);
 }
 
 #[tokio::test]
 async fn offsets_expire_once_nobody_uses_them() {
     // a clock that goes further at once is not believed
     let config = GroupConfig { retention_check_interval_ms: 20, offsets_retention_ms: 1_000_000, ..quick() };
-    let house = House::new(config.clone()).await;
-    let joined = house.stable("a").await;
-    house.commit(by(&joined, simple("a", "t", 3))).await.unwrap();
-    house.commit(by(&joined, simple("a", "u", 4))).await.unwrap();
-    house.commit(simple("b", "t", 5)).await.unwrap();
-    house.clock.set(NOW + config.offsets_retention_ms - 1);
+    let fixture = Fixture::new(config.clone()).await;
+    let joined = fixture.stable("a").await;
+    fixture.commit(by(&joined, simple("a", "t", 3))).await.unwrap();
+    fixture.commit(by(&joined, simple("a", "u", 4))).await.unwrap();
+    fixture.commit(simple("b", "t", 5)).await.unwrap();
+    fixture.clock.set(NOW + config.offsets_retention_ms - 1);
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!((house.offset("a", "u"), house.offset("b", "t")), (4, 5));
-    house.clock.set(NOW + config.offsets_retention_ms);
-    house.until(|| house.coordinator.describe("b") == Err(GroupError::GroupIdNotFound)).await;
-    house.until(|| house.offset("a", "u") == -1).await;
-    assert_eq!(house.offset("a", "t"), 3, "its members read the topic");
-    assert_eq!(house.heartbeat("a", &joined), Ok(()));
-    let again = house.after_power_cut(quick()).await;
+    assert_eq!((fixture.offset("a", "u"), fixture.offset("b", "t")), (4, 5));
+    fixture.clock.set(NOW + config.offsets_retention_ms);
+    fixture.until(|| fixture.coordinator.describe("b") == Err(GroupError::GroupIdNotFound)).await;
+    fixture.until(|| fixture.offset("a", "u") == -1).await;
+    assert_eq!(fixture.offset("a", "t"), 3, "its members read the topic");
+    assert_eq!(fixture.heartbeat("a", &joined), Ok(()));
+    let again = fixture.after_power_cut(quick()).await;
     assert_eq!((again.offset("a", "t"), again.offset("a", "u"), again.offset("b", "t")), (3, -1, -1));
 }
 
 #[tokio::test]
 async fn without_its_topic_nobody_is_coordinated_and_who_waits_is_told() {
-    let mut house = House::new(GroupConfig { initial_rebalance_delay_ms: 600_000, ..quick() }).await;
-    let coordinator = house.coordinator.clone();
+    let mut fixture = Fixture::new(GroupConfig { initial_rebalance_delay_ms: 600_000, ..quick() }).await;
+    let coordinator = fixture.coordinator.clone();
     let waiting = coordinator.join(join("a", ""));
     let deleting = async {
-        house.until(|| house.coordinator.describe("a").is_ok()).await;
-        house.apply(&[MetadataRecord::DeleteTopic { topic_id: OFFSETS_ID }]);
+        fixture.until(|| fixture.coordinator.describe("a").is_ok()).await;
+        fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: OFFSETS_ID }]);
     };
     let refused = timeout(PATIENCE, async { tokio::join!(waiting, deleting).0 }).await.unwrap().unwrap_err();
     assert_eq!(refused.error, GroupError::NotCoordinator);
-    assert_eq!(house.commit(simple("a", "t", 1)).await, Err(GroupError::NotCoordinator));
-    assert_eq!(house.coordinator.list(&ListFilter::default()).unwrap(), []);
-    house.create(Uuid::from_u128(99), OFFSETS_TOPIC, PARTITIONS);
-    house.loaded().await;
-    house.commit(simple("a", "t", 1)).await.unwrap();
+    assert_eq!(fixture.commit(simple("a", "t", 1)).await, Err(GroupError::NotCoordinator));
+    assert_eq!(fixture.coordinator.list(&ListFilter::default()).unwrap(), []);
+    fixture.create(Uuid::from_u128(99), OFFSETS_TOPIC, PARTITIONS);
+    fixture.loaded().await;
+    fixture.commit(simple("a", "t", 1)).await.unwrap();
 }
 
 #[tokio::test]
 async fn records_that_cannot_be_read_are_left_out() {
-    let house = House::new(quick()).await;
-    house.commit(simple("a", "t", 3)).await.unwrap();
-    let shard = house.coordinator.partition_for("a").unwrap();
+    let fixture = Fixture::new(quick()).await;
+    fixture.commit(simple("a", "t", 3)).await.unwrap();
+    let shard = fixture.coordinator.partition_for("a").unwrap();
     let value = OffsetCommitValue {
         offset: 9,
         leader_epoch: -1,
@@ -130,7 +130,7 @@ async fn records_that_cannot_be_read_are_left_out() {
     };
     let (own, newer) = (RecordKey::of_offset("a", "u", 0).unwrap(), [0, 77, 1, 2]);
     let (good, group_key) = (value.encode().unwrap(), RecordKey::of_group("a").unwrap());
-    house
+    fixture
         .append(
             shard,
             &[
@@ -147,8 +147,8 @@ async fn records_that_cannot_be_read_are_left_out() {
             ],
         )
         .await;
-    house.append(shard, &[(&own, Some(&good)), (&group_key, Some(&group.encode().unwrap()))]).await;
-    let again = house.after_power_cut(quick()).await;
+    fixture.append(shard, &[(&own, Some(&good)), (&group_key, Some(&group.encode().unwrap()))]).await;
+    let again = fixture.after_power_cut(quick()).await;
     assert_eq!((again.offset("a", "t"), again.offset("a", "u")), (3, 9));
     let described = again.coordinator.describe("a").unwrap();
     assert_eq!((described.state, described.protocol_type.as_str()), (GroupState::Empty, "consumer"));
@@ -157,19 +157,19 @@ async fn records_that_cannot_be_read_are_left_out() {
 
 #[tokio::test]
 async fn damage_costs_what_lies_in_it_and_no_more() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     let topics: Vec<String> = (0..40).map(|number| format!("topic-{number}")).collect();
     for (topic, offset) in topics.iter().zip(1..) {
         let mut request = simple("a", topic, offset);
         request.topics[0].partitions[0].metadata = Some("m".repeat(1000));
-        house.commit(request).await.unwrap();
+        fixture.commit(request).await.unwrap();
     }
-    house.storage.checkpoint().unwrap();
-    let killed = house.disk.process_killed();
-    let shard = house.coordinator.partition_for("a").unwrap();
+    fixture.storage.checkpoint().unwrap();
+    let killed = fixture.disk.process_killed();
+    let shard = fixture.coordinator.partition_for("a").unwrap();
     let segment = Path::new(DIR).join(format!("{OFFSETS_TOPIC}-{shard}/00000000000000000000.log"));
     killed.corrupt(&segment, 20_000, 0x40);
-    let again = House::open(killed, house.image.clone(), quick());
+    let again = Fixture::open(killed, fixture.image.clone(), quick());
     again.loaded().await;
     let lost = topics.iter().filter(|topic| again.offset("a", topic) == -1).count();
     assert!((1..=10).contains(&lost), "{lost} of 40");
@@ -182,7 +182,7 @@ async fn damage_costs_what_lies_in_it_and_no_more() {
 
 #[tokio::test]
 async fn many_offsets_are_loaded_in_pieces() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     let partitions = |from: i32| {
         (from..from + 2000).map(|partition| PartitionCommit {
             partition,
@@ -194,10 +194,10 @@ async fn many_offsets_are_loaded_in_pieces() {
     for from in [0, 2000, 4000] {
         let mut request = simple("a", "t", 0);
         request.topics[0].partitions = partitions(from).collect();
-        house.commit(request).await.unwrap();
+        fixture.commit(request).await.unwrap();
     }
     let small = GroupConfig { load_buffer_bytes: 1000, ..quick() };
-    let again = house.after_power_cut(small).await;
+    let again = fixture.after_power_cut(small).await;
     let all = again
         .coordinator
         .fetch_offsets(&FetchOffsets {
@@ -216,12 +216,12 @@ async fn many_offsets_are_loaded_in_pieces() {
 
 #[tokio::test]
 async fn a_failed_disk_refuses_and_forgets_nothing() {
-    let house = House::new(quick()).await;
-    let joined = house.stable("a").await;
-    house.commit(by(&joined, simple("a", "t", 3))).await.unwrap();
-    house.disk.fail(Fault::Sync(1));
-    let failed = house.commit(by(&joined, simple("a", "t", 4))).await;
+    let fixture = Fixture::new(quick()).await;
+    let joined = fixture.stable("a").await;
+    fixture.commit(by(&joined, simple("a", "t", 3))).await.unwrap();
+    fixture.disk.fail(Fault::Sync(1));
+    let failed = fixture.commit(by(&joined, simple("a", "t", 4))).await;
     assert!(matches!(failed, Err(GroupError::NotCoordinator | GroupError::CoordinatorLoadInProgress)), "{failed:?}");
-    let again = house.after_power_cut(quick()).await;
+    let again = fixture.after_power_cut(quick()).await;
     assert!([3, 4].contains(&again.offset("a", "t")));
 }

@@ -17,20 +17,20 @@ fn resident_kib() -> u64 {
 #[tokio::test]
 #[ignore = "a measurement"]
 async fn ten_thousand_groups_with_a_hundred_thousand_offsets() {
-    let house = House::new(quick()).await;
+    let fixture = Fixture::new(quick()).await;
     let began = Instant::now();
     let commits = (0..10_000).map(|number| {
         let mut request = simple(&format!("group-{number}"), "t", 0);
         let commit = |partition| PartitionCommit { partition, offset: 7, leader_epoch: 1, metadata: None };
         request.topics[0].partitions = (0..10).map(commit).collect();
-        house.commit(request)
+        fixture.commit(request)
     });
     let committed = futures_util::future::join_all(commits).await;
     assert!(committed.iter().all(Result::is_ok));
-    println!("10,000 commits of 10 partitions: {:?}, {} bytes of log", began.elapsed(), house.written_bytes());
-    let disk = house.disk.process_killed();
-    let (image, before) = (house.image.clone(), resident_kib());
-    let again = House::open(disk, image, quick());
+    println!("10,000 commits of 10 partitions: {:?}, {} bytes of log", began.elapsed(), fixture.written_bytes());
+    let disk = fixture.disk.process_killed();
+    let (image, before) = (fixture.image.clone(), resident_kib());
+    let again = Fixture::open(disk, image, quick());
     let began = Instant::now();
     again.loaded().await;
     println!("loaded in {:?}; {} KiB more resident", began.elapsed(), resident_kib().saturating_sub(before));

@@ -19,7 +19,7 @@
 //! ```
 //! Every source is read against the checksum that its index has of it: damage is never copied. The log's lock is held for
 //! a look before a pass and for the renames behind it. Its caller sees to it that no checkpoint and no journal that a start
-//! may use speaks of what is replaced (`raft::compaction`). Not here: when, which log, how fast.
+//! may use speaks of what is replaced (`raft::storage::compaction`). Not here: when, which log, how fast.
 
 mod cleaner;
 mod config;

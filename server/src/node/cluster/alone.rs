@@ -13,7 +13,7 @@ use crate::{
     node::StartError,
     os::random::Random,
     partition::{FetchWaiter, Partitions},
-    raft::{Carrier, CarrierError, GroupTiming, Groups, Lane, NodeId, Role, Storage, random_id},
+    raft::{Carrier, CarrierError, Lane, NodeId, RaftGroupTiming, RaftGroups, Role, Storage, random_id},
     tasks::{self, TaskKind},
 };
 
@@ -39,7 +39,7 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
     if matches!(log.role(), Role::Solo { .. }) {
         return Ok(());
     }
-    partitions.join_groups(Groups::new(Arc::new(Nobody), GroupTiming::default())?);
+    partitions.join_groups(RaftGroups::new(Arc::new(Nobody), RaftGroupTiming::default())?);
     let own = storage.properties();
     let node = NodeId::new(own.node_id, own.incarnation);
     let (voters, _) = log.members();
@@ -123,9 +123,9 @@ pub(in crate::node) fn end_groups(
     if !partitions.has_members() {
         return Ok(());
     }
-    partitions.join_groups(Groups::new(Arc::new(Nobody), GroupTiming::default())?);
+    partitions.join_groups(RaftGroups::new(Arc::new(Nobody), RaftGroupTiming::default())?);
     let ending = partitions.clone().run_groups();
-    tasks::spawn(TaskKind::Groups, async move {
+    tasks::spawn(TaskKind::RaftGroups, async move {
         tokio::select! {
             () = ending => {}
             _ = stop.wait_for(|stop| *stop) => {}

@@ -10,17 +10,17 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::{
-    desk::{Desk, Rooms},
     gather::{Came, belong, introduce, strayed},
     join::{Asking, Joining},
     links::Links,
     member::Member,
     metadata::Metadata,
+    peer_service::{Modules, PeerService},
     reconcile::reconcile,
     succession::succeed,
 };
 use crate::{
-    api::Broker as Services,
+    api::BrokerServices,
     config::ClusterConfig,
     controller::{Controller, ImageListener, Registration},
     group::GroupCoordinator,
@@ -29,7 +29,7 @@ use crate::{
     node::{StartError, metadata_log},
     os::{memory, network::Listener, random::Random},
     partition::Partitions,
-    raft::{GroupTiming, Groups, NodeId, ReplicaKind, Storage, StorageError},
+    raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage, StorageError},
     tasks::{self, TaskKind},
     transport::{Identity, Seams, Transport, TransportConfig},
     txn::TxnCoordinator,
@@ -43,7 +43,7 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(8);
 pub(in crate::node) struct Cluster {
     config: ClusterConfig,
     pub links: Links,
-    desk: Arc<Desk>,
+    peer_service: Arc<PeerService>,
     came: Came,
     /// Of the metadata's replica here.
     node: NodeId,
@@ -79,8 +79,8 @@ impl Cluster {
         let seams = Seams { random: random.clone(), ..Seams::default() };
         let limits = TransportConfig::on_machine_of(memory::total_bytes());
         let transport = Transport::new(identity, limits, seams, registry);
-        let desk = Desk::new(storage.clone(), config.clone());
-        let _serving = transport.serve(listener, desk.clone(), stop);
+        let peer_service = PeerService::new(storage.clone(), config.clone());
+        let _serving = transport.serve(listener, peer_service.clone(), stop);
         introduce(&transport, config);
         let came = tokio::select! {
             came = belong(&transport, storage, config, random) => came?,
@@ -88,11 +88,11 @@ impl Cluster {
         };
         let properties = storage.properties();
         transport.join_cluster(&properties.cluster_name());
-        let links = Links { transport, desk: Arc::downgrade(&desk), broker_id };
+        let links = Links { transport, peer_service: Arc::downgrade(&peer_service), broker_id };
         let (node, voters) = (NodeId::new(broker_id, properties.incarnation), properties.quorum.iter());
         let voters = voters.map(|(id, _)| NodeId::new(*id, 0)).collect();
         let (config, leaving, stopped) = (config.clone(), watch::Sender::new(false), watch::Sender::new(false));
-        Ok(Self { config, links, desk, came, node, voters, raft, leaving, stopped })
+        Ok(Self { config, links, peer_service, came, node, voters, raft, leaving, stopped })
     }
 
     /// What the metadata's replica is, where it has to be made.
@@ -110,17 +110,17 @@ impl Cluster {
     pub async fn enter(
         &self,
         storage: &Storage,
-        rooms: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
+        modules: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
         registration: Registration,
         stop: watch::Receiver<bool>,
     ) -> Result<(), StartError> {
-        let (partitions, controller, follower) = rooms;
-        let groups = Groups::new(Arc::new(self.links.clone()), GroupTiming::default())?;
+        let (partitions, controller, follower) = modules;
+        let groups = RaftGroups::new(Arc::new(self.links.clone()), RaftGroupTiming::default())?;
         partitions.join_groups(groups.clone());
         let links = self.links.clone();
-        let rooms =
-            Rooms { groups: groups.clone(), controller: controller.clone(), partitions: partitions.clone(), links };
-        self.desk.open(rooms);
+        let modules =
+            Modules { groups: groups.clone(), controller: controller.clone(), partitions: partitions.clone(), links };
+        self.peer_service.open(modules);
         until_stopped(TaskKind::Succession, stop.clone(), succeed(self.links.transport.clone(), groups));
         partitions.start_metadata_group(self.node).await?;
         // brokers that no list of voters names
@@ -162,7 +162,7 @@ impl Cluster {
             strayed = strayed(&self.links.transport, storage, &self.config) => return Err(strayed),
         }
         follower.start(controller)?;
-        until_stopped(TaskKind::Groups, stop.clone(), partitions.clone().run_groups());
+        until_stopped(TaskKind::RaftGroups, stop.clone(), partitions.clone().run_groups());
         let image = controller.image_handle().clone();
         until_stopped(TaskKind::Reconcile, stop, reconcile(partitions.clone(), image));
         Ok(())
@@ -181,8 +181,8 @@ impl Cluster {
     }
 
     /// From now on requests of clients that come to other brokers are answered.
-    pub fn take_forwarded(&self, broker: &Arc<Services>) {
-        self.desk.take_forwarded(broker.clone());
+    pub fn take_forwarded(&self, broker: &Arc<BrokerServices>) {
+        self.peer_service.take_forwarded(broker.clone());
     }
 
     /// The address for other brokers.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 
-use super::{desk::Served, kind::Kind, links::Links};
+use super::{kind::Kind, links::Links, peer_service::Served};
 use crate::{
-    api::{Broker, Forward, ForwardError, Forwarding, answer_forwarded},
+    api::{BrokerServices, Forward, ForwardError, Forwarding, answer_forwarded},
     transport::{Caller, Lane},
 };
 
@@ -29,7 +29,7 @@ impl Forward for Links {
 }
 
 /// Answers what another broker sent on.
-pub(super) fn answer(broker: Arc<Broker>, from: Caller, frame: Bytes) -> Served {
+pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> Served {
     async move {
         let (how, rest) = match answer_forwarded(&broker, from.broker_id, frame).await {
             Ok(body) => (ANSWERED, body),

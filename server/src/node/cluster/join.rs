@@ -7,12 +7,12 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{desk::Rooms, kind::Kind, links::Links, member::NO_MAJORITY};
+use super::{kind::Kind, links::Links, member::NO_MAJORITY, peer_service::Modules};
 use crate::{
     config::ClusterConfig,
     metadata::Endpoint,
     node::StartError,
-    raft::{GroupError, NodeId},
+    raft::{NodeId, RaftGroupError},
     transport::{Caller, Lane, Refusal},
 };
 
@@ -158,24 +158,24 @@ fn read_not_leader(answer: &[u8]) -> Option<(i32, Endpoint)> {
 }
 
 /// Notes where a member is, and lets it in if this broker leads the metadata's log.
-pub(super) async fn admit(rooms: &Rooms, from: Caller, body: &[u8]) -> Result<Vec<Bytes>, Refusal> {
+pub(super) async fn admit(modules: &Modules, from: Caller, body: &[u8]) -> Result<Vec<Bytes>, Refusal> {
     let joining = Joining::decode(body).ok_or_else(|| Refusal::Close("no request to join".to_owned()))?;
     if joining.node.broker() != from.broker_id {
         return Err(Refusal::Close("a broker joins for itself only".to_owned()));
     }
     // where a live broker is, the metadata says: another with its id shall not draw its messages away
-    let image = rooms.controller.image();
+    let image = modules.controller.image();
     if image.broker(from.broker_id).is_none_or(|known| known.fenced) {
-        rooms.links.transport.set_peer(from.broker_id, &joining.raft.host, joining.raft.port);
+        modules.links.transport.set_peer(from.broker_id, &joining.raft.host, joining.raft.port);
     }
-    let log = rooms.partitions.metadata_log();
+    let log = modules.partitions.metadata_log();
     // what it promised since is in the other directory
     if joining.was_in && log.role().leads() && log.is_replaced(joining.node) {
         return Ok(vec![Bytes::from_static(REPLACED)]);
     }
     match log.admit(joining.node).await {
         Ok(()) => Ok(vec![Bytes::from_static(IN)]),
-        Err(GroupError::NotLeader { leader }) => {
+        Err(RaftGroupError::NotLeader { leader }) => {
             let leader = leader.and_then(|leader| image.broker(leader.broker()));
             let place = leader.and_then(|leader| Some((leader.id, leader.raft.as_ref()?)));
             Ok(vec![not_leader(place)])

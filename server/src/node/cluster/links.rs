@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use uuid::Uuid;
 
-use super::{desk::Desk, kind::Kind};
+use super::{kind::Kind, peer_service::PeerService};
 use crate::{
     controller::{Calling, MessageKind, Peers},
     metadata::{Broker, Endpoint},
@@ -29,7 +29,7 @@ const MESSAGE_WITHIN: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 pub(in crate::node) struct Links {
     pub transport: Arc<Transport>,
-    pub desk: Weak<Desk>,
+    pub peer_service: Weak<PeerService>,
     pub broker_id: i32,
 }
 
@@ -46,9 +46,11 @@ impl Links {
         if to != self.broker_id {
             return self.transport.call(to, lane, kind as u8, vec![body], MESSAGE_WITHIN).boxed();
         }
-        let Some(desk) = self.desk.upgrade() else { return std::future::ready(Err(CallError::Stopped)).boxed() };
+        let Some(peer_service) = self.peer_service.upgrade() else {
+            return std::future::ready(Err(CallError::Stopped)).boxed();
+        };
         let own = Caller { broker_id: to, incarnation: Uuid::nil(), stranger: false };
-        let served = desk.call(own, kind as u8, body);
+        let served = peer_service.call(own, kind as u8, body);
         async move {
             let served = tokio::time::timeout(MESSAGE_WITHIN, served).await.map_err(|_| CallError::Timeout)?;
             let parts = served.map_err(|refusal| CallError::Refused(format!("{refusal:?}")))?;
@@ -143,7 +145,7 @@ mod tests {
         let (transport, other, (_going_on, stop)) = (broker(1), broker(2), watch::channel(false));
         let _serving = other.serve(listener, Arc::new(Slow::default()), stop);
         transport.set_peer(2, "two", 2);
-        let links = Links { transport, desk: Weak::new(), broker_id: 1 };
+        let links = Links { transport, peer_service: Weak::new(), broker_id: 1 };
         let append = |_| Carrier::call(&links, NodeId::new(2, 0), GroupLane::Append, vec![Bytes::from_static(b"x")]);
         let answers = try_join_all((0..20).map(append)).await;
         assert_eq!(answers.map(|answers| answers.len()), Ok(20));

@@ -1,13 +1,12 @@
 //! This broker among others: which cluster it belongs to, calls between brokers, the metadata's log as a group, and the loops that
 //! make here what the metadata says. Not here: any decision (`controller`), Raft, sockets.
 //!
-//! Tasks: `Metadata` (follows the log and its leader), `Membership` (talks to the controller), `Groups` (starts and stops groups),
+//! Tasks: `Metadata` (follows the log and its leader), `Membership` (talks to the controller), `RaftGroups` (starts and stops groups),
 //! `Reconcile` (changes the members of groups that are led here), `Succession` (elects where a leader's broker is gone).
 
 mod alone;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
 mod cluster;
-mod desk;
 mod formation;
 mod forward;
 mod gather;
@@ -16,6 +15,7 @@ mod kind;
 mod links;
 mod member;
 mod metadata;
+mod peer_service;
 mod reconcile;
 mod succession;
 

@@ -5,10 +5,10 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 
-use crate::{raft::Groups, transport::Transport};
+use crate::{raft::RaftGroups, transport::Transport};
 
 /// For ever.
-pub(in crate::node) async fn succeed(transport: Arc<Transport>, groups: Groups) {
+pub(in crate::node) async fn succeed(transport: Arc<Transport>, groups: RaftGroups) {
     let mut losses = transport.losses();
     // by broker, what was answered with a succession
     let mut heeded = losses.borrow_and_update().clone();

@@ -31,7 +31,7 @@ pub enum Fate {
 
 /// A group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Group {
+pub struct RaftGroupReport {
     /// Which.
     pub key: ReplicaKey,
     /// Its topic's name.
@@ -44,7 +44,7 @@ pub struct Group {
     pub fate: Fate,
 }
 
-impl Group {
+impl RaftGroupReport {
     /// The log that survives alone.
     pub fn survivor(&self) -> Option<&Found> {
         let Fate::Survives { broker_id, .. } = self.fate else { return None };

@@ -16,5 +16,5 @@ mod recovery;
 mod tests;
 
 pub use error::RecoverError;
-pub use group::{Fate, Found, Group};
+pub use group::{Fate, Found, RaftGroupReport};
 pub use recovery::Recovery;

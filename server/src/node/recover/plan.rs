@@ -1,15 +1,15 @@
 //! What the metadata's log is told of groups that live on in one log: who is left, and which new replicas are to be filled. Pure.
 
-use super::group::{Fate, Group};
+use super::group::{Fate, RaftGroupReport};
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, Replica};
 
 /// Records for every group that survives in one log. What other brokers hold of it will never be asked again: they get new ones.
-pub(super) fn records(image: &Image, groups: &[Group]) -> Vec<MetadataRecord> {
+pub(super) fn records(image: &Image, groups: &[RaftGroupReport]) -> Vec<MetadataRecord> {
     groups.iter().flat_map(|group| of_group(image, group).unwrap_or_default()).collect()
 }
 
 /// What the log that survives is called: as before, unless it lost that name, or had none.
-pub(super) fn survivor(image: &Image, group: &Group) -> Option<Replica> {
+pub(super) fn survivor(image: &Image, group: &RaftGroupReport) -> Option<Replica> {
     let found = group.survivor()?;
     let info = image.topic_by_id(group.key.0)?.partition(group.key.1)?;
     let other = Replica::new(found.broker_id, info.last_incarnation + 1);
@@ -17,7 +17,7 @@ pub(super) fn survivor(image: &Image, group: &Group) -> Option<Replica> {
     Some(kept.map_or(other, Replica::from))
 }
 
-fn of_group(image: &Image, group: &Group) -> Option<Vec<MetadataRecord>> {
+fn of_group(image: &Image, group: &RaftGroupReport) -> Option<Vec<MetadataRecord>> {
     let Fate::Survives { broker_id, epoch } = group.fate else { return None };
     let survivor = survivor(image, group)?;
     let (topic_id, partition) = group.key;

@@ -6,7 +6,7 @@ use tidemark_record::BatchBuilder;
 
 use super::{
     error::RecoverError,
-    group::{Fate, Found, Group, epoch_above, judge, longest},
+    group::{Fate, Found, RaftGroupReport, epoch_above, judge, longest},
     plan,
 };
 use crate::{
@@ -36,9 +36,9 @@ pub struct Recovery {
     image: Image,
     random: Random,
     /// The metadata's log.
-    pub metadata: Group,
+    pub metadata: RaftGroupReport,
     /// Every partition, by topic.
-    pub partitions: Vec<Group>,
+    pub partitions: Vec<RaftGroupReport>,
     /// Directories that belong to no cluster yet: their brokers join as they are.
     pub empty: Vec<PathBuf>,
 }
@@ -120,7 +120,7 @@ impl Recovery {
     }
 
     fn forces(&self) -> bool {
-        let survives = |group: &Group| matches!(group.fate, Fate::Survives { .. });
+        let survives = |group: &RaftGroupReport| matches!(group.fate, Fate::Survives { .. });
         survives(&self.metadata) || self.partitions.iter().any(survives)
     }
 
@@ -206,7 +206,7 @@ impl Recovery {
     }
 
     fn soles_on(&self, broker: i32) -> Vec<Sole> {
-        let sole = |group: &Group| {
+        let sole = |group: &RaftGroupReport| {
             let Fate::Survives { epoch, .. } = group.fate else { return None };
             let node = plan::survivor(&self.image, group).filter(|node| node.broker_id == broker)?;
             Some(Sole { key: group.key, node: node.into(), epoch, batch: None })
@@ -244,7 +244,7 @@ fn found(opened: &[Opened], key: ReplicaKey) -> Vec<Found> {
     opened.iter().filter_map(found).collect()
 }
 
-fn metadata_group(opened: &[Opened]) -> Group {
+fn metadata_group(opened: &[Opened]) -> RaftGroupReport {
     let found = found(opened, METADATA_LOG);
     let voters = longest(&found).map(|longest| longest.remains.voters.concat()).unwrap_or_default();
     let mut brokers: Vec<i32> = voters.into_iter().map(NodeId::broker).collect();
@@ -252,10 +252,10 @@ fn metadata_group(opened: &[Opened]) -> Group {
     brokers.dedup();
     // a log without a group is none that brokers could go on with
     let fate = judge(&found, |found| found.remains.node.is_some(), 0);
-    Group { key: METADATA_LOG, topic: METADATA_TOPIC.to_owned(), brokers, found, fate }
+    RaftGroupReport { key: METADATA_LOG, topic: METADATA_TOPIC.to_owned(), brokers, found, fate }
 }
 
-fn partitions_of(topic: &Topic, opened: &[Opened]) -> Vec<Group> {
+fn partitions_of(topic: &Topic, opened: &[Opened]) -> Vec<RaftGroupReport> {
     let group = |(partition, info): (i32, &PartitionInfo)| {
         let key = (topic.id, partition);
         let found = found(opened, key);
@@ -267,7 +267,7 @@ fn partitions_of(topic: &Topic, opened: &[Opened]) -> Vec<Group> {
             }
         };
         let fate = judge(&found, stays, info.leader_epoch);
-        Group { key, topic: topic.name.clone(), brokers: info.broker_ids(), found, fate }
+        RaftGroupReport { key, topic: topic.name.clone(), brokers: info.broker_ids(), found, fate }
     };
     (0..).zip(&topic.partitions).map(group).collect()
 }

@@ -26,14 +26,14 @@ use crate::{
     },
     partition::METADATA_LOG,
     raft::{
-        Carrier, CarrierError, Condition, GroupTiming, Groups, Lane, MetaProperties, NodeId, Proposed, Remains,
+        Carrier, CarrierError, Condition, Lane, MetaProperties, NodeId, Proposed, RaftGroupTiming, RaftGroups, Remains,
         Replica, ReplicaKey, ReplicaKind, Storage, StorageConfig, StorageError,
     },
 };
 
 const TOPIC: Uuid = Uuid::from_u128(9);
 const ORDERS: ReplicaKey = (TOPIC, 0);
-const TIMING: GroupTiming = GroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
+const TIMING: RaftGroupTiming = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
 const SOON: Duration = Duration::from_secs(30);
 
 fn config(dir: PathBuf, node_id: i32) -> StorageConfig {
@@ -47,7 +47,7 @@ fn dir(broker: i32) -> PathBuf {
 
 /// Groups of brokers in one process.
 #[derive(Clone, Default)]
-struct Wire(Arc<Mutex<BTreeMap<i32, Groups>>>, i32);
+struct Wire(Arc<Mutex<BTreeMap<i32, RaftGroups>>>, i32);
 
 impl Carrier for Wire {
     fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
@@ -105,7 +105,7 @@ async fn cluster(of: i32) -> SimDisk {
         config.journal.inline_sync = false;
         let storage = Storage::open(Arc::new(disk.clone()), &config, &Random::os()).unwrap();
         storage.join_cluster("cluster", &quorum, 0).unwrap();
-        let groups = Groups::new(Arc::new(Wire(wire.0.clone(), broker)), TIMING).unwrap();
+        let groups = RaftGroups::new(Arc::new(Wire(wire.0.clone(), broker)), TIMING).unwrap();
         let kind = ReplicaKind::Voter { node, voters: &voters };
         for (key, name, list) in
             [(METADATA_LOG, "__cluster_metadata-0", &mut metadata), (ORDERS, "orders-0", &mut orders)]
@@ -269,6 +269,6 @@ fn what_is_known_to_be_committed_and_in_no_log_is_told() {
     let mut found = vec![log(1, (3, 90), 80, &[1, 2, 3]), log(2, (3, 95), 85, &[1, 2, 3])];
     found[1].remains.failure = Some("damaged".into());
     let fate = judge(&found, |_| true, 0);
-    let group = Group { key: ORDERS, topic: "orders".into(), brokers: vec![1, 2, 3], found, fate };
+    let group = RaftGroupReport { key: ORDERS, topic: "orders".into(), brokers: vec![1, 2, 3], found, fate };
     assert_eq!((group.survivor().unwrap().broker_id, group.lost()), (1, Some((80, 85))));
 }

@@ -3,7 +3,7 @@
 //!
 //! Not here: what is in the files, and when to sync them.
 
-#[cfg(any(test, feature = "test-doors"))]
+#[cfg(any(test, feature = "test-hooks"))]
 mod cut;
 mod lack;
 mod memory;
@@ -12,7 +12,7 @@ mod real;
 pub mod sim;
 mod traits;
 
-#[cfg(any(test, feature = "test-doors"))]
+#[cfg(any(test, feature = "test-hooks"))]
 pub use cut::CutDisk;
 pub use lack::{is_lack, is_unreadable, lacks_descriptors};
 pub use memory::MemoryDisk;

@@ -27,8 +27,8 @@ pub struct RealDisk;
 /// # Errors
 /// A disk that a test asked for cannot be made.
 pub fn for_broker(dir: &Path) -> io::Result<SharedDisk> {
-    #[cfg(feature = "test-doors")]
-    if let Some(disk) = crate::os::test_doors::disk(dir) {
+    #[cfg(feature = "test-hooks")]
+    if let Some(disk) = crate::os::test_hooks::disk(dir) {
         return disk;
     }
     let _ = dir;

@@ -4,19 +4,19 @@ use super::*;
 
 const ANEW: Uuid = Uuid::from_u128(78);
 
-fn names(house: &House) -> Vec<String> {
-    let entries = house.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
+fn names(fixture: &Fixture) -> Vec<String> {
+    let entries = fixture.disk.read_dir(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
     entries.filter(|name| name.starts_with("t-0")).collect()
 }
 
 /// The new topic's log is in its place and stays there.
-async fn is_whole(house: &House, others: usize) {
-    let new = house.partitions.get(ANEW, 0).unwrap();
+async fn is_whole(fixture: &Fixture, others: usize) {
+    let new = fixture.partitions.get(ANEW, 0).unwrap();
     assert_eq!(committed(append(&new, NOW)).await, 0);
-    house.storage.checkpoint().unwrap();
-    let found = names(house);
+    fixture.storage.checkpoint().unwrap();
+    let found = names(fixture);
     assert!(found.contains(&"t-0".to_owned()) && found.len() == 1 + others, "{found:?}");
-    let again = house.after_power_cut(1).partitions.get(ANEW, 0).unwrap();
+    let again = fixture.after_power_cut(1).partitions.get(ANEW, 0).unwrap();
     assert_eq!(base_offsets(&again, 0), [0]);
 }
 
@@ -26,17 +26,17 @@ async fn a_topic_made_anew_while_the_broker_was_down_is_whole() {
     create(ANEW, "t").iter().for_each(|record| image.apply(record));
     // what the metadata do not know to have been deleted is set aside
     for (deleted, strays) in [(Some(ID), 0), (None, 1)] {
-        let (house, old) = House::topic(&[]);
+        let (fixture, old) = Fixture::topic(&[]);
         committed(append(&old, NOW)).await;
-        is_whole(&House::open_without(house.disk.process_killed(), image.clone(), deleted), strays).await;
+        is_whole(&Fixture::open_without(fixture.disk.process_killed(), image.clone(), deleted), strays).await;
     }
 }
 
 #[tokio::test]
 async fn a_topic_made_anew_within_one_step_of_the_image_is_whole() {
-    let (mut house, old) = House::topic(&[]);
+    let (mut fixture, old) = Fixture::topic(&[]);
     committed(append(&old, NOW)).await;
     let delete = MetadataRecord::DeleteTopic { topic_id: ID };
-    house.apply(&[&[delete], &create(ANEW, "t")[..]].concat());
-    is_whole(&house, 0).await;
+    fixture.apply(&[&[delete], &create(ANEW, "t")[..]].concat());
+    is_whole(&fixture, 0).await;
 }

@@ -22,13 +22,13 @@ const SOON: Duration = Duration::from_secs(60);
 
 struct Member {
     disk: SimDisk,
-    groups: Groups,
+    groups: RaftGroups,
     partition: Arc<Partition>,
 }
 
 /// What carries calls between the members.
 struct Net {
-    members: Mutex<HashMap<i32, (Groups, Arc<Partition>)>>,
+    members: Mutex<HashMap<i32, (RaftGroups, Arc<Partition>)>>,
     /// Who leads is not heard.
     mute: watch::Sender<bool>,
 }
@@ -72,8 +72,8 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
         cleaner: CleanerConfig::default(),
         broker_defaults: BrokerDefaults::default(),
     };
-    let timing = GroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
-    let groups = Groups::new(Arc::new(Wire(id, net.clone())), timing).unwrap();
+    let timing = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
+    let groups = RaftGroups::new(Arc::new(Wire(id, net.clone())), timing).unwrap();
     let known = Arc::new(OnceLock::new());
     let shared = Shared { clock: Clock::manual(NOW), roles: Arc::default(), groups: known, config: &config };
     let partition = Arc::new(Partition::new((ID, 0), replica.clone(), Arc::new(settings), shared));

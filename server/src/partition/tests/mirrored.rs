@@ -43,7 +43,7 @@ async fn all(appended: Vec<Append>) -> Vec<i64> {
 
 #[tokio::test]
 async fn batches_keep_their_offsets_and_gaps_where_the_log_ends_as_expected() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     let two = Bytes::from([built(&at(5, 2)), built(&at(9, 1))].concat());
     assert!(matches!(
         partition.append_mirrored(1, &two),
@@ -55,17 +55,17 @@ async fn batches_keep_their_offsets_and_gaps_where_the_log_ends_as_expected() {
     // a source whose beginning is long gone
     let far = 5_000_000_000;
     assert_eq!(all(partition.append_mirrored(10, &built(&at(far, 3))).unwrap()).await, [far]);
-    let after = house.after_power_cut(6).partition();
+    let after = fixture.after_power_cut(6).partition();
     assert_eq!((base_offsets(&after, 0), after.log_end_offset()), (vec![5, 9, far], far + 3));
 }
 
 #[tokio::test]
 async fn transactions_and_producers_are_known_as_at_the_source() {
-    let (house, partition) = House::topic(&[]);
+    let (fixture, partition) = Fixture::topic(&[]);
     let within = |base_offset, producer_id| built(&at(base_offset, 2).producer(producer_id, 0, 0).transactional());
     let batches = [within(0, 7), within(2, 8), marker(4, 7, TransactionResult::Abort), built(&at(5, 1))];
     all(partition.append_mirrored(0, &Bytes::from(batches.concat())).unwrap()).await;
-    for partition in [partition.clone(), house.after_power_cut(1).partition()] {
+    for partition in [partition.clone(), fixture.after_power_cut(1).partition()] {
         assert_eq!((partition.high_watermark(), partition.last_stable_offset()), (6, 2));
         let known: Vec<_> =
             partition.producers().iter().map(|known| (known.producer_id, known.last_sequence)).collect();
@@ -78,7 +78,7 @@ async fn transactions_and_producers_are_known_as_at_the_source() {
 
 #[tokio::test]
 async fn what_compaction_left_at_the_source_is_taken() {
-    let (_house, partition) = House::topic(&[("cleanup.policy", "compact")]);
+    let (_fixture, partition) = Fixture::topic(&[("cleanup.policy", "compact")]);
     let idempotent = built(&at(3, 2).producer(7, 0, 0));
     let emptied = BatchHeader { records_count: 0, ..BatchHeader::parse(&idempotent).unwrap() };
     let sparse = changed(&built(&at(10, 2)), |header| header.last_offset_delta = 6);
@@ -91,7 +91,7 @@ async fn what_compaction_left_at_the_source_is_taken() {
 
 #[tokio::test]
 async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
-    let (_house, partition) = House::topic(&[("max.message.bytes", "1000"), ("cleanup.policy", "compact")]);
+    let (_fixture, partition) = Fixture::topic(&[("max.message.bytes", "1000"), ("cleanup.policy", "compact")]);
     let good = built(&at(0, 2));
     let with = |change: fn(&mut BatchHeader)| changed(&built(&at(2, 2)), change);
     let mut rotten = built(&at(2, 2)).to_vec();

@@ -30,10 +30,10 @@ const RECORDS: &[Damaged] = &[
 
 #[tokio::test]
 async fn a_record_that_cannot_be_read_is_left_out() {
-    let house = House::new(TxnConfig::default()).await;
+    let fixture = Fixture::new(TxnConfig::default()).await;
     let mut owners = Vec::new();
     for id in ["a", "b", "c", "d", "e"] {
-        owners.push((id, house.take(id).await));
+        owners.push((id, fixture.take(id).await));
     }
     let mut batches: Vec<_> = RECORDS
         .iter()
@@ -48,12 +48,12 @@ async fn a_record_that_cannot_be_read_is_left_out() {
     newer.append_plain(NOW, Some(A), Some(&[0, 77, 0, 0]));
     batches.push(newer.build().unwrap());
     for partition in 0..PARTITIONS {
-        let partition = house.partitions.get(TOPIC_ID, partition).unwrap();
+        let partition = fixture.partitions.get(TOPIC_ID, partition).unwrap();
         for batch in &batches {
             partition.append(batch, &AppendOptions::coordinator()).unwrap().done().await.unwrap();
         }
     }
-    let again = house.after_power_cut().await;
+    let again = fixture.after_power_cut().await;
     assert_eq!(again.coordinator.list(&TransactionFilter::default()).unwrap().len(), owners.len());
     for (id, producer) in owners {
         assert_eq!(again.coordinator.describe(id).unwrap().producer, producer, "{id}");

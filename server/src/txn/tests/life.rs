@@ -4,38 +4,38 @@ use super::*;
 
 #[tokio::test]
 async fn a_transaction_ends_in_every_partition_and_its_producer_goes_on() {
-    let house = House::new(TxnConfig::default()).await;
-    let producer = house.take("a").await;
+    let fixture = Fixture::new(TxnConfig::default()).await;
+    let producer = fixture.take("a").await;
     assert_eq!(producer.epoch, 0);
-    house.add("a", producer, "t").await.unwrap();
-    house.add("a", producer, "u").await.unwrap();
-    assert_eq!(house.coordinator.verify_partitions(&adding("a", producer, "t")), Ok(vec![]));
-    let foreign = house.coordinator.verify_partitions(&adding("a", producer, "v")).unwrap();
+    fixture.add("a", producer, "t").await.unwrap();
+    fixture.add("a", producer, "u").await.unwrap();
+    assert_eq!(fixture.coordinator.verify_partitions(&adding("a", producer, "t")), Ok(vec![]));
+    let foreign = fixture.coordinator.verify_partitions(&adding("a", producer, "v")).unwrap();
     assert_eq!(foreign, [("v".to_owned(), 0), ("v".to_owned(), 1)]);
-    let next = house.end("a", producer, true).await.unwrap();
+    let next = fixture.end("a", producer, true).await.unwrap();
     assert_eq!(next, ProducerIdentity { epoch: 1, ..producer });
-    house.until(|| house.state("a") == Some(TransactionState::CompleteCommit)).await;
-    let markers = std::mem::take(&mut *house.world.markers.lock().unwrap());
+    fixture.until(|| fixture.state("a") == Some(TransactionState::CompleteCommit)).await;
+    let markers = std::mem::take(&mut *fixture.world.markers.lock().unwrap());
     let (marker, partitions) = &markers[0];
     assert!(marker.commit && marker.producer == next && marker.version == TransactionVersion::EPOCH_BUMP);
     assert_eq!((markers.len(), partitions.len(), partitions["t"].len()), (1, 2, 2));
-    assert_eq!(house.end("a", producer, true).await, Ok(next), "asked again");
-    assert_eq!(house.end("a", producer, false).await, Err(TxnError::InvalidTxnState));
-    house.add("a", next, "t").await.unwrap();
-    assert_eq!(house.add("a", producer, "t").await, Err(TxnError::ProducerFenced));
+    assert_eq!(fixture.end("a", producer, true).await, Ok(next), "asked again");
+    assert_eq!(fixture.end("a", producer, false).await, Err(TxnError::InvalidTxnState));
+    fixture.add("a", next, "t").await.unwrap();
+    assert_eq!(fixture.add("a", producer, "t").await, Err(TxnError::ProducerFenced));
 }
 
 #[tokio::test]
 async fn what_is_decided_survives_a_power_cut_and_is_carried_out() {
-    let house = House::new(TxnConfig::default()).await;
-    let (committed, open) = (house.take("a").await, house.take("b").await);
-    house.add("a", committed, "t").await.unwrap();
-    house.add("b", open, "t").await.unwrap();
-    house.world.is_deaf.store(true, Ordering::Relaxed);
-    let next = house.end("a", committed, true).await.unwrap();
-    assert_eq!(house.add("a", next, "t").await, Err(TxnError::ConcurrentTransactions), "it is ending");
-    assert_eq!(house.init("a", None).await, Err(TxnError::ConcurrentTransactions));
-    let again = house.after_power_cut().await;
+    let fixture = Fixture::new(TxnConfig::default()).await;
+    let (committed, open) = (fixture.take("a").await, fixture.take("b").await);
+    fixture.add("a", committed, "t").await.unwrap();
+    fixture.add("b", open, "t").await.unwrap();
+    fixture.world.is_deaf.store(true, Ordering::Relaxed);
+    let next = fixture.end("a", committed, true).await.unwrap();
+    assert_eq!(fixture.add("a", next, "t").await, Err(TxnError::ConcurrentTransactions), "it is ending");
+    assert_eq!(fixture.init("a", None).await, Err(TxnError::ConcurrentTransactions));
+    let again = fixture.after_power_cut().await;
     assert_eq!(again.state("a"), Some(TransactionState::PrepareCommit));
     again.world.is_deaf.store(false, Ordering::Relaxed);
     again.until(|| again.state("a") == Some(TransactionState::CompleteCommit)).await;
@@ -47,32 +47,32 @@ async fn what_is_decided_survives_a_power_cut_and_is_carried_out() {
 
 #[tokio::test]
 async fn another_producer_aborts_what_is_open_and_fences_who_had_it() {
-    let house = House::new(TxnConfig::default()).await;
-    let first = house.take("a").await;
-    house.add("a", first, "t").await.unwrap();
-    assert_eq!(house.init("a", None).await, Err(TxnError::ConcurrentTransactions));
-    let second = house.take("a").await;
+    let fixture = Fixture::new(TxnConfig::default()).await;
+    let first = fixture.take("a").await;
+    fixture.add("a", first, "t").await.unwrap();
+    assert_eq!(fixture.init("a", None).await, Err(TxnError::ConcurrentTransactions));
+    let second = fixture.take("a").await;
     assert_eq!(second, ProducerIdentity { id: first.id, epoch: 2 });
-    assert!(!house.world.markers.lock().unwrap()[0].0.commit);
-    assert_eq!(house.end("a", first, true).await, Err(TxnError::ProducerFenced));
-    assert_eq!(house.init("a", Some(first)).await, Err(TxnError::ProducerFenced));
-    let after_error = house.init("a", Some(second)).await.unwrap();
+    assert!(!fixture.world.markers.lock().unwrap()[0].0.commit);
+    assert_eq!(fixture.end("a", first, true).await, Err(TxnError::ProducerFenced));
+    assert_eq!(fixture.init("a", Some(first)).await, Err(TxnError::ProducerFenced));
+    let after_error = fixture.init("a", Some(second)).await.unwrap();
     assert_eq!(after_error.epoch, 3);
-    assert_eq!(house.init("a", Some(second)).await, Ok(after_error), "the answer was lost");
+    assert_eq!(fixture.init("a", Some(second)).await, Ok(after_error), "the answer was lost");
 }
 
 #[tokio::test]
 async fn what_takes_too_long_is_aborted_and_its_producer_may_come_back() {
-    let house = House::new(TxnConfig { abort_interval_ms: 10, ..TxnConfig::default() }).await;
-    let producer = house.take("a").await;
-    house.add("a", producer, "t").await.unwrap();
-    house.clock.set(NOW + 1000);
+    let fixture = Fixture::new(TxnConfig { abort_interval_ms: 10, ..TxnConfig::default() }).await;
+    let producer = fixture.take("a").await;
+    fixture.add("a", producer, "t").await.unwrap();
+    fixture.clock.set(NOW + 1000);
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(house.state("a"), Some(TransactionState::Ongoing), "in time");
-    house.clock.set(NOW + 1001);
-    house.until(|| house.state("a") == Some(TransactionState::CompleteAbort)).await;
-    assert_eq!(house.end("a", producer, true).await, Err(TxnError::InvalidTxnState));
-    assert_eq!(house.init("a", Some(producer)).await.unwrap().epoch, 1);
+    assert_eq!(fixture.state("a"), Some(TransactionState::Ongoing), "in time");
+    fixture.clock.set(NOW + 1001);
+    fixture.until(|| fixture.state("a") == Some(TransactionState::CompleteAbort)).await;
+    assert_eq!(fixture.end("a", producer, true).await, Err(TxnError::InvalidTxnState));
+    assert_eq!(fixture.init("a", Some(producer)).await.unwrap().epoch, 1);
 }
 
 #[tokio::test]
@@ -83,44 +83,44 @@ async fn ids_expire_unless_a_transaction_is_open() {
         abort_interval_ms: 600_000,
         ..TxnConfig::default()
     };
-    let house = House::new(config).await;
-    house.take("a").await;
-    let open = house.take("b").await;
-    house.add("b", open, "t").await.unwrap();
-    house.clock.set(NOW + 5000);
-    house.until(|| house.coordinator.describe("a") == Err(TxnError::TransactionalIdNotFound)).await;
-    assert_eq!(house.state("b"), Some(TransactionState::Ongoing));
-    let again = house.after_power_cut().await;
+    let fixture = Fixture::new(config).await;
+    fixture.take("a").await;
+    let open = fixture.take("b").await;
+    fixture.add("b", open, "t").await.unwrap();
+    fixture.clock.set(NOW + 5000);
+    fixture.until(|| fixture.coordinator.describe("a") == Err(TxnError::TransactionalIdNotFound)).await;
+    assert_eq!(fixture.state("b"), Some(TransactionState::Ongoing));
+    let again = fixture.after_power_cut().await;
     assert_eq!((again.state("a"), again.state("b")), (None, Some(TransactionState::Ongoing)));
 }
 
 #[tokio::test]
 async fn a_flood_of_ids_makes_room_for_itself() {
-    let house = House::new(TxnConfig { shard_bytes_max: 100_000, ..TxnConfig::default() }).await;
-    let used = house.take("a").await;
-    house.add("a", used, "t").await.unwrap();
-    house.end("a", used, true).await.unwrap();
+    let fixture = Fixture::new(TxnConfig { shard_bytes_max: 100_000, ..TxnConfig::default() }).await;
+    let used = fixture.take("a").await;
+    fixture.add("a", used, "t").await.unwrap();
+    fixture.end("a", used, true).await.unwrap();
     let mut refused = 0;
     for number in 0..3000 {
         // as time goes by they are idle
-        house.clock.set(NOW + number * 1000);
+        fixture.clock.set(NOW + number * 1000);
         refused +=
-            u32::from(house.init(&format!("flood-{number}"), None).await == Err(TxnError::CoordinatorNotAvailable));
+            u32::from(fixture.init(&format!("flood-{number}"), None).await == Err(TxnError::CoordinatorNotAvailable));
     }
-    let listed = house.coordinator.list(&TransactionFilter::default()).unwrap().len();
+    let listed = fixture.coordinator.list(&TransactionFilter::default()).unwrap().len();
     assert!(listed < 1500 && refused > 0, "{listed} ids, {refused} refused");
-    assert_eq!(house.state("a"), Some(TransactionState::CompleteCommit), "those that were never used go first");
+    assert_eq!(fixture.state("a"), Some(TransactionState::CompleteCommit), "those that were never used go first");
 }
 
 #[tokio::test]
 async fn ids_are_listed_by_state_producer_and_duration() {
-    let house = House::new(TxnConfig::default()).await;
-    let (a, b) = (house.take("a").await, house.take("b").await);
-    house.add("b", b, "t").await.unwrap();
-    house.clock.set(NOW + 100);
+    let fixture = Fixture::new(TxnConfig::default()).await;
+    let (a, b) = (fixture.take("a").await, fixture.take("b").await);
+    fixture.add("b", b, "t").await.unwrap();
+    fixture.clock.set(NOW + 100);
     let listed = |filter: TransactionFilter| {
         let mut ids: Vec<_> =
-            house.coordinator.list(&filter).unwrap().into_iter().map(|one| one.transactional_id).collect();
+            fixture.coordinator.list(&filter).unwrap().into_iter().map(|one| one.transactional_id).collect();
         ids.sort();
         ids
     };

@@ -63,7 +63,7 @@ struct World {
     next_value: u32,
     now_ms: i64,
     /// Acknowledged to producers, by how it ended.
-    told: Vec<(Vec<u32>, bool)>,
+    added: Vec<(Vec<u32>, bool)>,
 }
 
 impl World {
@@ -77,7 +77,7 @@ impl World {
             next_id: 1,
             next_value: 0,
             now_ms: 0,
-            told: Vec::new(),
+            added: Vec::new(),
         };
         // near the last epoch ids have to change
         let mut first = Transaction::new(world.id(), 0);
@@ -178,7 +178,7 @@ impl World {
         let producer = &mut self.producers[at];
         match ended {
             Ok(next) => {
-                self.told.push((std::mem::take(&mut producer.open), commit));
+                self.added.push((std::mem::take(&mut producer.open), commit));
                 producer.in_doubt = None;
                 if self.level.bumps_epoch() {
                     producer.identity = Some(next.completed(0).producer);
@@ -228,7 +228,7 @@ impl World {
     }
 
     fn check(&self) {
-        for (values, commit) in &self.told {
+        for (values, commit) in &self.added {
             let (there, elsewhere) = match commit {
                 true => (&self.partition.committed, &self.partition.aborted),
                 false => (&self.partition.aborted, &self.partition.committed),

@@ -2,14 +2,14 @@
 //! `RackAwareReplicaSelector`): one in the consumer's rack that is in sync and has the offset. Not here: serving it there.
 
 use crate::{
-    api::context::Broker,
+    api::context::BrokerServices,
     metadata::{Image, PartitionInfo},
     partition::{Follower, Partition},
 };
 
 /// The broker to read from; `None`: this one, which leads, or knows of no better one.
 pub(super) fn preferred(
-    (broker, image): (&Broker, &Image),
+    (broker, image): (&BrokerServices, &Image),
     info: &PartitionInfo,
     partition: &Partition,
     rack: &str,

@@ -6,7 +6,7 @@ use kafka_protocol::{error::ResponseError, messages::FetchRequest};
 
 use super::{
     super::{
-        context::{Broker, RequestContext},
+        context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
         fetch_session::{TopicKey, Wanted},
         partition_lookup::{epoch_end, leader_of, partition_of},
@@ -61,7 +61,12 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) fn of(broker: &Broker, image: &Image, wanted: &Wanted, (replica_id, rack): (i32, Option<&str>)) -> Self {
+    pub(super) fn of(
+        broker: &BrokerServices,
+        image: &Image,
+        wanted: &Wanted,
+        (replica_id, rack): (i32, Option<&str>),
+    ) -> Self {
         let topic = match &wanted.topic {
             TopicKey::Name(name) => image.topic(name),
             TopicKey::Id(id) => image.topic_by_id(*id),

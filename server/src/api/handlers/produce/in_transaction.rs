@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{Failure, topic_of};
 use crate::{
     api::{
-        context::{Broker, RequestContext},
+        context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
         txn_partitions::{Spoken, Writer, verify_or_add},
     },
@@ -106,7 +106,7 @@ impl InTransaction {
     }
 
     /// Asks about those that are not open.
-    pub async fn verify(&self, broker: &Arc<Broker>) -> Verified {
+    pub async fn verify(&self, broker: &Arc<BrokerServices>) -> Verified {
         let mut verified = self.open();
         let mut asked = Vec::new();
         for (topic, partition) in &self.partitions {

@@ -1,0 +1,151 @@
+//! What all groups of this broker go by: its settings, and what the metadata says of topics and of single groups. Not here: any group.
+
+use std::{collections::HashMap, ops::Deref, sync::Arc};
+
+use arc_swap::ArcSwap;
+
+use super::{
+    config::{ConsumerGroupConfig, ConsumerTimes, GroupConfig},
+    consumer::Topics,
+};
+use crate::metadata::{ConfigOwner, Image};
+
+/// Settings of the room, and what it knows of the metadata.
+#[derive(Debug)]
+pub struct GroupContext {
+    config: GroupConfig,
+    /// Whose settings these are.
+    broker_id: i32,
+    topics: ArcSwap<Topics>,
+    times: ArcSwap<Times>,
+}
+
+impl GroupContext {
+    /// With these settings, and no metadata.
+    pub fn new(config: GroupConfig, broker_id: i32) -> Self {
+        let times = Times { usual: config.consumer.times, own: HashMap::new() };
+        Self { config, broker_id, topics: ArcSwap::default(), times: ArcSwap::from_pointee(times) }
+    }
+
+    /// The topics as they are now.
+    pub fn topics(&self) -> Arc<Topics> {
+        self.topics.load_full()
+    }
+
+    /// What a group goes by that is under the consumer protocol.
+    pub fn consumer_times(&self, group_id: &str) -> ConsumerTimes {
+        let times = self.times.load();
+        times.own.get(group_id).copied().unwrap_or(times.usual)
+    }
+
+    /// Follows the metadata, one change at a time.
+    pub fn follow(&self, image: &Image) {
+        if let Some(topics) = self.topics.load().renewed(image) {
+            self.topics.store(Arc::new(topics));
+        }
+        self.times.store(Arc::new(Times::of(image, self.broker_id, &self.config.consumer)));
+    }
+}
+
+impl Deref for GroupContext {
+    type Target = GroupConfig;
+
+    fn deref(&self) -> &GroupConfig {
+        &self.config
+    }
+}
+
+/// Times of groups under the consumer protocol.
+#[derive(Debug)]
+struct Times {
+    usual: ConsumerTimes,
+    /// Of groups that have settings of their own; they need not be there.
+    own: HashMap<String, ConsumerTimes>,
+}
+
+impl Times {
+    fn of(image: &Image, broker_id: i32, config: &ConsumerGroupConfig) -> Self {
+        let ConsumerGroupConfig { times: usual, times_min: min, times_max: max, .. } = config;
+        // of the three, Kafka lets only this one change for all groups while a broker runs
+        let said = image.broker_config(broker_id, "group.consumer.assignment.interval.ms");
+        let bounds = (min.assignment_interval_ms, max.assignment_interval_ms);
+        let usual = ConsumerTimes { assignment_interval_ms: ms(said, usual.assignment_interval_ms, bounds), ..*usual };
+        let own = image.owner_configs().iter().filter_map(|(owner, configs)| {
+            let ConfigOwner::Group(group_id) = owner else { return None };
+            let said = |key: &str| configs.get(key).map(String::as_str);
+            let times = ConsumerTimes {
+                session_timeout_ms: ms(
+                    said("consumer.session.timeout.ms"),
+                    usual.session_timeout_ms,
+                    (min.session_timeout_ms, max.session_timeout_ms),
+                ),
+                heartbeat_interval_ms: ms(
+                    said("consumer.heartbeat.interval.ms"),
+                    usual.heartbeat_interval_ms,
+                    (min.heartbeat_interval_ms, max.heartbeat_interval_ms),
+                ),
+                assignment_interval_ms: ms(
+                    said("consumer.assignment.interval.ms"),
+                    usual.assignment_interval_ms,
+                    bounds,
+                ),
+            };
+            Some((group_id.clone(), times))
+        });
+        Self { usual, own: own.collect() }
+    }
+}
+
+/// A setting, held within this broker's bounds: they may have been others where and when it was set.
+fn ms(said: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
+    said.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |ms| ms.min(max).max(min))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::MetadataRecord;
+
+    const INTERVAL: &str = "group.consumer.assignment.interval.ms";
+
+    fn times(context: &GroupContext, group_id: &str) -> [i32; 3] {
+        let ConsumerTimes { session_timeout_ms, heartbeat_interval_ms, assignment_interval_ms } =
+            context.consumer_times(group_id);
+        [session_timeout_ms, heartbeat_interval_ms, assignment_interval_ms]
+    }
+
+    #[test]
+    fn a_group_has_its_own_times_within_the_broker_s_bounds() {
+        let context = GroupContext::new(GroupConfig::default(), 1);
+        let mut image = Image::default();
+        let mut set = |group_id: &str, key: &str, value: Option<&str>| {
+            let (owner, value) = (ConfigOwner::Group(group_id.to_owned()), value.map(str::to_owned));
+            image.apply(&MetadataRecord::OwnerConfig { owner, key: format!("consumer.{key}"), value });
+            context.follow(&image);
+        };
+        set("own", "session.timeout.ms", Some("50000"));
+        set("own", "heartbeat.interval.ms", Some(" 6000"));
+        set("own", "assignment.interval.ms", Some("0"));
+        set("odd", "session.timeout.ms", Some("1"));
+        set("odd", "heartbeat.interval.ms", Some("99999"));
+        assert_eq!(times(&context, "own"), [50_000, 6000, 0]);
+        assert_eq!(times(&context, "odd"), [45_000, 15_000, 1000]);
+        assert_eq!(times(&context, "other"), [45_000, 5000, 1000]);
+        set("own", "heartbeat.interval.ms", None);
+        assert_eq!(times(&context, "own"), [50_000, 5000, 0]);
+    }
+
+    #[test]
+    fn the_assignment_interval_of_all_groups_changes_while_the_broker_runs() {
+        let context = GroupContext::new(GroupConfig::default(), 1);
+        let mut image = Image::default();
+        let mut set = |broker_id, value: Option<&str>| {
+            let value = value.map(str::to_owned);
+            image.apply(&MetadataRecord::BrokerConfig { broker_id, key: INTERVAL.to_owned(), value });
+            context.follow(&image);
+            times(&context, "g")[2]
+        };
+        assert_eq!([set(-1, Some("200")), set(2, Some("300")), set(1, Some("400"))], [200, 200, 400]);
+        assert_eq!([set(1, Some("20000")), set(1, None), set(-1, None)], [15_000, 200, 1000]);
+    }
+}

@@ -1,0 +1,372 @@
+//! A shard that is loaded and led here: the groups, who waits for them, and their log. Everything here runs under the shard's
+//! lock, and does not wait. Not here: the lock, the task.
+
+use std::{collections::HashMap, sync::Arc};
+
+use tidemark_record::{BatchHeader, Record};
+use tokio::sync::oneshot;
+
+use super::{
+    classic::{Answer, Effects, Group, Now, Step, Store, Token},
+    consumer,
+    context::GroupContext,
+    error::GroupError,
+    groups::{GroupEntry, Groups},
+    kind::GroupKind,
+    load::Loading,
+    message::{
+        CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinGroup, JoinRefused, Joined,
+        LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, Synced, TopicCommit,
+    },
+    record::{OffsetCommitValue, RecordError, RecordKey},
+    written::{WrittenWhat, offset_record},
+};
+use crate::coordinator::{self, Machine, ShardLog};
+
+/// Who waits for a join.
+pub(super) type JoinSender = oneshot::Sender<Result<Joined, JoinRefused>>;
+/// Who waits for a sync.
+pub(super) type SyncSender = oneshot::Sender<Result<Synced, GroupError>>;
+
+/// A commit under way: what is known at once, and who to wait for if anything was written.
+pub(super) type Committing = (PartitionResults, Option<oneshot::Receiver<Result<(), GroupError>>>);
+
+#[derive(Debug)]
+enum Waiter {
+    Join(JoinSender),
+    Sync(SyncSender),
+}
+
+/// A loaded shard. Dropped, all who wait are told that this is not the coordinator any more.
+#[derive(Debug)]
+pub(super) struct GroupShard {
+    pub(super) groups: Groups,
+    pub(super) log: ShardLog<Self>,
+    waiting: HashMap<Token, Waiter>,
+    next_token: u64,
+    /// When to look for what is kept no longer.
+    pub(super) retention_ms: u64,
+}
+
+/// What an operation stands on.
+pub(super) type At<'a> = coordinator::At<'a, GroupContext>;
+
+impl GroupShard {
+    /// Lets a classic group do something, and carries out what follows from it. `None`: there is no such group.
+    pub(super) fn step<R>(
+        &mut self,
+        id: &str,
+        at: At<'_>,
+        act: impl FnOnce(&mut Group, &mut Step<'_>) -> R,
+    ) -> Option<R> {
+        let mut effects = Effects::default();
+        let At { now, config } = at;
+        let Some(GroupEntry { group: GroupKind::Classic(group), .. }) = self.groups.get_mut(id) else { return None };
+        let result = act(group, &mut Step { now, config, out: &mut effects });
+        loop {
+            effects.answers.drain(..).for_each(|answer| self.answer(answer));
+            let stores = std::mem::take(&mut effects.stores);
+            if stores.is_empty() {
+                break;
+            }
+            for store in stores {
+                let (store_id, stored) = (store.id, self.write_group(id, &store, now));
+                let group = self.groups.get_mut(id).map(|entry| &mut entry.group);
+                if let (Err(error), Some(GroupKind::Classic(group))) = (stored, group) {
+                    group.stored(store_id, Err(error), &mut Step { now, config, out: &mut effects });
+                }
+            }
+        }
+        self.groups.note(id);
+        Some(result)
+    }
+
+    fn write_group(&mut self, id: &str, store: &Store, now: Now) -> Result<(), GroupError> {
+        let record = RecordKey::of_group(id).and_then(|key| Ok((key, Some(store.value.encode()?))));
+        let record = record.map_err(|error| {
+            tracing::warn!(group = id, %error, "group cannot be written");
+            GroupError::Unknown
+        })?;
+        let what = WrittenWhat::Group { group_id: id.into(), id: store.id };
+        self.log.append(now.wall_ms, &[record], what)?;
+        if let Some(entry) = self.groups.get_mut(id) {
+            entry.is_written = true;
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, answer: Answer) {
+        // who waited may have gone
+        match answer {
+            Answer::Join(token, answer) => {
+                if let Some(Waiter::Join(sender)) = self.waiting.remove(&token) {
+                    let _ = sender.send(answer);
+                }
+            }
+            Answer::Sync(token, answer) => {
+                if let Some(Waiter::Sync(sender)) = self.waiting.remove(&token) {
+                    let _ = sender.send(answer);
+                }
+            }
+        }
+    }
+
+    fn wait(&mut self, waiter: Waiter) -> Token {
+        self.next_token += 1;
+        self.waiting.insert(Token(self.next_token), waiter);
+        Token(self.next_token)
+    }
+
+    /// See [`Group::join`]. A member without an id makes the group. Not for a group that [has consumers](Self::has_consumers).
+    pub fn join(&mut self, request: JoinGroup, sender: JoinSender, new_id: impl FnOnce() -> String, at: At<'_>) {
+        let id = request.group_id.clone();
+        if let Err(error) = self.leave_consumer_protocol(&id, at) {
+            let _ = sender.send(Err(error.into()));
+            return;
+        }
+        if request.member_id.is_empty() {
+            self.groups.get_or_make(&id, at.now);
+        } else if self.groups.get(&id).is_none() {
+            let refused = JoinRefused { error: GroupError::UnknownMemberId, member_id: request.member_id };
+            let _ = sender.send(Err(refused));
+            return;
+        }
+        let token = self.wait(Waiter::Join(sender));
+        self.step(&id, at, |group, step| group.join(request, token, new_id, step));
+    }
+
+    /// See [`Group::sync`].
+    pub fn sync(&mut self, request: SyncGroup, sender: SyncSender, at: At<'_>) {
+        let id = request.group_id.clone();
+        let refused = match self.groups.get(&id).map(|entry| &entry.group) {
+            None => Some(Err(GroupError::UnknownMemberId)),
+            Some(GroupKind::Classic(_)) => None,
+            Some(GroupKind::Consumer(_)) => {
+                let synced = self.change(&id, at, |group, step| group.classic_sync(request.clone(), step));
+                Some(synced.map(|(synced, _)| synced))
+            }
+        };
+        if let Some(answer) = refused {
+            let _ = sender.send(answer);
+            return;
+        }
+        let token = self.wait(Waiter::Sync(sender));
+        self.step(&id, at, |group, step| group.sync(request, token, step));
+    }
+
+    /// See [`Group::heartbeat`].
+    pub fn heartbeat(&mut self, request: &Heartbeat, at: At<'_>) -> Result<(), GroupError> {
+        if let Some(GroupEntry { group: GroupKind::Consumer(_), .. }) = self.groups.get(&request.group_id) {
+            let beaten = self.change(&request.group_id, at, |group, step| Ok(group.classic_heartbeat(request, step)));
+            return beaten.and_then(|(answer, _)| answer);
+        }
+        let answer = self.step(&request.group_id, at, |group, step| group.heartbeat(request, step));
+        answer.unwrap_or(Err(GroupError::UnknownMemberId))
+    }
+
+    /// See [`Group::leave`].
+    pub fn leave(&mut self, id: &str, members: Vec<LeavingMember>, at: At<'_>) -> Result<Vec<LeftMember>, GroupError> {
+        if self.groups.get(id).is_none() {
+            let unknown = |LeavingMember { member_id, group_instance_id, .. }| LeftMember {
+                member_id,
+                group_instance_id,
+                error: Some(GroupError::UnknownMemberId),
+            };
+            return Ok(members.into_iter().map(unknown).collect());
+        }
+        if let Some(GroupEntry { group: GroupKind::Consumer(_), .. }) = self.groups.get(id) {
+            return self.change(id, at, |group, step| Ok(group.classic_leave(members, step))).map(|(left, _)| left);
+        }
+        let left = self.step(id, at, |group, step| group.leave(members, step));
+        left.unwrap_or(Err(GroupError::CoordinatorNotAvailable))
+    }
+
+    /// Writes offsets; they are seen once they are committed.
+    pub fn commit(&mut self, request: CommitOffsets, at: At<'_>) -> Result<Committing, GroupError> {
+        if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
+            group.check_commit(&request, at.config.offset_metadata_bytes_max)?;
+        }
+        let CommitOffsets { group_id, generation_id, member_id, group_instance_id, .. } = request;
+        let CommitOffsets { retention_time_ms, topics, transaction, .. } = request;
+        if self.groups.get(&group_id).is_none() && generation_id >= 0 {
+            return Err(GroupError::GroupIdNotFound);
+        }
+        self.groups.get_or_make(&group_id, at.now);
+        let instance_id = group_instance_id.as_deref();
+        let checked = self.step(&group_id, at, |group, step| match transaction {
+            Some(_) => group.check_transactional_commit(&member_id, instance_id, generation_id),
+            None => group.check_commit(&member_id, instance_id, generation_id, step),
+        });
+        checked.unwrap_or(Ok(()))?;
+        let expire_ms = retention_time_ms.map(|ms| at.now.wall_ms.saturating_add(ms));
+        let (results, offsets) = sorted_out(topics, expire_ms, at);
+        if offsets.is_empty() {
+            return Ok((results, None));
+        }
+        let record = |(topic, partition, value): &(String, i32, OffsetCommitValue)| {
+            offset_record(&group_id, topic, *partition, Some(value))
+        };
+        let records: Result<Vec<_>, _> = offsets.iter().map(record).collect();
+        let records = records.map_err(|_| GroupError::Unknown)?;
+        let keys: Vec<(String, i32)> =
+            offsets.iter().map(|(topic, partition, _)| (topic.clone(), *partition)).collect();
+        let (done, receiver) = oneshot::channel();
+        let producer_id = transaction.map(|transaction| transaction.producer_id);
+        let what = WrittenWhat::Offsets { group_id: group_id.as_str().into(), producer_id, offsets, done };
+        match transaction {
+            Some(transaction) => self.append_in(transaction, &records, what, at)?,
+            None => self.log.append(at.now.wall_ms, &records, what)?,
+        }
+        // a group without members lives by what is written of it
+        let entry = self.groups.get_or_make(&group_id, at.now);
+        entry.is_written = true;
+        keys.iter().for_each(|(topic, partition)| entry.offsets.begin(topic, *partition));
+        Ok((results, Some(receiver)))
+    }
+
+    /// What is committed.
+    pub fn fetch(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
+        if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
+            group.check_fetch(request.member_id.as_deref(), request.member_epoch)?;
+        }
+        let nothing = super::offset_store::GroupOffsets::default();
+        let offsets = self.groups.get(&request.group_id).map_or(&nothing, |entry| &entry.offsets);
+        let stable = request.require_stable;
+        let Some(topics) = &request.topics else { return Ok(offsets.fetch_all(stable)) };
+        let of_topic = |asked: &super::message::TopicFetch| {
+            let fetch = |partition: &i32| offsets.fetch(&asked.topic, asked.topic_id, *partition, stable);
+            (asked.topic.clone(), asked.partitions.iter().map(fetch).collect())
+        };
+        Ok(topics.iter().map(of_topic).collect())
+    }
+
+    /// A classic group and its members.
+    pub fn describe(&self, id: &str) -> Result<GroupDescription, GroupError> {
+        match self.groups.get(id) {
+            Some(GroupEntry { group: GroupKind::Classic(group), .. }) => Ok(group.described()),
+            _ => Err(GroupError::GroupIdNotFound),
+        }
+    }
+
+    /// All groups.
+    pub fn list(&self) -> impl Iterator<Item = ListedGroup> {
+        self.groups.iter().map(|(_, entry)| entry.group.listed())
+    }
+
+    /// An entry, for what is not a member's business.
+    pub(super) fn entry(&mut self, id: &str) -> Option<&mut GroupEntry> {
+        self.groups.get_mut(id)
+    }
+}
+
+impl Machine for GroupShard {
+    const NAME: &'static str = "groups";
+    type Config = GroupContext;
+    type Error = GroupError;
+    type Loading = Loading;
+    type Written = WrittenWhat;
+
+    fn load(loading: &mut Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
+        loading.take(batch, record)
+    }
+
+    fn begin(loading: Loading, log: ShardLog<Self>, at: At<'_>) -> Self {
+        let groups = loading.finish(log.partition_index(), at.now);
+        let retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
+        let mut led = Self { groups, log, waiting: HashMap::new(), next_token: 0, retention_ms };
+        let ids: Vec<Arc<str>> = led.groups.iter().map(|(id, _)| id.clone()).collect();
+        for id in ids {
+            led.step(&id, at, Group::begin);
+            led.step_consumers(&id, at, consumer::Group::begin);
+        }
+        led
+    }
+
+    fn settle(&mut self, what: WrittenWhat, at: At<'_>) {
+        match what {
+            WrittenWhat::Group { group_id, id } => {
+                self.step(&group_id, at, |group, step| group.stored(id, Ok(()), step));
+            }
+            WrittenWhat::Consumers { done } => drop(done.send(())),
+            WrittenWhat::Offsets { group_id, producer_id, offsets, done } => {
+                let entry = self.groups.get_or_make(&group_id, at.now);
+                entry.is_written = true;
+                for (topic, partition, value) in offsets {
+                    entry.offsets.settle(producer_id, &topic, partition, value);
+                }
+                if let Some(producer_id) = producer_id {
+                    self.groups.note_transaction(producer_id, &group_id);
+                }
+                let _ = done.send(Ok(()));
+            }
+            WrittenWhat::Marker { producer_id, committed, done } => {
+                self.groups.end_transaction(producer_id, committed);
+                let _ = done.send(Ok(()));
+            }
+            WrittenWhat::Tombstones { group_id, offsets, with_group, done } => {
+                if let Some(entry) = self.groups.get_mut(&group_id) {
+                    offsets.iter().for_each(|(topic, partition)| entry.offsets.load(topic, *partition, None));
+                }
+                if with_group {
+                    self.groups.remove(&group_id);
+                }
+                if let Some(done) = done {
+                    let _ = done.send(());
+                }
+            }
+        }
+    }
+
+    fn refused(&mut self, what: WrittenWhat, error: GroupError, _: At<'_>) {
+        match what {
+            WrittenWhat::Offsets { group_id, offsets, done, .. } => {
+                if let Some(entry) = self.groups.get_mut(&group_id) {
+                    offsets.iter().for_each(|(topic, partition, _)| entry.offsets.take_back(topic, *partition));
+                }
+                let _ = done.send(Err(error));
+            }
+            WrittenWhat::Marker { done, .. } => drop(done.send(Err(error))),
+            // nobody's but the coordinator's own: always taken
+            WrittenWhat::Group { .. } | WrittenWhat::Consumers { .. } | WrittenWhat::Tombstones { .. } => {}
+        }
+    }
+
+    fn due_ms(&self) -> u64 {
+        self.groups.due_ms().min(self.retention_ms)
+    }
+
+    fn tick(&mut self, at: At<'_>, expiry_ms: i64) {
+        for id in self.groups.due_by(at.now.mono_ms) {
+            self.step(&id, at, Group::tick);
+            self.step_consumers(&id, at, consumer::Group::tick);
+        }
+        if self.retention_ms <= at.now.mono_ms {
+            self.expire(at, expiry_ms);
+        }
+    }
+}
+
+/// What can be said at once of each partition of a commit, and what is to be written.
+fn sorted_out(
+    topics: Vec<TopicCommit>,
+    expire_ms: Option<i64>,
+    at: At<'_>,
+) -> (PartitionResults, Vec<(String, i32, OffsetCommitValue)>) {
+    let (mut results, mut offsets) = (Vec::with_capacity(topics.len()), Vec::new());
+    for TopicCommit { topic, topic_id, partitions } in topics {
+        let mut of_topic = Vec::with_capacity(partitions.len());
+        for commit in partitions {
+            if commit.exceeds(at.config.offset_metadata_bytes_max) {
+                of_topic.push((commit.partition, Err(GroupError::OffsetMetadataTooLarge)));
+                continue;
+            }
+            let metadata = commit.metadata.unwrap_or_default();
+            let (offset, leader_epoch, commit_ms) = (commit.offset, commit.leader_epoch, at.now.wall_ms);
+            let value = OffsetCommitValue { offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id };
+            offsets.push((topic.clone(), commit.partition, value));
+            of_topic.push((commit.partition, Ok(())));
+        }
+        results.push((topic, of_topic));
+    }
+    (results, offsets)
+}

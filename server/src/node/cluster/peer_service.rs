@@ -1,0 +1,129 @@
+//! What other brokers are answered, by the kind of their call. Not here: what the rooms do about it.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, future::BoxFuture};
+
+use super::{forward, gather::hello, join, kind::Kind, links::Links};
+use crate::{
+    api::BrokerServices,
+    config::ClusterConfig,
+    controller::{Controller, Order, OrderAnswer},
+    partition::Partitions,
+    raft::{NodeId, RaftGroups, ServeError, Storage},
+    tasks::{self, TaskKind},
+    transport::{Caller, Refusal, Service},
+};
+
+/// The rooms that answer, once there are any.
+#[derive(Debug, Clone)]
+pub(in crate::node) struct Modules {
+    pub groups: RaftGroups,
+    pub controller: Arc<Controller>,
+    pub partitions: Arc<Partitions>,
+    pub links: Links,
+}
+
+/// Answers calls. It says hello from the start; the rest once the rooms are built.
+#[derive(Debug)]
+pub(in crate::node) struct PeerService {
+    storage: Arc<Storage>,
+    config: ClusterConfig,
+    modules: OnceLock<Modules>,
+    broker: OnceLock<Arc<BrokerServices>>,
+}
+
+pub(super) type Served = BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
+
+impl PeerService {
+    pub fn new(storage: Arc<Storage>, config: ClusterConfig) -> Arc<Self> {
+        Arc::new(Self { storage, config, modules: OnceLock::new(), broker: OnceLock::new() })
+    }
+
+    /// From now on requests of clients that come to others are answered, too.
+    pub fn take_forwarded(&self, broker: Arc<BrokerServices>) {
+        // once, at start
+        let _first_wins = self.broker.set(broker);
+    }
+
+    /// From now on calls of other brokers are answered.
+    pub fn open(&self, modules: Modules) {
+        // once, at start
+        let _first_wins = self.modules.set(modules);
+    }
+}
+
+impl Service for PeerService {
+    fn call(&self, from: Caller, kind: u8, body: Bytes) -> Served {
+        let Some(kind) = Kind::from_byte(kind) else {
+            return refused(Refusal::Close(format!("there is no call of kind {kind}")));
+        };
+        if kind == Kind::Hello {
+            let hello = hello(&self.storage, &self.config).encode();
+            return std::future::ready(Ok(vec![hello.into()])).boxed();
+        }
+        if from.stranger {
+            return refused(Refusal::Answer("the caller belongs to no cluster yet".to_owned()));
+        }
+        let Some(modules) = self.modules.get() else {
+            return refused(Refusal::Answer("this broker is starting".to_owned()));
+        };
+        match kind {
+            Kind::Hello => refused(Refusal::Answer(String::new())),
+            Kind::Raft => raft(modules, from, body),
+            Kind::Controller => {
+                let controller = modules.controller.clone();
+                // what was begun is carried to its end, though the caller's connection is gone
+                let served =
+                    tasks::spawn(TaskKind::Decision, async move { controller.serve(from.broker_id, &body).await });
+                async move {
+                    let answer = served.await.map_err(|error| Refusal::Answer(error.to_string()))?;
+                    Ok(vec![answer.into()])
+                }
+                .boxed()
+            }
+            Kind::Order => {
+                let partitions = modules.partitions.clone();
+                async move { Ok(vec![order(&partitions, &body).await?.encode().into()]) }.boxed()
+            }
+            Kind::Join => {
+                let modules = modules.clone();
+                async move { join::admit(&modules, from, &body).await }.boxed()
+            }
+            Kind::Forward => match self.broker.get() {
+                Some(broker) => forward::answer(broker.clone(), from, body),
+                None => refused(Refusal::Answer("this broker is starting".to_owned())),
+            },
+        }
+    }
+}
+
+fn refused(refusal: Refusal) -> Served {
+    std::future::ready(Err(refusal)).boxed()
+}
+
+/// The request has reached its group when this returns: a group takes them in the order of the calls.
+fn raft(modules: &Modules, from: Caller, body: Bytes) -> Served {
+    let serving = modules.groups.serve(NodeId::new(from.broker_id, 0), body);
+    async move {
+        serving.await.map_err(|error| match error {
+            ServeError::Malformed(_) => Refusal::Close(error.to_string()),
+            ServeError::DamagedFrame { .. }
+            | ServeError::UnknownFrame { .. }
+            | ServeError::NoSuchMember
+            | ServeError::Unconfirmed
+            | ServeError::Stopped(_) => Refusal::Answer(error.to_string()),
+        })
+    }
+    .boxed()
+}
+
+async fn order(partitions: &Partitions, body: &[u8]) -> Result<OrderAnswer, Refusal> {
+    let Order::Transfer { topic_id, partition, to } =
+        Order::decode(body).map_err(|error| Refusal::Close(error.to_string()))?;
+    let Some(partition) = partitions.get(topic_id, partition).filter(|partition| partition.role().leads()) else {
+        return Ok(OrderAnswer::NotLeader);
+    };
+    Ok(partition.transfer(to.into()).await.map_or_else(OrderAnswer::Failed, |()| OrderAnswer::Done))
+}

@@ -1,0 +1,278 @@
+//! Appending what openraft hands over: orders on a leader, frames on the others, each to the log and then to the journal. Not
+//! here: votes, truncations and purges (`write`), what openraft means by them.
+
+use std::{
+    io::{self, IoSlice},
+    iter::{self, Peekable},
+    sync::Arc,
+};
+
+use openraft::entry::RaftEntry;
+use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
+use tokio::sync::oneshot;
+
+use super::{
+    config::LogId,
+    entry::{BatchOrder, Effect, Entry, Frame, Order, Payload},
+    member::{RaftMember, epoch_of},
+    membership,
+};
+use crate::{
+    journal::Completion,
+    log::{AppendError, Appended, InternalKind, Log, SequenceCheck, SequenceError},
+    raft::{
+        condition::Condition,
+        error::ReplicaError,
+        replica::{Appending, Durability, Held, Replica},
+    },
+};
+
+/// Called once what was written survives what the replica promises to survive.
+type OnDurable = Box<dyn FnOnce(io::Result<()>) + Send>;
+
+/// What the leader's proposer hears of its batch.
+type Told = oneshot::Sender<Result<Appending, ReplicaError>>;
+
+/// An entry that the log took.
+struct Taken {
+    id: LogId,
+    frame: Frame,
+    appended: Appended,
+    told: Option<Told>,
+}
+
+impl Replica {
+    /// Appends entries in order; `on_durable` is called when all of them, and all before, are durable. Frames that a leader sent
+    /// together are written together.
+    pub(super) fn append_entries(
+        self: &Arc<Self>,
+        entries: impl IntoIterator<Item = Entry>,
+        on_durable: OnDurable,
+    ) -> io::Result<()> {
+        let mut held = self.write();
+        let mut entries = entries.into_iter().peekable();
+        let mut on_durable = Some(on_durable);
+        let (mut bytes, mut records, mut members) = (0, 0, false);
+        // asked once: write caching may begin at any moment, and a completion must not fall between the two
+        let journaled = self.durability() == Durability::Journaled;
+        while let Some(entry) = entries.next() {
+            let taken = self.take_entries(&mut held, entry, &mut entries)?;
+            if journaled {
+                let last = entries.peek().is_none();
+                self.journal_entries(&mut held, &taken, if last { on_durable.take() } else { None })?;
+            }
+            for taken in taken {
+                members |= matches!(taken.frame.effect, Effect::Membership(_));
+                bytes += taken.frame.size as u64;
+                records += taken.appended.last_offset - taken.appended.base_offset + 1;
+                self.note(&mut held, taken)?;
+            }
+        }
+        let Held { state, member } = &mut *held;
+        if let (Ok(log), Some(member)) = (state.log_mut(), member) {
+            log.settle(member.high_watermark());
+        }
+        drop(held);
+        self.shared.note_written(bytes);
+        if let Some(on_durable) = on_durable {
+            // who is a member outlives a power cut, as votes do: a start must know whether others relied on this one
+            let flushed = if members { self.flush() } else { self.count_unflushed(records) };
+            flushed.map_err(io::Error::other)?;
+            on_durable(Ok(()));
+        }
+        Ok(())
+    }
+
+    /// Gives the log an entry, and with a leader's frame those that follow it.
+    fn take_entries(
+        &self,
+        held: &mut Held,
+        entry: Entry,
+        more: &mut Peekable<impl Iterator<Item = Entry>>,
+    ) -> io::Result<Vec<Taken>> {
+        let id = entry.log_id();
+        if i32::try_from(id.leader_id.term).is_err() {
+            return Err(io::Error::other("the Raft term is above what a leader epoch can be"));
+        }
+        if id.index != held.state.log().map_err(io::Error::other)?.next_index() {
+            self.skip_to(held, &id)?;
+        }
+        match entry.payload {
+            Payload::Frame(frame) => {
+                let more = iter::from_fn(|| next_frame(more));
+                self.take_frames(held, &id, iter::once((id, frame)).chain(more).collect())
+            }
+            Payload::Order(Order::Batch(order)) => self.take_batch(held, id, *order),
+            Payload::Order(Order::LogStart(offset)) => {
+                self.take_internal(held, id, InternalKind::Command, &Effect::log_start_words(offset))
+            }
+            Payload::Membership(members) => {
+                self.take_internal(held, id, InternalKind::Membership, &membership::encode(&members))
+            }
+            Payload::Blank => self.take_internal(held, id, InternalKind::Blank, &[]),
+        }
+    }
+
+    /// Takes frames that are as they must be.
+    fn take_frames(&self, held: &mut Held, first: &LogId, frames: Vec<(LogId, Frame)>) -> io::Result<Vec<Taken>> {
+        let appended = append_frames(held.state.log_mut().map_err(io::Error::other)?, &frames);
+        let appended = appended.map_err(|error| self.not_taken(held, first, error))?;
+        let taken = frames.into_iter().zip(appended);
+        Ok(taken.map(|((id, frame), appended)| Taken { id, frame, appended, told: None }).collect())
+    }
+
+    /// Makes an internal frame and takes it.
+    fn take_internal(&self, held: &mut Held, id: LogId, kind: InternalKind, words: &[u8]) -> io::Result<Vec<Taken>> {
+        let log = held.state.log().map_err(io::Error::other)?;
+        let bytes = log.internal_frame(kind, words, epoch_of(&id));
+        let header = BatchHeader::parse(&bytes).map_err(io::Error::other)?;
+        self.take_frames(held, &id, vec![(id, Frame::new(&header, bytes))])
+    }
+
+    /// Takes a client's batch, or a void frame in its place.
+    fn take_batch(&self, held: &mut Held, id: LogId, order: BatchOrder) -> io::Result<Vec<Taken>> {
+        let Held { state, member } = &mut *held;
+        let log = state.log_mut().map_err(io::Error::other)?;
+        if let Err(refused) = judge(log, member.as_deref_mut(), &order) {
+            tell(order.appended, refused);
+            return self.take_internal(held, id, InternalKind::Void, &[]);
+        }
+        let BatchOrder { batch, header, condition, now_ms, appended: told, unappended } = order;
+        let epoch = epoch_of(&id);
+        let appended = match condition {
+            Condition::EndsAt(end) => log.append_at(&batch, &header, epoch, end, now_ms),
+            Condition::Follows(_) | Condition::Decided(_) => log.append(&batch, &header, epoch, now_ms),
+        };
+        drop(unappended);
+        let appended = appended.map_err(|error| self.not_taken(held, &id, error))?;
+        let header = BatchHeader { base_offset: appended.base_offset, ..header };
+        Ok(vec![Taken { id, frame: Frame::new(&header, batch), appended, told }])
+    }
+
+    /// What it means that the log did not take an entry, or those that follow it.
+    fn not_taken(&self, held: &mut Held, first: &LogId, error: AppendError) -> io::Error {
+        match error {
+            AppendError::Log(error) => {
+                let refused = self.append_failed(&mut held.state, AppendError::Log(error));
+                io::Error::other(self.undo_from(&mut held.state, first.index, refused))
+            }
+            error => self.diverged(held, first, &error.to_string()),
+        }
+    }
+
+    /// Writes entries that the log took to the journal.
+    fn journal_entries(&self, held: &mut Held, taken: &[Taken], on_durable: Option<OnDurable>) -> io::Result<()> {
+        let frames = taken.iter().map(|Taken { frame, appended, .. }| {
+            [IoSlice::new(&appended.prefix), IoSlice::new(&frame.bytes[PATCHED_LEN..])]
+        });
+        let frames: Vec<[IoSlice<'_>; 2]> = frames.collect();
+        let records = taken.iter().zip(&frames).map(|(taken, frame)| self.record_of(&taken.appended, frame));
+        let records: Vec<_> = records.collect();
+        let written = self.shared.write_records(&records, on_durable.map(completion));
+        let first = taken.first().map_or(0, |taken| taken.id.index);
+        written.map(drop).map_err(|error| io::Error::other(self.journal_refused(&mut held.state, &error, first)))
+    }
+
+    /// What follows from an entry besides what the log says.
+    fn note(&self, held: &mut Held, taken: Taken) -> io::Result<()> {
+        let Taken { id, frame, appended, told } = taken;
+        if let Some(member) = &mut held.member {
+            // a client's batch, which goes to the others next
+            let kept = if told.is_some() { self.shared.kept.keep(&appended.prefix, &frame.bytes) } else { None };
+            member.note_appended(id, frame, kept);
+        }
+        let log_start_offset = held.state.log().map_err(io::Error::other)?.log_start_offset();
+        let (base_offset, last_offset) = (appended.base_offset, appended.last_offset);
+        tell(told, Ok(Appending { base_offset, last_offset, log_start_offset, duplicate_of: None }));
+        Ok(())
+    }
+
+    /// An entry that does not follow the log's end: only a log that holds nothing may begin with any.
+    fn skip_to(&self, held: &mut Held, id: &LogId) -> io::Result<()> {
+        let log = held.state.log().map_err(io::Error::other)?;
+        let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
+        if !empty || id.index < log.next_index() {
+            return Err(self.diverged(held, id, "it does not follow the log's end"));
+        }
+        self.reset(held, id.index, -1)
+    }
+
+    /// Two logs of one group that differ below what both hold must be seen, not mended in silence.
+    fn diverged(&self, held: &mut Held, id: &LogId, what: &str) -> io::Error {
+        let (next_index, end) = held.state.log().map_or((0, -1), |log| (log.next_index(), log.log_end_offset()));
+        let reason = format!("entry {id} does not fit the log, which ends at index {next_index}, offset {end}: {what}");
+        self.give_up(held, &reason);
+        io::Error::other(reason)
+    }
+}
+
+/// The next entry, if it is a frame that a leader stored.
+fn next_frame(entries: &mut Peekable<impl Iterator<Item = Entry>>) -> Option<(LogId, Frame)> {
+    let entry = entries.next_if(|entry| matches!(entry.payload, Payload::Frame(_)))?;
+    let id = entry.log_id();
+    match entry.payload {
+        Payload::Frame(frame) => Some((id, frame)),
+        _ => None,
+    }
+}
+
+/// Appends frames, each under the index and the epoch that its log id says.
+fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appended>, AppendError> {
+    let first = log.next_index();
+    let mut stored = Vec::with_capacity(frames.len());
+    for (next, (id, frame)) in (first..).zip(frames) {
+        let header = BatchHeader::parse(&frame.bytes)?;
+        if id.index != next || header.partition_leader_epoch != epoch_of(id) {
+            return Err(AppendError::WrongIndex { index: id.index, next });
+        }
+        stored.push((header, &*frame.bytes));
+    }
+    log.append_stored(first, &stored)
+}
+
+/// Judges a batch where its order is final. `Err`: it is not appended, and this is what its proposer hears.
+fn judge(
+    log: &Log,
+    member: Option<&mut RaftMember>,
+    order: &BatchOrder,
+) -> Result<(), Result<Appending, ReplicaError>> {
+    let end = log.log_end_offset();
+    let terms = match order.condition {
+        Condition::EndsAt(expected) => {
+            let fits = end == expected && order.header.base_offset >= expected;
+            return if fits { Ok(()) } else { Err(Err(ReplicaError::WrongEnd { end, expected })) };
+        }
+        Condition::Follows(terms) | Condition::Decided(terms) => terms,
+    };
+    #[cfg(test)]
+    if crate::os::planted::Bug::DuplicateAppended.is_planted() {
+        return Ok(());
+    }
+    match log.check_producer(&order.batch, &order.header, &terms) {
+        Ok(SequenceCheck::Fresh) => {
+            let BatchHeader { producer_id, base_sequence: sequence, .. } = order.header;
+            let may_miss = log.is_unknown_past_first(&order.header);
+            match member.filter(|_| may_miss).is_some_and(|member| member.unknown_producers.rejects_once(&order.header))
+            {
+                true => Err(Err(SequenceError::Unknown { producer_id, sequence }.into())),
+                false => Ok(()),
+            }
+        }
+        Ok(SequenceCheck::Duplicate { base_offset, last_offset, timestamp }) => {
+            let log_start_offset = log.log_start_offset();
+            Err(Ok(Appending { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
+        }
+        Err(error) => Err(Err(error.into())),
+    }
+}
+
+fn tell(told: Option<Told>, what: Result<Appending, ReplicaError>) {
+    if let Some(told) = told {
+        // the proposer may be gone
+        let _ = told.send(what);
+    }
+}
+
+fn completion(on_durable: OnDurable) -> Completion {
+    Box::new(move |result| on_durable(result.map_err(io::Error::other)))
+}

@@ -1,0 +1,247 @@
+//! Another member, as openraft calls it: requests go through the carrier, in order, several at once. Not here: bytes of requests
+//! (`message`), sockets, and when a member that is sent entries stands still (`Carrier`).
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, Stream, StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
+use openraft::{
+    OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2,
+    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
+    network::RPCOption,
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
+    },
+};
+
+use super::{
+    carrier::{Carrier, CarrierError, Lane},
+    config::{LogId, RaftTypes, Vote},
+    copies::Copies,
+    entry::Payload,
+    message::{self, Begin, BeginAnswer, Head, Kind, Malformed, Piece},
+    snapshot::Snapshot,
+    store::REQUEST_BYTES_MAX,
+    transfer::streaming,
+};
+use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
+
+/// Append requests to one member that wait for their answers at once.
+const APPENDS_AT_ONCE: usize = 8;
+
+/// From so many bytes on, an append of what is committed already fills a member that lacks much.
+const FILLING_BYTES: usize = REQUEST_BYTES_MAX / 2;
+
+type Streamed<T> = Result<T, StreamingError<RaftTypes>>;
+type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
+type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
+
+/// Makes the peers of one group.
+pub struct Network {
+    pub(super) carrier: Arc<dyn Carrier>,
+    pub(super) key: ReplicaKey,
+    pub(super) own: NodeId,
+    pub(super) copies: Arc<Copies>,
+}
+
+impl RaftNetworkFactory<RaftTypes> for Network {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: NodeId, _: &openraft::EmptyNode) -> Peer {
+        let (key, own) = (self.key, self.own);
+        Peer { carrier: Arc::clone(&self.carrier), key, own, target, copies: Arc::clone(&self.copies) }
+    }
+}
+
+/// One other member.
+#[derive(Clone)]
+pub struct Peer {
+    carrier: Arc<dyn Carrier>,
+    key: ReplicaKey,
+    own: NodeId,
+    pub(super) target: NodeId,
+    pub(super) copies: Arc<Copies>,
+}
+
+impl Peer {
+    fn head(&self, kind: Kind) -> Head {
+        Head { key: self.key, kind, to: self.target }
+    }
+
+    /// Sends at once, and awaits the answer for `within`.
+    fn call(
+        &self,
+        action: RPCTypes,
+        body: Vec<Bytes>,
+        within: Duration,
+    ) -> impl Future<Output = RpcResult<Bytes>> + Send + 'static {
+        let (id, target) = (self.own, self.target);
+        let answer = self.carrier.call(target, Lane::Append, body);
+        async move {
+            match tokio::time::timeout(within, answer).await {
+                Ok(answer) => answer.map_err(failed),
+                Err(_) => Err(Timeout { action, id, target, timeout: within }.into()),
+            }
+        }
+    }
+
+    /// Sends an append, once it is its turn if it fills a member that lacks much; the answer.
+    async fn send_in_turn(
+        self,
+        request: AppendEntriesRequest<RaftTypes>,
+    ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static {
+        let turn = if fills(&request) { self.copies.append_turn(self.target).await } else { None };
+        let answer = self.send_append(request);
+        async move {
+            let answer = answer.await;
+            drop(turn);
+            answer
+        }
+    }
+
+    /// Sends an append; what openraft wants to know of the answer. It has as long as the carrier gives it: behind a slow line it
+    /// waits for all that was sent before, and would wait again if it were sent again.
+    fn send_append(
+        &self,
+        request: AppendEntriesRequest<RaftTypes>,
+    ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static + use<> {
+        let before = request.prev_log_id;
+        let last: Option<LogId> = request.entries.last().map(openraft::entry::RaftEntry::log_id).or(before);
+        let answer = self.carrier.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
+        answer.map(move |answer| {
+            let answer = message::read_append_answer(answer.map_err(failed)?).map_err(malformed)?;
+            if answer.is_conflict() && before.is_none() {
+                return Err(malformed(Malformed("nothing can conflict with an empty log")));
+            }
+            Ok(answer.into_stream_result(before, last))
+        })
+    }
+}
+
+/// Whether an append is a long one of entries that others have had for a while.
+fn fills(request: &AppendEntriesRequest<RaftTypes>) -> bool {
+    let last = request.entries.last().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
+    let sizes = request.entries.iter().map(|entry| match &entry.payload {
+        Payload::Frame(frame) => frame.size,
+        _ => 0,
+    });
+    last < request.leader_commit.map(|committed| committed.index) && sizes.sum::<usize>() >= FILLING_BYTES
+}
+
+impl RaftNetworkV2<RaftTypes> for Peer {
+    type SnapshotData = Snapshot;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<RaftTypes>,
+        _: RPCOption,
+    ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
+        self.send_append(request).await.map(AppendEntriesResponse::from)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<RaftTypes>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
+    {
+        let peer: &'s Self = self;
+        let answers = input.then(move |request| peer.clone().send_in_turn(request)).buffered(APPENDS_AT_ONCE);
+        // what was sent behind one that failed must not be taken for an answer to something else
+        let until_failure = stream::unfold(Some(Box::pin(answers)), |answers| async move {
+            let mut answers = answers?;
+            let answer = answers.next().await?;
+            let goes_on = matches!(answer, Ok(Ok(_)));
+            Some((answer, goes_on.then_some(answers)))
+        });
+        Box::pin(async move { Ok(until_failure.boxed()) })
+    }
+
+    async fn vote(&mut self, request: VoteRequest<RaftTypes>, option: RPCOption) -> RpcResult<VoteResponse<RaftTypes>> {
+        let body = message::vote(self.head(Kind::Vote), &request);
+        let answer = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
+        message::read_vote_answer(answer).map_err(malformed)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<RaftTypes>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<RaftTypes>> {
+        let body = message::vote(self.head(Kind::PreVote), &request);
+        let answer = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
+        message::read_vote_answer(answer).map_err(malformed)
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<RaftTypes>,
+        option: RPCOption,
+    ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
+        let body = message::transfer(self.head(Kind::Transfer), &request);
+        let answer = self.call(RPCTypes::TransferLeader, body, option.hard_ttl()).await?;
+        message::read_transfer_answer(answer).map_err(malformed)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshots,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
+        self.send_snapshot(vote, snapshot, cancel).await
+    }
+}
+
+/// The three requests that carry a snapshot.
+impl Peer {
+    pub(super) async fn begin_snapshot(&self, begin: &Begin, within: Duration) -> Streamed<BeginAnswer> {
+        let answer = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
+        message::read_begin_answer(answer).map_err(malformed_stream)
+    }
+
+    pub(super) async fn send_piece(&self, piece: Piece, within: Duration) -> Streamed<()> {
+        self.call_bulk(message::piece(self.head(Kind::SnapshotPiece), piece), within).await.map(drop)
+    }
+
+    /// `None`: it is not installed yet.
+    pub(super) async fn end_snapshot(
+        &self,
+        vote: Vote,
+        last: Option<LogId>,
+        within: Duration,
+    ) -> Streamed<Option<Vote>> {
+        let body = message::end(self.head(Kind::SnapshotEnd), &vote, last.as_ref());
+        message::read_end_answer(self.call_bulk(body, within).await?).map_err(malformed_stream)
+    }
+
+    async fn call_bulk(&self, body: Vec<Bytes>, within: Duration) -> Streamed<Bytes> {
+        match tokio::time::timeout(within, self.carrier.call(self.target, Lane::Bulk, body)).await {
+            Ok(answer) => answer.map_err(|error| streaming(&error)),
+            Err(_) => Err(streaming(&CarrierError::Timeout)),
+        }
+    }
+}
+
+fn failed(error: CarrierError) -> RPCError<RaftTypes> {
+    match error {
+        CarrierError::Unreachable(what) => Unreachable::from_string(what).into(),
+        CarrierError::Lost(_) | CarrierError::Timeout => NetworkError::from_string(error).into(),
+    }
+}
+
+fn malformed_stream(error: Malformed) -> StreamingError<RaftTypes> {
+    NetworkError::from_string(error).into()
+}
+
+fn malformed(error: Malformed) -> RPCError<RaftTypes> {
+    NetworkError::from_string(error).into()
+}

@@ -1,0 +1,238 @@
+//! A batch on its way through a group: proposed, appended by the leader, committed. Not here: who waits for the high watermark.
+
+use std::{
+    future::{Future, IntoFuture},
+    pin::pin,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use bytes::Bytes;
+use openraft::{
+    errors::ClientWriteError,
+    raft::{ClientWriteResult, responder::Responder},
+    vote::leader_id_std::CommittedLeaderId,
+};
+use tidemark_record::BatchHeader;
+use tokio::sync::oneshot;
+
+use super::{
+    config::RaftTypes,
+    entry::{BatchOrder, Order},
+    groups::RaftGroup,
+    pending::{Admitted, Unappended},
+};
+use crate::{
+    log::SequenceCheck,
+    raft::{
+        condition::Condition,
+        error::ReplicaError,
+        replica::{Appending, Replica},
+        role::Role,
+    },
+};
+
+/// What became of a batch at once.
+#[derive(Debug)]
+pub enum Proposed {
+    /// The log has it.
+    Appended(Appending),
+    /// It is on its way through the group.
+    Pending(Proposal),
+}
+
+/// Hears openraft's answer to one proposal.
+#[derive(Debug)]
+pub struct Answer<T> {
+    to: oneshot::Sender<T>,
+    _admitted: Option<Admitted>,
+}
+
+impl<T: Send + 'static> Responder<RaftTypes, T> for Answer<T> {
+    fn on_complete(self, result: T) {
+        // the proposer may be gone
+        let _ = self.to.send(result);
+    }
+}
+
+/// A batch on its way. Dropping it takes nothing back.
+#[derive(Debug)]
+#[must_use = "whether the batch was taken is known after this"]
+pub struct Proposal {
+    replica: Arc<Replica>,
+    appended: oneshot::Receiver<Result<Appending, ReplicaError>>,
+    answer: oneshot::Receiver<ClientWriteResult<RaftTypes>>,
+    /// What the leader's append said.
+    known: Option<Appending>,
+}
+
+impl Replica {
+    /// Gives a whole, verified batch to the partition's log. Alone, it is in the page cache when this returns; in a group it is
+    /// on its way, and `condition` and the leadership are judged again when it is appended.
+    ///
+    /// # Errors
+    /// What can be told at once: another leader, a producer's gap, another end, too much on its way, or the disk's.
+    pub fn propose(
+        self: &Arc<Self>,
+        batch: Bytes,
+        header: &BatchHeader,
+        condition: Condition,
+        now_ms: i64,
+    ) -> Result<Proposed, ReplicaError> {
+        if matches!(self.role(), Role::Solo { .. }) {
+            let appended = match condition {
+                Condition::EndsAt(end) => self.append_at(&batch, header, end, now_ms),
+                Condition::Follows(terms) | Condition::Decided(terms) => {
+                    self.append_under(&batch, header, &terms, now_ms)
+                }
+            };
+            return appended.map(Proposed::Appended);
+        }
+        let group = self.leading_group()?;
+        // while others are on their way, what the log will end with is not known here: its append judges
+        if group.pending.all_appended()
+            && let Some(duplicate) = self.judge_early(&batch, header, condition)?
+        {
+            return Ok(Proposed::Appended(duplicate));
+        }
+        let admitted = Admitted::new(&group.pending, batch.len() as u64)?;
+        let (to_appended, appended) = oneshot::channel();
+        let (to, answer) = oneshot::channel();
+        let unappended = Unappended::new(&group.pending);
+        let order = BatchOrder { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
+        let (to, epoch) = (Answer { to, _admitted: Some(admitted) }, self.role().epoch());
+        let sent = group.propose(Order::Batch(Box::new(order)), to, epoch);
+        if let Err(ReplicaError::Storage(reason)) = &sent
+            && self.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group))
+        {
+            // openraft stopped: others will elect, and this one must not be taken for the leader meanwhile
+            self.group_ends(&std::io::Error::other(reason.clone()));
+        }
+        sent?;
+        Ok(Proposed::Pending(Proposal { replica: Arc::clone(self), appended, answer, known: None }))
+    }
+
+    /// The running group, if this replica leads it.
+    fn leading_group(&self) -> Result<Arc<RaftGroup>, ReplicaError> {
+        match (self.role(), self.group.load_full()) {
+            (Role::Leader { .. }, Some(group)) => Ok(group),
+            _ => Err(self.not_leader()),
+        }
+    }
+
+    /// What is certain before a proposal is made; a duplicate of what is committed answers at once.
+    fn judge_early(
+        &self,
+        batch: &[u8],
+        header: &BatchHeader,
+        condition: Condition,
+    ) -> Result<Option<Appending>, ReplicaError> {
+        let held = self.read();
+        let log = held.state.log()?;
+        let terms = match condition {
+            Condition::EndsAt(expected) => {
+                let end = log.log_end_offset();
+                let fits = end == expected && header.base_offset >= expected;
+                return if fits { Ok(None) } else { Err(ReplicaError::WrongEnd { end, expected }) };
+            }
+            Condition::Follows(terms) | Condition::Decided(terms) => terms,
+        };
+        match log.check_producer(batch, header, &terms)? {
+            SequenceCheck::Duplicate { base_offset, last_offset, timestamp } if last_offset < self.high_watermark() => {
+                let log_start_offset = log.log_start_offset();
+                Ok(Some(Appending { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Proposes a move of the log start; the receiver hears when it is durable here.
+    pub(in crate::raft) fn propose_log_start(&self, offset: i64) -> Result<(i64, oneshot::Receiver<()>), ReplicaError> {
+        let group = self.leading_group()?;
+        let (sender, receiver) = oneshot::channel();
+        let start = {
+            let mut held = self.write();
+            let before = held.state.log()?.log_start_offset();
+            let start = before.max(offset.min(self.high_watermark()));
+            match &mut held.member {
+                Some(member) if start > before => {
+                    member.log_start_told.retain(|(_, waits)| !waits.is_closed());
+                    member.log_start_told.push((start, sender));
+                }
+                _ => {
+                    // it starts there already
+                    let _ = sender.send(());
+                    return Ok((start, receiver));
+                }
+            }
+            start
+        };
+        let (to, _) = oneshot::channel();
+        group.propose(Order::LogStart(start), Answer { to, _admitted: None }, self.role().epoch())?;
+        Ok((start, receiver))
+    }
+}
+
+impl RaftGroup {
+    /// Sends an order to openraft without waiting: its queue has room for all orders that may be pending. With an `epoch`, openraft
+    /// refuses the order if this broker leads in another one.
+    pub(super) fn send(
+        &self,
+        order: Order,
+        answer: Answer<ClientWriteResult<RaftTypes>>,
+        epoch: Option<i32>,
+    ) -> Result<(), ReplicaError> {
+        let mut writing = self.raft.write(order).responder(answer);
+        if let Some(epoch) = epoch {
+            writing = writing.with_leader(CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0)));
+        }
+        let mut writing = pin!(tokio::task::unconstrained(writing.into_future()));
+        match writing.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok(())) => Ok(()),
+            Poll::Ready(Err(fatal)) => Err(ReplicaError::Storage(fatal.to_string())),
+            Poll::Pending => Err(ReplicaError::Busy),
+        }
+    }
+}
+
+impl Proposal {
+    /// Waits for the leader's own append: what acks=1 answers.
+    ///
+    /// # Errors
+    /// What the append found, or a lost leadership; the batch is not in the log.
+    pub async fn appended(&mut self) -> Result<Appending, ReplicaError> {
+        if let Some(known) = self.known {
+            return Ok(known);
+        }
+        let Ok(told) = (&mut self.appended).await else {
+            // openraft refused it before it was appended
+            return Err(match (&mut self.answer).await {
+                Ok(Err(ClientWriteError::ForwardToLeader(other))) => {
+                    ReplicaError::NotLeader { leader: other.leader_id, epoch: self.replica.role().epoch() }
+                }
+                _ => self.replica.not_leader(),
+            });
+        };
+        Ok(*self.known.insert(told?))
+    }
+
+    /// Waits for the commit: what acks=all answers.
+    ///
+    /// # Errors
+    /// As [`Self::appended`]; or [`ReplicaError::NotLeader`] for a batch that was appended, of which another leader decides.
+    pub async fn committed(self) -> Result<Appending, ReplicaError> {
+        self.committed_at().await.map(|(appended, _)| appended)
+    }
+
+    /// The same, and the Raft index of the entry.
+    ///
+    /// # Errors
+    /// As [`Self::committed`].
+    pub async fn committed_at(mut self) -> Result<(Appending, u64), ReplicaError> {
+        let appended = self.appended().await?;
+        match self.answer.await {
+            Ok(Ok(written)) => Ok((appended, written.log_id.index)),
+            _ => Err(self.replica.not_leader()),
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Requests of other members, handed to the right group. Not here: their bytes (`message`), sockets.
+
+use std::{
+    future::Future,
+    pin::Pin,
+    task::{Context, Poll, Waker},
+};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, future::BoxFuture};
+
+use super::{
+    config::Raft,
+    groups::RaftGroups,
+    message::{self, Fields, Head, Kind, Malformed},
+};
+use crate::raft::node_id::NodeId;
+
+/// Why a request was not served. Nothing was promised.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ServeError {
+    /// Its bytes are not what they claim: the connection is not to be trusted.
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    /// An entry is not what its leader wrote: that one's log is damaged there. Other groups have no part in it.
+    #[error("the checksum of the frame with index {index} does not hold: the leader's log is damaged there")]
+    DamagedFrame {
+        /// Its Raft index.
+        index: u64,
+    },
+    /// An entry says what only a newer version knows. This member stays behind until its broker is upgraded.
+    #[error("this version does not know what the frame with index {index} says: upgrade this broker")]
+    UnknownFrame {
+        /// Its Raft index.
+        index: u64,
+    },
+    /// This broker has no such member, or not any more.
+    #[error("there is no such member of such a group here")]
+    NoSuchMember,
+    /// Its log may have lost its end, and nobody has confirmed it yet.
+    #[error("this member's log is not confirmed yet")]
+    Unconfirmed,
+    /// The group stopped.
+    #[error("the group stopped: {0}")]
+    Stopped(String),
+}
+
+/// The answer to a request, on its way.
+pub type Serving = BoxFuture<'static, Result<Vec<Bytes>, ServeError>>;
+
+impl RaftGroups {
+    /// Serves a request of a member on the broker of `from`. The request has reached its group's core when this returns, so
+    /// requests of one group are taken in the order of these calls; the future gives the answer.
+    pub fn serve(&self, from: NodeId, body: Bytes) -> Serving {
+        match self.begin(from, body) {
+            Ok(serving) => under_way(serving),
+            Err(error) => std::future::ready(Err(error)).boxed(),
+        }
+    }
+
+    fn begin(&self, from: NodeId, body: Bytes) -> Result<Serving, ServeError> {
+        let mut fields = Fields(body);
+        let head = Head::decode(&mut fields)?;
+        // one that was given up is as good as none: its leader's calls say that somebody leads, who can take another in its place
+        let found = self.group(&head.key).filter(|(group, replica)| group.node == head.to && !replica.has_failed());
+        let Some((group, replica)) = found else {
+            if head.kind == Kind::Append && from.broker() != head.to.broker() {
+                self.missed().insert(head.key, head.to);
+            }
+            return Err(ServeError::NoSuchMember);
+        };
+        let raft = group.raft.clone();
+        match head.kind {
+            Kind::Append => {
+                let request = message::read_append(&mut fields)?;
+                claimed_by(from, request.vote.leader_id.voted_for)?;
+                let leader = request.vote.leader_id;
+                unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
+                Ok(async move {
+                    let answer = raft.append_entries(request).await.map_err(stopped)?;
+                    Ok(vec![message::append_answer(&answer)?])
+                }
+                .boxed())
+            }
+            Kind::Vote | Kind::PreVote => {
+                let request = message::read_vote(&mut fields)?;
+                claimed_by(from, request.vote.leader_id.voted_for)?;
+                unless_unconfirmed(group.trust.votes_for(request.last_log_id.as_ref()))?;
+                Ok(async move {
+                    let answer = match head.kind {
+                        Kind::Vote => raft.vote(request).await,
+                        _ => raft.pre_vote(request).await,
+                    };
+                    Ok(vec![message::vote_answer(&answer.map_err(stopped)?)])
+                }
+                .boxed())
+            }
+            Kind::Transfer => {
+                let request = message::read_transfer(&mut fields)?;
+                claimed_by(from, request.from_leader().leader_id.voted_for)?;
+                unless_unconfirmed(group.trust.is_whole())?;
+                Ok(transfer(raft, request))
+            }
+            Kind::SnapshotBegin => {
+                let begin = message::read_begin(&mut fields)?;
+                let leader = begin.vote.leader_id;
+                claimed_by(from, leader.voted_for)?;
+                unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
+                Ok(ready(message::begin_answer(group.begin_receiving(&replica, from, begin)?)))
+            }
+            Kind::SnapshotPiece => {
+                group.receive(&replica, from, &message::read_piece(&mut fields)?)?;
+                Ok(ready(Bytes::new()))
+            }
+            Kind::SnapshotEnd => {
+                let (vote, last) = message::read_end(&mut fields)?;
+                claimed_by(from, vote.leader_id.voted_for)?;
+                unless_unconfirmed(group.trust.takes(vote.leader_id.voted_for, vote.leader_id.term))?;
+                let ending = group.end_receiving(&replica, vote, last)?;
+                Ok(async move { Ok(vec![message::end_answer(ending.await?.as_ref())]) }.boxed())
+            }
+            Kind::Account => {
+                fields.end()?;
+                let account = replica.account(&group).ok_or_else(|| stopped("its log cannot be used"))?;
+                Ok(ready(message::account(&account)))
+            }
+        }
+    }
+}
+
+fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> Serving {
+    async move {
+        let answer = raft.handle_transfer_leader(request).await.map_err(stopped)?;
+        Ok(vec![message::transfer_answer(&answer)])
+    }
+    .boxed()
+}
+
+fn ready(answer: Bytes) -> Serving {
+    std::future::ready(Ok(vec![answer])).boxed()
+}
+
+/// A member speaks for itself only.
+fn claimed_by(from: NodeId, member: NodeId) -> Result<(), ServeError> {
+    if from.broker() == member.broker() { Ok(()) } else { Err(Malformed("it speaks for another broker").into()) }
+}
+
+fn unless_unconfirmed(may: bool) -> Result<(), ServeError> {
+    if may { Ok(()) } else { Err(ServeError::Unconfirmed) }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+fn stopped(error: impl ToString) -> ServeError {
+    ServeError::Stopped(error.to_string())
+}
+
+/// Polls a future up to its first wait: by then the request is in the core's queue, which has room.
+fn under_way(serving: Serving) -> Serving {
+    let mut serving: Pin<Box<_>> = Box::pin(tokio::task::unconstrained(serving));
+    match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(answer) => std::future::ready(answer).boxed(),
+        Poll::Pending => serving,
+    }
+}

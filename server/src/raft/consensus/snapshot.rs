@@ -1,0 +1,315 @@
+//! Snapshots: what a member that is too far behind gets instead of entries. A snapshot is the log itself, up to the last applied
+//! frame: its bytes, what is known of producers and epochs, and the members. It counts as installed once its bytes are synced and
+//! one journal record has put them in the place of the old log. Not here: their way there (`transfer`).
+
+use std::{
+    io::{self, IoSlice},
+    path::{Path, PathBuf},
+    sync::{Arc, PoisonError, atomic::Ordering},
+};
+
+use tokio::sync::oneshot;
+
+use super::{
+    config::{LogId, RaftTypes, StoredMembership},
+    member::epoch_of,
+    membership,
+};
+use crate::{
+    journal::{Installed, JournalError, Record},
+    log::{Log, LogIdentity, PinnedFile},
+    os::disk::{Disk, OpenMode, SharedDisk, lacks_descriptors, with_ending},
+    raft::{
+        commit::Visible,
+        replica::{Held, Replica, State},
+        storage::directory::Shared,
+    },
+};
+
+type RaftSnapshot = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
+pub(super) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<RaftTypes>;
+
+/// Bytes copied at once.
+const PIECE: usize = 1 << 20;
+
+/// A log up to its last applied frame.
+#[derive(Debug)]
+pub enum Snapshot {
+    /// Of this broker: its files, which stay readable whatever becomes of the log.
+    Pinned(PinnedLog),
+    /// Received, whole, checked and synced, in a directory of its own.
+    Received(Box<ReceivedLog>),
+    /// Of this broker, and not to be sent as it is. What it stands for is known all the same.
+    Withheld(Withheld),
+}
+
+/// Files of a log with what stands in no file.
+#[derive(Debug)]
+pub struct PinnedLog {
+    pub files: Vec<PinnedFile>,
+    pub log_start_offset: i64,
+    /// Whose they are.
+    pub of: Arc<dyn Source>,
+}
+
+/// The replica that a snapshot is of. An object, as a replica has its group's openraft, whose type has this one's.
+pub trait Source: std::fmt::Debug + Send + Sync {
+    /// Says why no other member can be filled from its log, and what to do.
+    fn cannot_fill(&self, reason: &str);
+
+    /// Looks for damage in its log; whoever waits hears when that is done.
+    fn search_for_rot(self: Arc<Self>) -> oneshot::Receiver<()>;
+}
+
+impl Source for Replica {
+    fn cannot_fill(&self, reason: &str) {
+        self.say_unfit(reason);
+    }
+
+    fn search_for_rot(self: Arc<Self>) -> oneshot::Receiver<()> {
+        self.scrub_sealed()
+    }
+}
+
+/// Why a log is not sent.
+#[derive(Debug)]
+pub enum Withheld {
+    /// Its files cannot be opened now.
+    Lacking(String),
+    /// Whoever got it would find the damage and refuse all of it.
+    Damaged(Arc<dyn Source>, String),
+}
+
+/// A log that is ready to take the place of another. Dropped before it did, its files go.
+#[derive(Debug)]
+pub struct ReceivedLog {
+    log: Option<Log>,
+    site: Site,
+}
+
+impl Drop for ReceivedLog {
+    fn drop(&mut self) {
+        if self.log.take().is_some() {
+            // what stays is cleared away at the next start
+            let _ = self.site.disk.remove_dir_all(&self.site.dir);
+        }
+    }
+}
+
+/// Where a log is made of what comes from another broker.
+#[derive(Debug, Clone)]
+pub struct Site {
+    pub disk: SharedDisk,
+    pub dir: PathBuf,
+    pub identity: LogIdentity,
+    pub config: crate::log::LogConfig,
+}
+
+impl Site {
+    /// Makes a log of the files that are there. Slow: every byte is read and synced.
+    pub fn finish(&self, meta: &SnapshotMeta, log_start_offset: i64) -> io::Result<ReceivedLog> {
+        let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
+        let opened = Log::open_received(self.disk.clone(), &self.dir, self.identity, self.config);
+        let mut log = opened.map_err(io::Error::other)?;
+        if log.next_index() == 0 {
+            // of a log that holds nothing: what was applied was never in it
+            log.reset(last.index + 1, 0, epoch_of(&last)).map_err(io::Error::other)?;
+            log.capture().and_then(|capture| capture.sync()).map_err(io::Error::other)?;
+        }
+        if log.next_index() != last.index + 1 || log.last_leader_epoch() != epoch_of(&last) {
+            return Err(io::Error::other(format!("it ends before index {}, not behind {last}", log.next_index())));
+        }
+        log.restore_log_start(log_start_offset);
+        if let Some(above) = self.dir.parent() {
+            self.disk.sync_dir(above)?;
+        }
+        Ok(ReceivedLog { log: Some(log), site: self.clone() })
+    }
+}
+
+impl Replica {
+    /// Pins the log's files up to the last applied frame.
+    pub(super) fn take_snapshot(self: &Arc<Self>) -> io::Result<RaftSnapshot> {
+        let held = self.read();
+        let log = held.state.log().map_err(io::Error::other)?;
+        let member = held.member.as_ref().ok_or_else(|| io::Error::other("the replica is in no group"))?;
+        let meta = SnapshotMeta { last_log_id: member.applied, last_membership: member.applied_membership.clone() };
+        let (log_start_offset, of) = (log.log_start_offset(), Arc::clone(self) as Arc<dyn Source>);
+        let damaged = |what: String| Snapshot::Withheld(Withheld::Damaged(Arc::clone(&of), what));
+        let pinned = log.pin(member.applied.map_or(0, |applied| applied.index + 1));
+        let snapshot = match (log.quarantined().first(), pinned) {
+            (Some((from, to)), _) => damaged(format!("offsets {from}..{to} are damaged")),
+            (None, Ok(files)) => Snapshot::Pinned(PinnedLog { files, log_start_offset, of: Arc::clone(&of) }),
+            (None, Err(error)) if error.is_lack() => Snapshot::Withheld(Withheld::Lacking(error.to_string())),
+            (None, Err(error)) if member.is_sole_voter() => damaged(error.to_string()),
+            (None, Err(error)) => {
+                drop(held);
+                return Err(self.cannot_read(error));
+            }
+        };
+        Ok(RaftSnapshot { meta, snapshot })
+    }
+
+    /// Where a snapshot is put together: another place each time, as an attempt before may still clear up its own.
+    pub(super) fn new_site(&self) -> io::Result<Site> {
+        let held = self.read();
+        let log = held.state.log().map_err(io::Error::other)?;
+        let name = log.dir().file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let number = self.shared.installs.fetch_add(1, Ordering::Relaxed);
+        let dir = log.dir().with_file_name(with_ending(&name, &format!(".{number}-install")));
+        Ok(Site { disk: self.shared.disk.clone(), dir, identity: log.identity(), config: log.config() })
+    }
+
+    /// Takes a snapshot in the place of the log, unless that goes on behind it. Blocks on one sync of the journal.
+    pub(super) fn install_snapshot(&self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
+        let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
+        if self.keeps_log(&last)? {
+            return Ok(());
+        }
+        let received = match snapshot {
+            Snapshot::Received(received) => *received,
+            Snapshot::Pinned(pinned) => {
+                let site = self.new_site()?;
+                copy(&site, &pinned)?;
+                site.finish(meta, pinned.log_start_offset)?
+            }
+            Snapshot::Withheld(_) => return Err(io::Error::other("the snapshot was withheld")),
+        };
+        // a sync of the old log under way must not be taken for one of the new
+        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.write();
+        let (high_watermark, to_delete) = self.put_in_place(&mut held, &last, &meta.last_membership, received)?;
+        drop(held);
+        tracing::info!(index = last.index, high_watermark, "log was replaced by the leader's");
+        if let Some(to_delete) = to_delete
+            && let Err(error) = self.shared.disk.remove_dir_all(&to_delete)
+        {
+            tracing::warn!(dir = %to_delete.display(), %error, "an old log's files stay until the next start");
+        }
+        // a marker may be among what it brought
+        self.commit(high_watermark, Visible { bytes: 0, ends_transaction: true });
+        Ok(())
+    }
+
+    /// Whether the log has a snapshot's last frame, and so all that the snapshot has: then it stays and is applied up to there. What
+    /// follows that frame may have been acknowledged, and openraft goes on behind it.
+    fn keeps_log(&self, last: &LogId) -> io::Result<bool> {
+        let frames = {
+            let held = self.read();
+            let log = held.state.log().map_err(io::Error::other)?;
+            let found = log.header_at(last.index).map_err(io::Error::other)?;
+            if found.is_none_or(|header| header.partition_leader_epoch != epoch_of(last)) {
+                return Ok(false);
+            }
+            let member = held.member.as_ref().ok_or_else(|| io::Error::other("the replica is in no group"))?;
+            let first = log.first_index().map_err(io::Error::other)?;
+            let next = member.applied.map_or(first, |applied| first.max(applied.index + 1));
+            let frames = member.unapplied(next, last.index + 1);
+            frames.ok_or_else(|| io::Error::other("frames before a snapshot's last one are not known"))?
+        };
+        self.apply_frames(&frames)?;
+        if let Some(member) = &mut self.write().member {
+            member.snapshot = true;
+        }
+        tracing::info!(index = last.index, "log has all that the leader's snapshot has, and stays");
+        Ok(true)
+    }
+
+    /// The step that counts: journal, directories, and what this process knows. The high watermark, and the old directory. Where it
+    /// fails before the journal has it, the log stays; behind that the broker ends.
+    fn put_in_place(
+        &self,
+        held: &mut Held,
+        last: &LogId,
+        members: &StoredMembership,
+        mut received: ReceivedLog,
+    ) -> io::Result<(i64, Option<PathBuf>)> {
+        let dir = received.site.dir.clone();
+        let place = held.state.log().map_err(io::Error::other)?.dir().to_path_buf();
+        let words =
+            members.log_id().as_ref().map(|id| (id.index, epoch_of(id), membership::encode(members.membership())));
+        let log = received.log.as_ref().ok_or_else(|| io::Error::other("the snapshot is gone"))?;
+        let installed = Installed {
+            dir: dir.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            log_start_offset: log.log_start_offset(),
+            end: log.end(),
+            membership: words,
+        };
+        let shared = &self.shared;
+        // without a descriptor for the directory nothing is begun
+        sync_names(shared)?;
+        let record = Record::Install { replica: self.id, installed: &installed };
+        let written = shared.write_record(&record, None);
+        if let Err(error @ JournalError::Full { .. }) = &written {
+            return Err(io::Error::other(self.refused(&mut held.state, error)));
+        }
+        // from here on the journal may name its directory
+        let Some(mut log) = received.log.take() else { return Err(io::Error::other("the snapshot is gone")) };
+        let synced = written.map_err(io::Error::other);
+        let synced = synced.and_then(|written| shared.journal.sync_blocking(written).map_err(io::Error::other));
+        let placed = synced.and_then(|()| rename_into_place(&*shared.disk, &dir, &place));
+        let placed = placed.and_then(|to_delete| sync_names(shared).map(|()| to_delete));
+        let to_delete = placed.map_err(|error| io::Error::other(self.fail(&mut held.state, &error.to_string())))?;
+        log.moved_to(place);
+        let high_watermark = log.log_end_offset();
+        if let Some(member) = &mut held.member {
+            member.note_installed(*last, high_watermark, members.clone());
+        }
+        held.state = State::Open(log);
+        Ok((high_watermark, to_delete))
+    }
+}
+
+/// Syncs the names of all logs' directories. Without a descriptor for that, their whole file system, which is open already.
+fn sync_names(shared: &Shared) -> io::Result<()> {
+    match (shared.disk.sync_dir(&shared.dir), &shared.file_system) {
+        (Err(error), Some(file_system)) if lacks_descriptors(&error) => file_system.sync(),
+        (synced, _) => synced,
+    }
+}
+
+/// Gives a directory the name of another, which gets a doomed one that is returned.
+pub(in crate::raft) fn take_place(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
+    let to_delete = rename_into_place(disk, from, place)?;
+    if let Some(above) = place.parent() {
+        disk.sync_dir(above)?;
+    }
+    Ok(to_delete)
+}
+
+fn rename_into_place(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
+    let mut to_delete = None;
+    if disk.exists(place) {
+        let name = from.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let (name, number) = name.rsplit_once('.').unwrap_or((&name, ""));
+        let old = place.with_file_name(with_ending(name, &format!(".{number}ed-delete")));
+        if disk.exists(&old) {
+            disk.remove_dir_all(&old)?;
+        }
+        disk.rename(place, &old)?;
+        to_delete = Some(old);
+    }
+    disk.rename(from, place)?;
+    Ok(to_delete)
+}
+
+/// Copies pinned files into a directory of this broker.
+pub(super) fn copy(site: &Site, pinned: &PinnedLog) -> io::Result<()> {
+    site.disk.create_dir_all(&site.dir)?;
+    for PinnedFile { name, file, len } in &pinned.files {
+        let to = site.disk.open(&site.dir.join(name), OpenMode::Create)?;
+        let mut at = 0;
+        while at < *len {
+            let mut piece = vec![0; PIECE.min(usize::try_from(len - at).unwrap_or(PIECE))];
+            file.read_exact_at(&mut piece, at)?;
+            to.write_all_at(&[IoSlice::new(&piece)], at)?;
+            at += piece.len() as u64;
+        }
+        #[cfg(test)]
+        if crate::os::planted::Bug::SnapshotNotSynced.is_planted() {
+            continue;
+        }
+        to.sync_data()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! The log of a group as openraft sees it: appends, votes, truncations, purges, reads. Not here: what they write (`write`).
+
+use std::{
+    fmt::Debug,
+    io,
+    ops::{RangeBounds, RangeInclusive},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{Stream, stream};
+use openraft::{
+    LogState, OptionalSend, RaftLogReader,
+    entry::RaftEntry,
+    storage::{IOFlushed, RaftLogStorage},
+};
+
+use super::{
+    config::{LogId, RaftTypes, Vote},
+    entry::{Entry, Frame, Payload},
+    key_log_ids::last_of_each_leader,
+    member::log_id,
+};
+use crate::{
+    log::{FrameBytes, IndexedFrame, LogError},
+    raft::replica::Replica,
+};
+
+/// Bytes of frames that one append request carries, at most; one frame goes even if it is larger. Several requests are under way
+/// at once, so a fast line is as full as with longer ones, and on a slow one others need not wait for long.
+pub(super) const REQUEST_BYTES_MAX: usize = 256 << 10;
+
+/// Until it is tried again to fill a member from a log that cannot be read, or is damaged.
+pub(super) const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
+
+/// The log store of one member.
+#[derive(Debug, Clone)]
+pub struct LogStore(pub(super) Arc<Replica>);
+
+impl LogStore {
+    fn read_frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Vec<Entry>> {
+        self.entries(self.frames(start, end, what)?)
+    }
+
+    fn frames(&self, start: u64, end: u64, what: FrameBytes) -> io::Result<Result<Vec<IndexedFrame>, LogError>> {
+        let held = self.0.read();
+        let log = held.state.log().map_err(io::Error::other)?;
+        let purged = held.member.as_ref().and_then(|member| member.purged).map_or(0, |purged| purged.index + 1);
+        Ok(log.frames(start.max(purged), end, what))
+    }
+
+    /// What the leader's log took last, as far as it is in memory.
+    fn kept(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        let held = self.0.read();
+        held.state.log().map_err(io::Error::other)?;
+        let kept = held.member.as_ref().map(|member| member.kept(start, end, REQUEST_BYTES_MAX));
+        Ok(kept.unwrap_or_default().into_iter().map(known).collect())
+    }
+
+    fn entries(&self, read: Result<Vec<IndexedFrame>, LogError>) -> io::Result<Vec<Entry>> {
+        let frames = read.map_err(|error| self.0.cannot_read(error))?;
+        Ok(frames.into_iter().map(Entry::stored).collect())
+    }
+
+    fn vote(&self) -> Option<Vote> {
+        self.0.read().member.as_ref().and_then(|member| member.vote)
+    }
+}
+
+/// A range of indexes as first and first behind.
+fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
+    use std::ops::Bound::{Excluded, Included, Unbounded};
+    let start = match range.start_bound() {
+        Included(start) => *start,
+        Excluded(before) => before.saturating_add(1),
+        Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Included(last) => last.saturating_add(1),
+        Excluded(end) => *end,
+        Unbounded => u64::MAX,
+    };
+    (start, end)
+}
+
+impl RaftLogReader<RaftTypes> for LogStore {
+    /// Of batches only the headers: openraft looks for log ids and memberships here. What is sent to other members is read by
+    /// [`Self::limited_get_log_entries`].
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> io::Result<Vec<Entry>> {
+        let (start, end) = bounds(&range);
+        self.read_frames(start, end, FrameBytes::Headers)
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.vote())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        let kept = self.kept(start, end)?;
+        if !kept.is_empty() {
+            return Ok(kept);
+        }
+        let read = self.frames(start, end, FrameBytes::Whole(REQUEST_BYTES_MAX))?;
+        if let Some(reason) = self.0.keeps_back(&read) {
+            self.0.say_unfit(&reason);
+            tokio::time::sleep(UNREADABLE_PAUSE).await;
+            // openraft sends a heartbeat instead and asks again; an error would end the group
+            return Ok(Vec::new());
+        }
+        self.entries(read)
+    }
+
+    async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
+        let held = self.0.read();
+        let log = held.state.log().map_err(io::Error::other)?;
+        let epoch_at = |index| match log.header_at(index).map_err(io::Error::other)? {
+            Some(header) => Ok(header.partition_leader_epoch),
+            None => Err(io::Error::other(format!("there is no frame of index {index}"))),
+        };
+        let epochs = log.epochs().iter().map(|entry| (entry.epoch, entry.first_index));
+        last_of_each_leader((*range.start(), *range.end()), epochs, epoch_at)
+    }
+
+    /// What is about to be applied: known without a look into the log.
+    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (start, end) = bounds(&range);
+        let waiting = self.0.read().member.as_ref().and_then(|member| member.unapplied(start, end));
+        let entries = match waiting {
+            Some(waiting) => Ok(waiting.into_iter().map(known).collect()),
+            None => self.read_frames(start, end, FrameBytes::Headers),
+        };
+        let entries: Vec<io::Result<Entry>> = match entries {
+            Ok(entries) => entries.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        };
+        stream::iter(entries)
+    }
+}
+
+impl RaftLogStorage<RaftTypes> for LogStore {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
+        let held = self.0.read();
+        let log = held.state.log().map_err(io::Error::other)?;
+        let purged = held.member.as_ref().and_then(|member| member.purged);
+        let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
+        let last = (!empty).then(|| log_id(log.last_leader_epoch(), log.next_index() - 1));
+        Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        // the vote must not overtake entries that bypass the journal
+        let flushed = self.0.flush_unjournaled().await;
+        let durable = flushed.and_then(|()| self.0.write_vote(vote)).inspect_err(|error| self.0.group_ends(error))?;
+        durable.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        self.0.take_role_of(vote);
+        Ok(())
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let appended = self.0.append_entries(entries, Box::new(move |result| callback.io_completed(result)));
+        appended.inspect_err(|error| self.0.group_ends(error))
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let truncated = self.0.truncate_frames(last.map_or(0, |last| last.index + 1)).await;
+        truncated.inspect_err(|error| self.0.group_ends(error))
+    }
+
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
+        self.0.purge_frames(&upto).await.inspect_err(|error| self.0.group_ends(error))
+    }
+}
+
+/// The entry of a frame that a member knows.
+fn known((log_id, frame): (LogId, Frame)) -> Entry {
+    Entry::new(log_id, Payload::Frame(frame))
+}

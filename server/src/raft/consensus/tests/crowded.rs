@@ -1,0 +1,165 @@
+//! More than a group commits, or before it can: who asks is slowed down before anything is refused, and all keep their turn. And more
+//! than a member has: it comes in pieces.
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use openraft::{RaftLogReader, entry::RaftEntry};
+use tidemark_record::{
+    BatchBuilder,
+    batch::{self, PATCHED_LEN},
+};
+use tokio::sync::oneshot;
+
+use super::{cluster::*, *};
+use crate::{
+    log::{FrameBytes, Log},
+    raft::{
+        Condition, Proposed,
+        consensus::{
+            entry::{BatchOrder, Entry, Order, Payload},
+            kept::KeptBytes,
+            member::log_id,
+            pending::Unappended,
+            store::LogStore,
+        },
+    },
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn there_is_room_again_once_less_is_on_its_way() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let replica = cluster.replica(leader);
+    let others = || (1..=3).filter(|broker| *broker != leader);
+    others().for_each(|broker| cluster.net.hang(broker, leader, true));
+    let one = bytes_of(1);
+    let header = batch::verify(&one).unwrap();
+    let mut on_their_way = Vec::new();
+    while replica.has_capacity() {
+        match replica.propose(one.clone(), &header, Condition::default(), 0).unwrap() {
+            Proposed::Pending(proposal) => on_their_way.push(proposal),
+            Proposed::Appended(done) => panic!("{done:?} without a majority"),
+        }
+    }
+    assert!(replica.wait_for_capacity().now_or_never().is_none());
+    // there is room for those who did not ask
+    assert!(replica.propose(one, &header, Condition::default(), 0).is_ok());
+    others().for_each(|broker| cluster.net.hang(broker, leader, false));
+    replica.wait_for_capacity().await;
+    assert!(replica.has_capacity());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_proposed_without_a_lease_keeps_its_turn() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let replica = cluster.replica(leader);
+    let others = || (1..=3).filter(|broker| *broker != leader);
+    others().for_each(|broker| cluster.net.hang(broker, leader, true));
+    let group = replica.group.load_full().unwrap();
+    until("the lease is over", || !group.has_lease()).await;
+    let mut proposals = Vec::new();
+    for round in 0..50 {
+        let one = bytes_of(round);
+        let header = batch::verify(&one).unwrap();
+        match replica.propose(one, &header, Condition::default(), 0).unwrap() {
+            Proposed::Pending(proposal) => proposals.push(proposal.committed()),
+            Proposed::Appended(done) => panic!("{done:?} without a majority"),
+        }
+        if round == 25 {
+            others().for_each(|broker| cluster.net.hang(broker, leader, false));
+        }
+    }
+    let done = futures_util::future::join_all(proposals).await;
+    let offsets: Vec<_> = done.into_iter().map(|done| done.unwrap().base_offset).collect();
+    assert!(offsets.is_sorted(), "{offsets:?}");
+}
+
+/// A producer that is refused sends the batch again, behind what it sent later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let replica = cluster.replica(leader);
+    let others: Vec<i32> = (1..=3).filter(|broker| *broker != leader).collect();
+    let group_of = |broker: i32| cluster.replica(broker).group.load_full().unwrap();
+    // who is not asked has no say
+    others.iter().for_each(|broker| group_of(*broker).raft.runtime_config().elect(false));
+    let epoch = replica.role().epoch();
+    cluster.net.isolate(leader, &[1, 2, 3], true);
+    let group = group_of(leader);
+    until("the lease is over", || !group.has_lease()).await;
+    let one = bytes_of(7);
+    let header = batch::verify(&one).unwrap();
+    let proposal = match replica.propose(one, &header, Condition::default(), 0).unwrap() {
+        Proposed::Pending(proposal) => proposal,
+        Proposed::Appended(done) => panic!("{done:?} without a majority"),
+    };
+    // A candidate whose vote requests are lost: the leader learns its term, and must be elected again.
+    let candidate = others[0];
+    cluster.net.cut(candidate, others[1], true);
+    let lost = cluster.net.lost(candidate, leader);
+    group_of(candidate).raft.trigger().elect(false).await.unwrap();
+    until("its vote request is lost", || cluster.net.lost(candidate, leader) > lost).await;
+    assert!(cluster.replica(candidate).role().epoch() > epoch);
+    // The third broker stays away: it does not know the new term, and its answer would renew the lease of the old one.
+    cluster.net.isolate(leader, &[candidate], false);
+    let done = tokio::time::timeout(SOON, proposal.committed()).await;
+    assert!(matches!(done, Ok(Ok(_))), "{done:?}");
+    assert!(replica.role().leads() && replica.role().epoch() > epoch, "{:?}", replica.role());
+}
+
+/// Behind a slow line, what others have to say waits for each piece.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_request_carries_little_of_a_long_log_and_any_batch() {
+    let cluster = Cluster::of(1).await;
+    let write = async |bytes: usize| {
+        let mut builder = BatchBuilder::new();
+        builder.append_plain(0, None, Some(&vec![7; bytes]));
+        let written = cluster.net.propose(&builder.build().unwrap()).await.unwrap().unwrap();
+        assert!(written.last_offset >= 0);
+    };
+    let mut store = LogStore(cluster.replica(1).clone());
+    let first = cluster.replica(1).look(|log| log.next_index()).unwrap();
+    for bytes in [100_000, 100_000, 100_000, 1_000_000, 100_000] {
+        write(bytes).await;
+    }
+    for (from, carried) in [(0, 2), (2, 1), (3, 1), (4, 1)] {
+        let entries = store.limited_get_log_entries(first + from, first + 5).await.unwrap();
+        assert_eq!(entries.len(), carried, "from {from}");
+    }
+}
+
+/// Others get the same bytes, whether the leader still has them in memory or reads them.
+#[tokio::test]
+async fn what_is_not_applied_is_sent_from_memory() {
+    let storage = open_storage(Arc::new(fresh()), 1);
+    let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
+    let first = replica.look(Log::next_index).unwrap();
+    let orders = (0..3).map(|round| {
+        let batch = bytes_of(round);
+        let (header, condition) = (batch::verify(&batch).unwrap(), Condition::default());
+        let (appended, unappended) = (Some(oneshot::channel().0), Unappended::new(&Arc::default()));
+        let order = BatchOrder { batch, header, condition, now_ms: 0, appended, unappended };
+        Entry::new(log_id(1, first + round as u64), Payload::Order(Order::Batch(Box::new(order))))
+    });
+    replica.append_entries(orders, Box::new(|_| ())).unwrap();
+    let read = replica.look(|log| log.frames(first, first + 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let sent = LogStore(replica.clone()).limited_get_log_entries(first, first + 3).await.unwrap();
+    assert_eq!((read.len(), sent.len()), (3, 3));
+    for (read, entry) in read.into_iter().zip(sent) {
+        let Payload::Frame(frame) = entry.payload else { panic!("no frame") };
+        assert!(!frame.head.is_empty(), "it was read");
+        assert_eq!([frame.head, frame.bytes].concat(), read.bytes);
+    }
+}
+
+#[test]
+fn a_broker_keeps_so_much_in_memory_and_no_more() {
+    let (keeper, batch) = (KeptBytes::default(), Bytes::from(vec![7; 1 << 20]));
+    let keep = || keeper.keep(&[0; PATCHED_LEN], &batch);
+    let mut kept: Vec<_> = std::iter::from_fn(keep).take(100).collect();
+    assert_eq!(kept.len(), 16);
+    kept.pop();
+    assert!(keep().is_some());
+}

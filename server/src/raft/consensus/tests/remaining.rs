@@ -1,0 +1,122 @@
+//! Groups of two that lose one member for good: the other goes on alone, and the group grows again.
+
+use std::time::Duration;
+
+use super::{cluster::*, members::agree, *};
+use crate::raft::{Role, consensus::RaftGroupError};
+
+async fn go_on_alone(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> Result<bool, RaftGroupError> {
+    let broker = &cluster.running[&broker];
+    broker.groups.go_on_alone(&broker.replica, |node| gone.contains(&node)).await
+}
+
+/// Ten rounds in a group of two; who shall be gone, and who stays.
+async fn pair(leader_goes: bool) -> (Cluster, i32, i32) {
+    let cluster = Cluster::of(2).await;
+    for round in 0..10 {
+        cluster.write_somewhere(round).await;
+    }
+    let leader = cluster.leader().await;
+    let gone = if leader_goes { leader } else { 3 - leader };
+    (cluster, gone, 3 - gone)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_of_two_goes_on_and_has_company_again() {
+    for leader_goes in [false, true] {
+        let (mut cluster, gone, stays) = pair(leader_goes).await;
+        assert!(!go_on_alone(&cluster, stays, &[]).await.unwrap(), "the other may come back");
+        assert!(!go_on_alone(&cluster, stays, &[node(1), node(2)]).await.unwrap(), "it is gone itself");
+        if leader_goes {
+            // what it lacks then was acknowledged to nobody
+            cluster.net.isolate(stays, &[1, 2], true);
+            let unknown = tokio::time::timeout(Duration::from_millis(300), cluster.write(gone, 99)).await;
+            assert!(!matches!(unknown, Ok(Ok(_))), "{unknown:?}");
+        }
+        cluster.kill(gone, SimDisk::process_killed).await;
+        assert!(go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap());
+        assert!(!go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap(), "once is enough");
+        cluster.write_somewhere(10).await;
+        cluster.kill(stays, |disk| disk.power_cut(3)).await;
+        cluster.start(stays).await;
+        cluster.write_somewhere(11).await;
+
+        // the old one turns up: it gets no vote, and nothing is committed by it
+        cluster.net.isolate(stays, &[1, 2], false);
+        cluster.start(gone).await;
+        let old = &cluster.running[&gone];
+        let _ = old.groups.elect(&old.replica).await;
+        for round in 12..20 {
+            cluster.write(stays, round).await.unwrap();
+        }
+        assert!(!cluster.replica(gone).role().leads() && cluster.replica(gone).high_watermark() <= 30);
+        cluster.kill(gone, SimDisk::process_killed).await;
+
+        let again = NodeId::new(gone, 2);
+        cluster.add(gone, ReplicaKind::Learner { node: again }).await;
+        let broker = &cluster.running[&stays];
+        broker.groups.change(&broker.replica, &[node(stays), again]).await.unwrap();
+        let end = cluster.write_somewhere(20).await.last_offset + 1;
+        assert_eq!(agree(&cluster, end).await, (0..=20).collect::<Vec<_>>());
+    }
+}
+
+/// A change of members that the loss has stopped halfway is no obstacle.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_was_about_to_be_replaced_is_not_waited_for() {
+    let (mut cluster, gone, stays) = pair(false).await;
+    cluster.kill(gone, SimDisk::process_killed).await;
+    let again = NodeId::new(gone, 2);
+    cluster.add(gone, ReplicaKind::Learner { node: again }).await;
+    let broker = &cluster.running[&stays];
+    let voters = [node(stays), again];
+    let change = broker.groups.change(&broker.replica, &voters);
+    assert!(tokio::time::timeout(Duration::from_millis(300), change).await.is_err(), "it needs the one that is gone");
+    assert!(go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap());
+    let broker = &cluster.running[&stays];
+    until("it leads", || broker.replica.role().leads()).await;
+    broker.groups.change(&broker.replica, &[node(stays), again]).await.unwrap();
+    let end = cluster.write_somewhere(10).await.last_offset + 1;
+    assert_eq!(agree(&cluster, end).await, (0..=10).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_three_never_goes_on_alone() {
+    let mut cluster = Cluster::of(3).await;
+    let end = cluster.write_somewhere(0).await.last_offset + 1;
+    agree(&cluster, end).await;
+    for broker in [2, 3] {
+        cluster.kill(broker, SimDisk::process_killed).await;
+    }
+    assert!(!go_on_alone(&cluster, 1, &[node(2), node(3)]).await.unwrap());
+    assert!(matches!(cluster.replica(1).role(), Role::Follower { .. } | Role::Leader { .. }));
+}
+
+/// Wherever it is interrupted, all that was acknowledged is there, and it can be done again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_power_cut_on_the_way_loses_nothing() {
+    let (mut cluster, gone, stays) = pair(false).await;
+    cluster.kill(gone, SimDisk::process_killed).await;
+    cluster.kill(stays, SimDisk::process_killed).await;
+    let before = cluster.disks[&stays].clone();
+    let (mut interrupted, mut step) = (0, 1);
+    loop {
+        cluster.disks.insert(stays, before.process_killed());
+        cluster.start(stays).await;
+        let disk = &cluster.disks[&stays];
+        disk.crash_at(disk.steps() + step);
+        let done = go_on_alone(&cluster, stays, &[node(gone)]).await;
+        cluster.kill(stays, |disk| disk.power_cut(step)).await;
+        cluster.start(stays).await;
+        // whether it has happened or not
+        go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap();
+        cluster.write_somewhere(10).await;
+        assert_eq!(rounds(cluster.replica(stays)), (0..=10).collect::<Vec<_>>(), "step {step}");
+        cluster.kill(stays, SimDisk::process_killed).await;
+        if done.is_ok() {
+            break;
+        }
+        (interrupted, step) = (interrupted + 1, step + 1);
+    }
+    assert!(interrupted > 2, "{interrupted} steps");
+}

@@ -1,0 +1,117 @@
+//! What a log has beyond a snapshot stays, and a log with a damaged range is not sent.
+
+use std::{
+    future::pending,
+    io::IoSlice,
+    path::PathBuf,
+    sync::atomic::{AtomicU32, Ordering},
+};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, future::BoxFuture};
+use openraft::{EmptyNode, RaftNetworkFactory, entry::RaftEntry};
+
+use super::{cluster::*, crash::source, members::move_start, *};
+use crate::{
+    log::{FrameBytes, Log},
+    os::disk::OpenMode,
+    raft::{
+        Carrier, CarrierError, Lane,
+        consensus::{
+            config::Vote,
+            entry::{Entry, Payload},
+            member::log_id,
+            peer::Network,
+        },
+    },
+};
+
+/// A learner with all frames of another log, none of which is applied.
+fn follower(disk: &SimDisk, source: &Replica) -> (Arc<Storage>, Arc<Replica>) {
+    let storage = open_storage(Arc::new(disk.clone()), 1);
+    let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
+    let frames = source.look(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    replica.append_entries(frames.into_iter().map(Entry::stored), Box::new(|_| ())).unwrap();
+    (storage, replica)
+}
+
+/// openraft goes on behind the snapshot's last frame, and the leader may count on what was acknowledged there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_that_goes_on_behind_a_snapshot_keeps_what_it_has() {
+    let source = source().await;
+    let sent = source.replica(9).take_snapshot().unwrap();
+    for round in 60..70 {
+        source.write(9, round).await.unwrap();
+    }
+    let (disk, end) = (fresh(), source.replica(9).look(Log::next_index).unwrap());
+    let (storage, replica) = follower(&disk, source.replica(9));
+    replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
+    assert_eq!((replica.look(Log::next_index).unwrap(), replica.high_watermark()), (end, 180));
+    assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
+    let applied = replica.read().member.as_ref().unwrap().applied;
+    assert_eq!(applied, sent.meta.last_log_id);
+    storage.sync().unwrap();
+    let after = open_storage(Arc::new(disk.power_cut(1)), 1);
+    assert_eq!(after.replicas()[0].1.look(Log::next_index).unwrap(), end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
+    let source = source().await;
+    let mut sent = source.replica(9).take_snapshot().unwrap();
+    let last = sent.meta.last_log_id.unwrap();
+    let (_storage, replica) = follower(&fresh(), source.replica(9));
+    // the same place in a later term
+    replica.truncate_frames(last.index).await.unwrap();
+    let other = Entry::new(log_id(3, last.index), Payload::Blank);
+    replica.append_entries([other], Box::new(|_| ())).unwrap();
+    sent.meta.last_log_id = Some(last);
+    replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
+    assert_eq!(replica.look(|log| (log.next_index(), log.last_leader_epoch())).unwrap(), (last.index + 1, 1));
+    assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
+}
+
+/// Counts calls.
+#[derive(Default)]
+struct Counted(AtomicU32);
+
+impl Carrier for Counted {
+    fn call(&self, _: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(Err(CarrierError::Timeout)).boxed()
+    }
+}
+
+/// Whoever gets it finds the damage once all of it is there, and would be sent it again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_with_a_damaged_range_is_not_sent() {
+    let source = source().await;
+    source.replica(9).write().state.log_mut().unwrap().quarantine(30, 33);
+    let carrier = Arc::new(Counted::default());
+    let mut network = Network { carrier: carrier.clone(), key: KEY, own: node(9), copies: Arc::default() };
+    let peer = network.new_client(node(1), &EmptyNode {}).await;
+    let snapshot = source.replica(9).take_snapshot().unwrap();
+    assert!(peer.send_snapshot(Vote::new_committed(1, node(9)), snapshot, pending()).await.is_err());
+    assert_eq!(carrier.0.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rot_that_a_new_member_finds_is_set_aside_where_it_lies() {
+    let mut cluster = Cluster::of(1).await;
+    for round in 0..100 {
+        cluster.write(1, round).await.unwrap();
+    }
+    // a new member needs the log itself then
+    move_start(&cluster, 90).await;
+    let sealed = cluster.replica(1).look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
+    let (base, size) = sealed[sealed.len() - 1];
+    let path = PathBuf::from(format!("/data/broker/t-0/{base:020}.log"));
+    let file = cluster.disks[&1].open(&path, OpenMode::ReadWrite).unwrap();
+    file.write_all_at(&[IoSlice::new(b"rot")], u64::from(size) / 2).unwrap();
+    cluster.add(2, ReplicaKind::Learner { node: node(2) }).await;
+    let leader = &cluster.running[&1];
+    leader.groups.learn(&leader.replica, node(2)).await.unwrap();
+    let damaged = || leader.replica.look(|log| !log.quarantined().is_empty()).unwrap();
+    until("the leader knows of the damage", damaged).await;
+    assert!(leader.replica.role().leads(), "nobody else could");
+}

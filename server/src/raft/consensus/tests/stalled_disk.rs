@@ -1,0 +1,89 @@
+//! A disk that stalls: a member that waits for it lets the others of its broker go on.
+
+use std::{io, time::Duration};
+
+use futures_util::{FutureExt, future::BoxFuture};
+use openraft::storage::RaftLogStorage;
+
+use super::{
+    gated_disk::{Gate, GatedDisk},
+    *,
+};
+use crate::{
+    journal::Record,
+    log::Log,
+    raft::consensus::{
+        config::Vote,
+        entry::{Entry, Payload},
+        member::log_id,
+        store::LogStore,
+    },
+};
+
+#[tokio::test]
+async fn whoever_waits_for_the_disk_lets_others_go_on() {
+    wait_for_the_disk(false).await;
+}
+
+#[tokio::test]
+async fn so_does_whoever_waits_under_write_caching() {
+    wait_for_the_disk(true).await;
+}
+
+/// All tasks of a test have one thread: what blocks it is done before it can be asked about.
+async fn wait_for_the_disk(caching: bool) {
+    let gate = Gate::new(Duration::ZERO);
+    let storage = open_storage(Arc::new(GatedDisk { disk: fresh(), gate: gate.clone() }), 1);
+    let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
+    if caching {
+        storage.set_write_caching(std::slice::from_ref(&replica), true).unwrap();
+    }
+    let append = |index| {
+        let entry = openraft::entry::RaftEntry::new(log_id(1, index), Payload::Blank);
+        replica.append_entries([entry] as [Entry; 1], Box::new(|_| ())).unwrap();
+    };
+    (0..9).for_each(append);
+    let store = || LogStore(replica.clone());
+    let vote = Vote::new(2, node(2));
+    let waits: [(&str, BoxFuture<'_, io::Result<()>>); 3] = [
+        ("vote", Box::pin(async { store().save_vote(&vote).await })),
+        ("truncation", Box::pin(async { store().truncate_after(Some(log_id(1, 7))).await })),
+        ("purge", Box::pin(async { store().purge(log_id(1, 3)).await })),
+    ];
+    for (what, mut wait) in waits {
+        storage.sync().unwrap();
+        gate.close();
+        replica.shared.journal.append(&Record::BootEpoch { epoch: 0, torn: None, nonce: 0 }, None).unwrap();
+        assert!((&mut wait).now_or_never().is_none(), "a {what} blocks, write caching: {caching}");
+        assert!(replica.drop_purged().now_or_never().is_some(), "there is nothing to delete");
+        gate.open();
+        wait.await.unwrap();
+    }
+    assert_eq!(replica.look(Log::next_index).unwrap(), 8);
+    storage.close().unwrap();
+}
+
+/// A start looks at nothing that a checkpoint has already: it must not have what is about to be taken back.
+#[tokio::test]
+async fn a_checkpoint_may_come_while_a_truncation_waits() {
+    let (disk, gate) = (fresh(), Gate::new(Duration::ZERO));
+    let storage = open_storage(Arc::new(GatedDisk { disk: disk.clone(), gate: gate.clone() }), 1);
+    let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
+    for index in 0..9 {
+        let entry = openraft::entry::RaftEntry::new(log_id(1, index), Payload::Blank);
+        replica.append_entries([entry] as [Entry; 1], Box::new(|_| ())).unwrap();
+    }
+    storage.sync().unwrap();
+    gate.close();
+    let mut truncating = Box::pin(replica.truncate_frames(4));
+    assert!((&mut truncating).now_or_never().is_none());
+    gate.open();
+    storage.checkpoint().unwrap();
+    truncating.await.unwrap();
+    for after in [disk.process_killed(), disk.power_cut(1)] {
+        let (_, found) = open_storage(Arc::new(after), 1).replicas().pop().unwrap();
+        assert!(!found.has_failed());
+        assert_eq!(found.look(Log::next_index).unwrap(), 4);
+    }
+    storage.close().unwrap();
+}

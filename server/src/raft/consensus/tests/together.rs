@@ -1,0 +1,48 @@
+//! Frames that a leader sent together are written together; without room for all of them, the log has what the journal has.
+
+use openraft::entry::RaftEntry;
+
+use super::{
+    crash::{frames, open_inline, source},
+    *,
+};
+use crate::{
+    log::{FrameBytes, Log},
+    os::disk::sim::Fault,
+    raft::consensus::entry::Entry,
+};
+
+const ENOSPC: i32 = 28;
+
+fn entries(source: &Replica, from: u64) -> Vec<Entry> {
+    let frames = source.look(|log| log.frames(from, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    frames.into_iter().map(Entry::stored).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_without_room_claims_no_frame_that_a_start_would_not_find() {
+    let source = source().await;
+    let source = source.replica(9);
+    let last = entries(source, 0).last().unwrap().log_id().index;
+    let mut refused = 0;
+    for nth in 1..100 {
+        let disk = fresh();
+        let storage = open_inline(&disk).unwrap();
+        let learner = make(&storage, ReplicaKind::Learner { node: node(1) });
+        disk.fail(Fault::Write(nth, ENOSPC));
+        let appended = learner.append_entries(entries(source, 0), Box::new(|result| result.unwrap()));
+        let claimed = learner.look(Log::next_index).unwrap();
+        let found = |disk: &SimDisk| {
+            let storage = open_inline(&disk.process_killed()).unwrap();
+            let (_, replica) = storage.replicas().pop().unwrap();
+            replica.look(Log::next_index).unwrap()
+        };
+        assert!(found(&disk) >= claimed, "write {nth}: {} of {claimed}", found(&disk));
+        disk.mend();
+        refused += u32::from(appended.is_err());
+        learner.append_entries(entries(source, claimed), Box::new(|result| result.unwrap())).unwrap();
+        assert_eq!((learner.look(Log::next_index).unwrap(), found(&disk)), (last + 1, last + 1), "write {nth}");
+        assert_eq!(frames(&learner, last + 1), frames(source, last + 1), "write {nth}");
+    }
+    assert!(refused > 5, "{refused} writes for many segments");
+}

@@ -1,0 +1,154 @@
+//! Snapshots on their way: to a member whose disk is slow, once more after an attempt that was given up, and many at once. Old entries
+//! for many members of a broker at once.
+
+use std::{
+    future::pending,
+    sync::{
+        Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
+use openraft::{
+    EmptyNode, RaftNetworkFactory, RaftNetworkV2, entry::RaftEntry, network::RPCOption, raft::AppendEntriesRequest,
+};
+
+use super::{cluster::*, crash::source, gated_disk::Gate, *};
+use crate::raft::{
+    Carrier, CarrierError, Lane, RaftGroups,
+    consensus::{
+        config::{LogId, Vote},
+        copies::{APPENDS_AT_ONCE, AT_ONCE, Copies},
+        entry::{Effect, Entry, Frame, Payload},
+        message::Kind,
+        peer::{Network, Peer},
+        snapshot::{PinnedLog, Snapshot, SnapshotMeta},
+        store::REQUEST_BYTES_MAX,
+    },
+};
+
+type Snapshots = openraft::type_config::alias::SnapshotOf<super::super::config::RaftTypes, Snapshot>;
+
+/// A call that takes longer ends its connection.
+const CALL_WITHIN: Duration = Duration::from_secs(10);
+
+/// The way to a member whose disk hangs from the first end of a snapshot on.
+struct Way {
+    groups: RaftGroups,
+    gate: Arc<Gate>,
+    ends: AtomicU32,
+    /// Whether the answer to that end is lost. The disk goes on with the next piece then, else with the next end.
+    loses: bool,
+}
+
+impl Carrier for Way {
+    fn call(&self, _: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+        let body = Bytes::from(body.concat());
+        let is_end = body[20] == Kind::SnapshotEnd as u8;
+        let before = self.ends.fetch_add(is_end.into(), Ordering::Relaxed);
+        match (is_end, before) {
+            (true, 0) => self.gate.close(),
+            (false, 0) => {}
+            _ => self.gate.open(),
+        }
+        let serving = self.groups.serve(node(9), body);
+        if is_end && before == 0 && self.loses {
+            return std::future::ready(Err(CarrierError::Timeout)).boxed();
+        }
+        async move {
+            let answer = tokio::time::timeout(CALL_WITHIN, serving).await.map_err(|_| CarrierError::Timeout)?;
+            answer.map(|parts| Bytes::from(parts.concat())).map_err(|error| CarrierError::Lost(error.to_string()))
+        }
+        .boxed()
+    }
+}
+
+async fn peer(carrier: Arc<dyn Carrier>, copies: &Arc<Copies>, to: i32) -> Peer {
+    let mut network = Network { carrier, key: KEY, own: node(9), copies: Arc::clone(copies) };
+    network.new_client(node(to), &EmptyNode {}).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_whose_disk_is_slow_is_filled_all_the_same() {
+    let source = source().await;
+    let vote = source.replica(9).read().member.as_ref().unwrap().vote.unwrap();
+    for loses in [false, true] {
+        let mut late = Cluster::empty();
+        late.add(1, ReplicaKind::Learner { node: node(1) }).await;
+        let (groups, gate) = (late.running[&1].groups.clone(), Arc::clone(&late.gates[&1]));
+        let way = Arc::new(Way { groups, gate, ends: AtomicU32::new(0), loses });
+        let peer = peer(way.clone(), &Arc::default(), 1).await;
+        let send = || peer.send_snapshot(vote, source.replica(9).take_snapshot().unwrap(), pending());
+        if loses {
+            assert!(send().await.is_err());
+        }
+        send().await.unwrap();
+        assert!(way.ends.load(Ordering::Relaxed) > 1);
+        assert_eq!(rounds(late.replica(1)), (0..60).collect::<Vec<_>>());
+    }
+}
+
+/// Answers nothing, and notes whom it was to carry something to.
+#[derive(Default)]
+struct Silent(Mutex<Vec<i32>>);
+
+impl Carrier for Silent {
+    fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+        self.0.lock().unwrap().push(to.broker());
+        pending().boxed()
+    }
+}
+
+/// Begins to copy an empty log.
+fn copying(peer: &Peer) -> BoxFuture<'_, ()> {
+    let meta = SnapshotMeta { last_log_id: Some(LogId::new_term_index(1, 1)), ..SnapshotMeta::default() };
+    let of = make(&open_storage(Arc::new(fresh()), 9), ReplicaKind::Learner { node: node(9) });
+    let snapshot = Snapshot::Pinned(PinnedLog { files: Vec::new(), log_start_offset: 0, of });
+    let sending = peer.send_snapshot(Vote::new_committed(1, node(9)), Snapshots { meta, snapshot }, pending());
+    sending.map(drop).boxed()
+}
+
+#[tokio::test]
+async fn groups_fill_a_few_members_of_a_broker_at_once() {
+    let (silent, copies) = (Arc::new(Silent::default()), Arc::default());
+    let (one, other) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 2).await);
+    let begun = || silent.0.lock().unwrap().len();
+    let mut all: Vec<_> = (0..AT_ONCE + 2).map(|_| copying(&one)).collect();
+    assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
+    assert_eq!(begun(), AT_ONCE);
+    assert!(copying(&other).now_or_never().is_none());
+    assert_eq!(begun(), AT_ONCE + 1, "another broker's turn is its own");
+    drop(all.remove(0));
+    assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
+    assert_eq!(begun(), AT_ONCE + 2);
+}
+
+/// An append of one full entry, of which a majority has all up to `committed`.
+fn append(index: u64, committed: u64) -> AppendEntriesRequest<super::super::config::RaftTypes> {
+    let id = |index| LogId::new_term_index(1, index);
+    let frame = Frame { size: REQUEST_BYTES_MAX, effect: Effect::Batch, ..Frame::default() };
+    AppendEntriesRequest {
+        vote: Vote::new_committed(1, node(9)),
+        prev_log_id: Some(id(index - 1)),
+        entries: vec![Entry::new(id(index), Payload::Frame(frame))],
+        leader_commit: Some(id(committed)),
+    }
+}
+
+#[tokio::test]
+async fn old_entries_take_turns_and_new_ones_do_not_wait_for_them() {
+    let (silent, copies) = (Arc::new(Silent::default()), Arc::default());
+    let sent = || silent.0.lock().unwrap().len();
+    let (mut behind, mut abreast) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 1).await);
+    let option = || RPCOption::new(Duration::from_secs(1));
+    let old = stream::iter((1..).map(|index| append(index, 1000)));
+    let mut answers = behind.stream_append(old, option()).await.unwrap();
+    assert!(answers.next().now_or_never().is_none());
+    assert_eq!(sent(), APPENDS_AT_ONCE);
+    let new = stream::iter([append(1001, 1000)]).chain(stream::pending());
+    assert!(abreast.stream_append(new, option()).await.unwrap().next().now_or_never().is_none());
+    assert_eq!(sent(), APPENDS_AT_ONCE + 1);
+}

@@ -1,0 +1,347 @@
+//! A snapshot on its way: announced, sent in pieces one after the other and not too fast, put together beside the old log, checked
+//! and synced on a thread of its own, and only then given to openraft. That takes as long as the log is large, so the sender asks
+//! again and again whether it is done. Not here: putting it in the old one's place (`snapshot`), whose turn it is (`copies`).
+
+use std::{
+    future::Future,
+    io::{self, IoSlice},
+    pin::pin,
+    sync::{MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use openraft::{
+    errors::{NetworkError, ReplicationClosed, StreamingError},
+    raft::SnapshotResponse,
+};
+use tokio::{
+    sync::{oneshot, watch},
+    time::{Instant, timeout},
+};
+
+use super::{
+    carrier::CarrierError,
+    config::{LogId, RaftTypes, Vote},
+    groups::RaftGroup,
+    message::{Begin, BeginAnswer, Malformed, Piece},
+    peer::Peer,
+    serve::ServeError,
+    snapshot::{PinnedLog, ReceivedLog, Site, Snapshot, SnapshotMeta, Withheld},
+    store::UNREADABLE_PAUSE,
+};
+use crate::{
+    log::{Log, PinnedFile},
+    os::{
+        disk::{OpenMode, SharedFile},
+        thread,
+    },
+    raft::{node_id::NodeId, replica::Replica},
+    tasks::{self, TaskKind},
+};
+
+/// Bytes of one piece.
+const PIECE: u64 = 1 << 20;
+/// A piece that is not answered for so long has stalled.
+const PIECE_WITHIN: Duration = Duration::from_secs(30);
+/// The other side reads, checks and syncs everything before it is done: so long, and a second more for each [`END_PACE`] bytes.
+const END_WITHIN: Duration = Duration::from_secs(600);
+const END_PACE: u64 = 16 << 20;
+/// Whoever asks whether it is done is answered after so long: no call may look like one that hangs.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// Files that one snapshot may have.
+pub(super) const FILES_MAX: usize = 65_535;
+
+type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
+type Sent<T> = Result<T, StreamingError<RaftTypes>>;
+
+impl Peer {
+    /// Sends a snapshot, until it is installed there or `cancel` says that it is of no use any more.
+    pub(super) async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: Snapshots,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+    ) -> Sent<SnapshotResponse<RaftTypes>> {
+        let mut cancel = pin!(cancel);
+        let sending = pin!(async {
+            match snapshot.snapshot {
+                Snapshot::Pinned(pinned) => {
+                    let _turn = self.copies.turn(self.target).await;
+                    self.send_pinned(vote, snapshot.meta, pinned).await
+                }
+                Snapshot::Withheld(why) => Err(withheld(&why).await),
+                Snapshot::Received(_) => Err(NetworkError::from_string("a received snapshot is not sent on").into()),
+            }
+        });
+        tokio::select! {
+            closed = &mut cancel => Err(closed.into()),
+            sent = sending => sent,
+        }
+    }
+
+    async fn send_pinned(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        pinned: PinnedLog,
+    ) -> Sent<SnapshotResponse<RaftTypes>> {
+        let PinnedLog { files, log_start_offset, of } = pinned;
+        let named = files.iter().map(|file| (file.name.clone(), file.len)).collect();
+        let last = meta.last_log_id;
+        let begin = Begin { vote, meta, log_start_offset, files: named };
+        if let BeginAnswer::HigherVote(vote) = self.begin_snapshot(&begin, PIECE_WITHIN).await? {
+            return Ok(SnapshotResponse::new(vote));
+        }
+        let mut sent = 0;
+        for (number, PinnedFile { file, len, .. }) in files.iter().enumerate() {
+            let mut offset = 0;
+            while offset < *len {
+                let mut bytes = vec![0; PIECE.min(len - offset) as usize];
+                file.read_exact_at(&mut bytes, offset).map_err(|error| NetworkError::new(&error))?;
+                let read = bytes.len() as u64;
+                let piece = Piece { last, file: number as u16, offset, bytes: Bytes::from(bytes) };
+                self.send_piece(piece, PIECE_WITHIN).await?;
+                (offset, sent) = (offset + read, sent + read);
+                self.copies.pace(self.target, read).await;
+            }
+        }
+        let deadline = Instant::now() + END_WITHIN + Duration::from_secs(sent / END_PACE);
+        while Instant::now() < deadline {
+            match self.end_snapshot(vote, last, PIECE_WITHIN).await {
+                Ok(Some(vote)) => return Ok(SnapshotResponse::new(vote)),
+                Ok(None) => {}
+                Err(error) => {
+                    if matches!(error, StreamingError::Network(_)) {
+                        // it may have found damage, which must not be sent again
+                        let _ = of.search_for_rot().await;
+                    }
+                    return Err(error);
+                }
+            }
+        }
+        Err(streaming(&CarrierError::Timeout))
+    }
+}
+
+/// Until it is worth another try.
+async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
+    let reason = match why {
+        Withheld::Lacking(reason) => {
+            tracing::warn!(reason, "a log is not copied to another broker now");
+            reason
+        }
+        Withheld::Damaged(of, reason) => {
+            of.cannot_fill(reason);
+            reason
+        }
+    };
+    tokio::time::sleep(UNREADABLE_PAUSE).await;
+    streaming(&CarrierError::Unreachable(reason.clone()))
+}
+
+/// A snapshot that comes from another broker.
+#[derive(Debug)]
+pub enum Incoming {
+    /// In pieces.
+    Pieces(Receiving),
+    /// All of it is there, and takes the log's place.
+    Whole(Installing),
+}
+
+/// How a snapshot that is there becomes the log: it goes on whether or not somebody asks.
+#[derive(Debug)]
+pub struct Installing {
+    /// The broker that sent it.
+    from: i32,
+    last: Option<LogId>,
+    /// The vote known when it was done.
+    done: watch::Receiver<Option<Result<Vote, ServeError>>>,
+}
+
+/// A snapshot that is being received.
+#[derive(Debug)]
+pub struct Receiving {
+    /// The broker that sends it.
+    from: i32,
+    meta: SnapshotMeta,
+    log_start_offset: i64,
+    site: Site,
+    files: Vec<ReceivingFile>,
+    finished: bool,
+}
+
+#[derive(Debug)]
+struct ReceivingFile {
+    file: SharedFile,
+    len: u64,
+    received: u64,
+}
+
+impl Drop for Receiving {
+    fn drop(&mut self) {
+        if !self.finished {
+            // what stays is cleared away at the next start
+            let _ = self.site.disk.remove_dir_all(&self.site.dir);
+        }
+    }
+}
+
+impl Receiving {
+    fn begin(replica: &Replica, from: NodeId, begin: Begin) -> Result<Self, ServeError> {
+        if begin.meta.last_log_id.is_none() {
+            return Err(Malformed("a snapshot of nothing").into());
+        }
+        if begin.files.iter().any(|(name, _)| !Log::is_pinned_name(name)) {
+            return Err(Malformed("a file has a name that no log has").into());
+        }
+        let site = replica.new_site().map_err(failed)?;
+        site.disk.create_dir_all(&site.dir).map_err(failed)?;
+        let open = |(name, len): &(String, u64)| {
+            let file = site.disk.open(&site.dir.join(name), OpenMode::Create)?;
+            Ok(ReceivingFile { file, len: *len, received: 0 })
+        };
+        let files: io::Result<Vec<ReceivingFile>> = begin.files.iter().map(open).collect();
+        let files = files.map_err(failed)?;
+        let Begin { meta, log_start_offset, .. } = begin;
+        Ok(Self { from: from.broker(), meta, log_start_offset, site, files, finished: false })
+    }
+
+    fn take(&mut self, replica: &Replica, piece: &Piece) -> Result<(), ServeError> {
+        let file = self.files.get_mut(usize::from(piece.file)).ok_or(Malformed("a piece of no file"))?;
+        let len = piece.bytes.len() as u64;
+        if piece.last != self.meta.last_log_id || piece.offset != file.received || len > file.len - file.received {
+            return Err(ServeError::Stopped("a piece does not follow the one before".to_owned()));
+        }
+        replica.check_room(piece.bytes.len()).map_err(failed)?;
+        file.file.write_all_at(&[IoSlice::new(&piece.bytes)], piece.offset).map_err(failed)?;
+        file.file.start_writeback(piece.offset, len);
+        file.received += len;
+        Ok(())
+    }
+
+    /// Checks and syncs what was received. Slow.
+    fn finish(mut self) -> io::Result<(SnapshotMeta, ReceivedLog)> {
+        if self.files.iter().any(|file| file.received != file.len) {
+            return Err(io::Error::other("pieces of it are missing"));
+        }
+        self.files.iter().try_for_each(|file| file.file.sync_data())?;
+        let received = self.site.finish(&self.meta, self.log_start_offset)?;
+        self.finished = true;
+        Ok((self.meta.clone(), received))
+    }
+}
+
+impl RaftGroup {
+    /// A leader announces a snapshot. A newer one takes the place of one that is under way.
+    pub(super) fn begin_receiving(
+        &self,
+        replica: &Replica,
+        from: NodeId,
+        begin: Begin,
+    ) -> Result<BeginAnswer, ServeError> {
+        let known = replica.read().member.as_ref().and_then(|member| member.vote);
+        if let Some(known) = known.filter(|known| *known > begin.vote) {
+            return Ok(BeginAnswer::HigherVote(known));
+        }
+        let mut incoming = self.incoming();
+        // first the old one's files go
+        drop(incoming.take());
+        *incoming = Some(Incoming::Pieces(Receiving::begin(replica, from, begin)?));
+        Ok(BeginAnswer::GoOn)
+    }
+
+    fn incoming(&self) -> MutexGuard<'_, Option<Incoming>> {
+        self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn receive(&self, replica: &Replica, from: NodeId, piece: &Piece) -> Result<(), ServeError> {
+        let mut incoming = self.incoming();
+        let taken = match incoming.as_mut() {
+            Some(Incoming::Pieces(receiving)) if receiving.from == from.broker() => receiving.take(replica, piece),
+            _ => return Err(unannounced()),
+        };
+        if taken.is_err() {
+            *incoming = None;
+        }
+        taken
+    }
+
+    /// All pieces came: has the snapshot checked, synced and installed. The vote known once it is; `None`: not yet.
+    pub(super) fn end_receiving(
+        &self,
+        replica: &Replica,
+        vote: Vote,
+        last: Option<LogId>,
+    ) -> Result<impl Future<Output = Result<Option<Vote>, ServeError>> + Send + 'static, ServeError> {
+        let applied = replica.read().member.as_ref().and_then(|member| member.applied);
+        if last > applied && last.map(|last| last.index) <= applied.map(|applied| applied.index) {
+            return Err(Malformed("it contradicts what is committed here").into());
+        }
+        let mut incoming = self.incoming();
+        let from = vote.leader_id.voted_for.broker();
+        // a leader of before may ask still, while another sends
+        let mut done = match incoming.take_if(|known| known.sender_and_end() == (from, last)) {
+            Some(Incoming::Pieces(receiving)) => self.install(receiving, vote)?,
+            Some(Incoming::Whole(Installing { done, .. })) => done,
+            None => return Err(unannounced()),
+        };
+        *incoming = Some(Incoming::Whole(Installing { from, last, done: done.clone() }));
+        Ok(async move {
+            match timeout(ANSWER_WITHIN, done.wait_for(Option::is_some)).await {
+                Ok(Ok(done)) => done.clone().transpose(),
+                Ok(Err(gone)) => Err(failed(gone)),
+                Err(_) => Ok(None),
+            }
+        })
+    }
+
+    /// Begins to put a snapshot in the log's place; what becomes of it.
+    fn install(
+        &self,
+        receiving: Receiving,
+        vote: Vote,
+    ) -> Result<watch::Receiver<Option<Result<Vote, ServeError>>>, ServeError> {
+        let (sender, finished) = oneshot::channel();
+        thread::spawn("snapshot", move || {
+            // the group may have stopped; then its files go
+            drop(sender.send(receiving.finish()));
+        })
+        .map_err(failed)?;
+        let (raft, (tell, done)) = (self.raft.clone(), watch::channel(None));
+        let installed = async move {
+            let (meta, received) = finished.await.map_err(failed)?.map_err(failed)?;
+            let snapshot = Snapshots { meta, snapshot: Snapshot::Received(Box::new(received)) };
+            raft.install_full_snapshot(vote, snapshot).await.map(|installed| installed.vote).map_err(failed)
+        };
+        tasks::spawn(TaskKind::Install, async move { tell.send_replace(Some(installed.await)) });
+        Ok(done)
+    }
+}
+
+impl Incoming {
+    /// The broker that it comes from, and its last frame.
+    fn sender_and_end(&self) -> (i32, Option<LogId>) {
+        match self {
+            Self::Pieces(receiving) => (receiving.from, receiving.meta.last_log_id),
+            Self::Whole(installing) => (installing.from, installing.last),
+        }
+    }
+}
+
+fn unannounced() -> ServeError {
+    ServeError::Stopped("no such snapshot was announced".to_owned())
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+fn failed(error: impl ToString) -> ServeError {
+    ServeError::Stopped(error.to_string())
+}
+
+/// What openraft is told of a carrier's failure.
+pub(super) fn streaming(error: &CarrierError) -> StreamingError<RaftTypes> {
+    match error {
+        CarrierError::Unreachable(what) => openraft::errors::Unreachable::from_string(what).into(),
+        error => NetworkError::from_string(error).into(),
+    }
+}

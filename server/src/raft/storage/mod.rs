@@ -1,0 +1,21 @@
+//! The data directory: opening it, recovery at startup, checkpoints, compaction and the background scrub.
+//!
+//! `consensus` handles replication.
+
+mod boot;
+mod captured;
+mod checkpoint;
+pub(super) mod compaction;
+pub(super) mod directory;
+mod flush;
+mod free_space;
+mod leftovers;
+pub(super) mod meta_properties;
+pub(super) mod recovery;
+mod reopen;
+mod scrub;
+pub(super) mod survivor;
+mod whole_file;
+
+#[cfg(test)]
+mod tests;

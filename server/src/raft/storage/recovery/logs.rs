@@ -1,0 +1,313 @@
+//! The logs of a start: opened where their checkpoint left them, made where the journal says so, or taken as they lie. One that cannot
+//! be had is refused alone: the others are served, and the journal keeps what it lacks (`checkpoint`). Only a machine that has no
+//! room or no descriptors ends the start. Not here: what the journal tells of them.
+
+use std::path::Path;
+
+use uuid::Uuid;
+
+use super::{Found, Rebuild};
+use crate::{
+    journal::{Installed, Lsn, ReplicaCheckpoint, ReplicaId},
+    log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport},
+    os::disk::is_lack,
+    raft::{
+        consensus::{RecoveredMember, names_members, take_place},
+        error::StorageError,
+        node_id::NodeId,
+        replica::State,
+        storage::{captured::Captured, directory::ReplicaKey},
+    },
+};
+
+impl Rebuild<'_> {
+    /// Opens a log where its checkpoint says.
+    pub(super) fn open(&mut self, replica: &ReplicaCheckpoint) -> Result<(), StorageError> {
+        if self.deletes.contains(&replica.replica) {
+            return Ok(());
+        }
+        let key = (Uuid::from_bytes(replica.topic_id), replica.partition);
+        let (id, dir, since) = (replica.replica, replica.dir.clone(), replica.captured);
+        // it could not be captured when the checkpoint was written, and the journal has let go of its records
+        let missed = since < self.replay_from;
+        if replica.end == LogEnd::default() && replica.member.is_none() {
+            // nor could it be made
+            if missed && self.keep((since, id), key, &dir, None) {
+                return Ok(());
+            }
+            return self.create((since, id), key, dir, None);
+        }
+        let last = Captured {
+            end: replica.end,
+            log_start_offset: replica.log_start_offset,
+            quarantined: replica.quarantined.clone(),
+            lsn: since,
+            unjournaled: replica.unjournaled,
+            member: replica.member.clone().map(|kept| RecoveredMember { vote: replica.vote, kept }),
+        };
+        if self.installs.get(&id).is_some_and(|install| *install > since) {
+            self.await_install(id, Found::new(key, dir, State::Deleted, last));
+            return Ok(());
+        }
+        let state = match self.open_captured(replica, key, missed) {
+            Ok(log) => State::Open(log),
+            Err(error) => self.refuse(&dir, error)?,
+        };
+        let mut found = Found::new(key, dir, state, last);
+        if missed {
+            self.note_kept(&mut found);
+        }
+        self.replicas.insert(id, found);
+        Ok(())
+    }
+
+    fn open_captured(&mut self, replica: &ReplicaCheckpoint, key: ReplicaKey, missed: bool) -> Result<Log, LogError> {
+        let (path, identity) = (self.dir.join(&replica.dir), LogIdentity { topic_id: key.0, partition: key.1 });
+        let keep_tail = self.damaged || replica.unjournaled || missed;
+        let mut end = replica.end;
+        let taken_back = self.truncates.lowest_since(replica.replica, replica.captured);
+        let extent = match taken_back.filter(|(next_index, _)| *next_index < end.next_index) {
+            Some(_) if replica.unjournaled => Extent::LastSegment,
+            // replay writes what came after it
+            Some((next_index, next_offset)) => {
+                end = LogEnd { next_index, next_offset, ..end };
+                Extent::Before(next_index)
+            }
+            None if keep_tail => Extent::Beyond(&replica.end),
+            None => Extent::Checkpoint(&replica.end),
+        };
+        // moved before the checkpoint, or after it
+        let moved_start = self.moved_start(replica.replica).max(replica.log_start_offset);
+        let (mut log, report) = match Log::open(self.disk.clone(), &path, identity, LogConfig::default(), extent) {
+            // retention deleted what the checkpoint knew
+            Err(LogError::Missing { .. }) if moved_start >= end.next_offset => {
+                self.mended = true;
+                self.open_behind(&path, identity, &end, keep_tail)?
+            }
+            opened => opened?,
+        };
+        if matches!(extent, Extent::LastSegment) {
+            log.distrust_from(replica.end.segment_base_offset)?;
+        }
+        log.restore_log_start(replica.log_start_offset);
+        replica.quarantined.iter().for_each(|(from, to)| log.quarantine(*from, *to));
+        if !report.rebuilt.is_empty() {
+            tracing::warn!(log = %path.display(), files = ?report.rebuilt, "derived files were bad: made anew");
+        }
+        Ok(log)
+    }
+
+    /// What becomes of a log that cannot be had.
+    ///
+    /// # Errors
+    /// It says nothing about the log: the machine lacks something, or it is of a newer program.
+    pub(super) fn refuse(&self, dir: &str, error: LogError) -> Result<State, StorageError> {
+        match error {
+            LogError::NewerVersion { .. } => Err(error.into()),
+            LogError::Io { path, cause } if is_lack(&cause) => Err(StorageError::Unreadable { path, cause }),
+            error => {
+                tracing::error!(log = dir, %error, "log cannot be served; other partitions are");
+                Ok(State::Failed(error.to_string().into()))
+            }
+        }
+    }
+
+    /// A log that comes back after a start without it: whole frames behind its last known end are kept. Others must confirm those of a
+    /// member, as it cannot know whether they are all that it had.
+    fn note_kept(&mut self, found: &mut Found) {
+        let State::Open(log) = &mut found.state else { return };
+        self.mended = true;
+        tracing::warn!(
+            log = found.dir,
+            from = found.last.end.next_offset,
+            to = log.log_end_offset(),
+            "log could not be opened at an earlier start, and the journal has its newest records no longer: what its segments hold is kept"
+        );
+        if let Some(member) = &mut found.last.member {
+            member.kept.unconfirmed = member.kept.unconfirmed || !member.is_sole_voter(log);
+        }
+    }
+
+    fn moved_start(&self, replica: ReplicaId) -> i64 {
+        self.starts.get(&replica).copied().unwrap_or(0)
+    }
+
+    /// A log whose segments up to the checkpoint's end are gone: what follows is taken as it lies, or comes from the journal.
+    fn open_behind(
+        &self,
+        path: &Path,
+        identity: LogIdentity,
+        end: &LogEnd,
+        keep_tail: bool,
+    ) -> Result<(Log, OpenReport), LogError> {
+        if keep_tail {
+            let opened = Log::open(self.disk.clone(), path, identity, LogConfig::default(), Extent::AllSegments);
+            if opened.is_ok() {
+                return opened;
+            }
+        }
+        let emptied = Log::open_emptied(self.disk.clone(), path, identity, LogConfig::default(), end)?;
+        Ok((emptied, OpenReport::default()))
+    }
+
+    /// Opens the log that came from another member, in the place of the one before it; the last such record of a replica.
+    pub(super) fn install(&mut self, end: Lsn, replica: ReplicaId, installed: &Installed) -> Result<(), StorageError> {
+        let last = self.installs.get(&replica) == Some(&end);
+        let Some(found) = self.replicas.get_mut(&replica).filter(|found| last && end > found.last.lsn) else {
+            return Ok(());
+        };
+        let (key, dir, unjournaled) = (found.key, found.dir.clone(), found.last.unjournaled);
+        let mut member = found.last.member.take();
+        if let Some(member) = &mut member {
+            member.note_installed(installed);
+        }
+        let opened = self.open_installed((replica, key), &dir, installed, unjournaled);
+        let opened = opened.map_err(|error| self.refuse(&dir, error));
+        let Some(found) = self.replicas.get_mut(&replica) else { return Ok(()) };
+        match opened {
+            Ok(log) => {
+                found.last = Captured { member, unjournaled, ..Captured::of(&log, end) };
+                found.state = State::Open(log);
+            }
+            Err(refused) => {
+                found.last.member = member;
+                found.state = refused?;
+            }
+        }
+        Ok(())
+    }
+
+    fn open_installed(
+        &mut self,
+        (replica, key): (ReplicaId, ReplicaKey),
+        dir: &str,
+        installed: &Installed,
+        unjournaled: bool,
+    ) -> Result<Log, LogError> {
+        let (from, place) = (self.dir.join(&installed.dir), self.dir.join(dir));
+        if self.disk.exists(&from) {
+            // the doomed one is cleared away with the other leftovers
+            let taken = take_place(&**self.disk, &from, &place);
+            taken.map_err(|cause| LogError::Io { path: place.clone(), cause })?;
+        }
+        let identity = LogIdentity { topic_id: key.0, partition: key.1 };
+        let keep_tail = self.damaged || unjournaled;
+        let extent = match keep_tail {
+            true => Extent::Beyond(&installed.end),
+            false => Extent::Checkpoint(&installed.end),
+        };
+        let (mut log, _) = match Log::open(self.disk.clone(), &place, identity, LogConfig::default(), extent) {
+            // what came from the other member has been given up since
+            Err(LogError::Missing { .. }) if self.moved_start(replica) >= installed.end.next_offset => {
+                self.mended = true;
+                self.open_behind(&place, identity, &installed.end, keep_tail)?
+            }
+            opened => opened?,
+        };
+        log.restore_log_start(installed.log_start_offset);
+        Ok(log)
+    }
+
+    /// Notes a replica whose log is known from a later record only.
+    fn await_install(&mut self, replica: ReplicaId, found: Found) {
+        let state = State::Failed("the log that takes its place was not found".into());
+        self.replicas.insert(replica, Found { state, ..found });
+    }
+
+    /// Makes the log of a replica that the journal tells of.
+    pub(super) fn create(
+        &mut self,
+        (lsn, replica): (Lsn, ReplicaId),
+        key: ReplicaKey,
+        dir: String,
+        member: Option<RecoveredMember>,
+    ) -> Result<(), StorageError> {
+        if self.deletes.contains(&replica) {
+            return Ok(());
+        }
+        if self.damaged && self.keep((lsn, replica), key, &dir, member.clone()) {
+            return Ok(());
+        }
+        let nothing = Captured { member: member.clone(), ..Captured::nothing(lsn) };
+        if self.installs.contains_key(&replica) {
+            self.await_install(replica, Found::new(key, dir, State::Deleted, nothing));
+            return Ok(());
+        }
+        let found = match self.make(key, &dir, member.as_ref()) {
+            Ok(log) => {
+                let last = Captured { member, ..Captured::of(&log, lsn) };
+                Found::new(key, dir, State::Open(log), last)
+            }
+            Err(error) => {
+                let state = self.refuse(&dir, error)?;
+                Found::new(key, dir, state, nothing)
+            }
+        };
+        self.replicas.insert(replica, found);
+        Ok(())
+    }
+
+    fn make(&self, key: ReplicaKey, dir: &str, member: Option<&RecoveredMember>) -> Result<Log, LogError> {
+        let path = self.dir.join(dir);
+        if self.disk.exists(&path) {
+            // what was written after the record is in the journal too
+            self.disk.remove_dir_all(&path).map_err(|cause| LogError::Io { path: path.clone(), cause })?;
+        }
+        let identity = LogIdentity { topic_id: key.0, partition: key.1 };
+        let (disk, config) = (self.disk.clone(), LogConfig::default());
+        match member {
+            None => Log::create(disk, &path, identity, config),
+            Some(member) => Log::create_with(disk, &path, identity, config, member.first_words()),
+        }
+    }
+
+    /// Takes a log as it lies, up to its last whole frame. False if there is none.
+    fn keep(
+        &mut self,
+        (lsn, replica): (Lsn, ReplicaId),
+        key: ReplicaKey,
+        dir: &str,
+        member: Option<RecoveredMember>,
+    ) -> bool {
+        let identity = LogIdentity { topic_id: key.0, partition: key.1 };
+        let path = self.dir.join(dir);
+        let opened = Log::open(self.disk.clone(), &path, identity, LogConfig::default(), Extent::AllSegments);
+        let Ok((log, _)) = opened else { return false };
+        let last = Captured { member, ..Captured::of(&log, lsn) };
+        self.replicas.insert(replica, Found::new(key, dir.to_owned(), State::Open(log), last));
+        self.mended = true;
+        true
+    }
+
+    /// Logs whose making the damaged journal does not tell any more: they say themselves whose they are. The metadata
+    /// decides whether they are wanted.
+    pub(super) fn adopt(&mut self, lsn: Lsn) -> Result<(), StorageError> {
+        for entry in StorageError::at(self.dir, self.disk.read_dir(self.dir))? {
+            let known = self.replicas.values().any(|found| found.dir == entry.name);
+            let partition = entry.name.rsplit_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
+            let (false, true, Some(partition)) = (known, entry.is_dir, partition) else { continue };
+            let Some(topic_id) = Log::topic_id_in(&**self.disk, &self.dir.join(&entry.name)) else { continue };
+            let replica = ReplicaId(self.next_replica_id);
+            self.next_replica_id += 1;
+            if self.keep((lsn, replica), (topic_id, partition), &entry.name, None) {
+                tracing::warn!(log = entry.name, "log is not in the damaged journal: taken as it lies");
+                self.give_up_adopted(replica);
+            }
+        }
+        Ok(())
+    }
+
+    /// A log of a group: the record that said which member it is may have been followed by votes.
+    fn give_up_adopted(&mut self, replica: ReplicaId) {
+        let Some(found) = self.replicas.get_mut(&replica) else { return };
+        if found.state.log_mut().is_ok_and(has_members) {
+            found.last.member = Some(RecoveredMember::new(NodeId::UNKNOWN, None));
+            found.give_up();
+        }
+    }
+}
+
+/// Whether a log was ever one of a group's.
+fn has_members(log: &mut Log) -> bool {
+    log.find_internal(|frame| names_members(frame).then_some(())).is_ok_and(|found| found.is_some())
+}

@@ -1,0 +1,345 @@
+//! The transactional ids of a shard that is led here, and their log. Everything here runs under the shard's lock, and does not
+//! wait. Not here: what a transaction may become (`transaction`), what is forgotten (`expiry`).
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicI16, Ordering},
+    },
+};
+
+use tidemark_record::{BatchHeader, Record};
+use tokio::sync::oneshot;
+
+use super::{
+    config::TxnConfig,
+    error::TxnError,
+    jobs::{Job, JobQueue},
+    message::{
+        AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
+        TransactionFilter,
+    },
+    outside::Marker,
+    record,
+    state::TransactionState,
+    transaction::{Transaction, Verdict},
+    version::TransactionVersion,
+};
+use crate::coordinator::{self, Machine, Now, RecordError, ShardLog};
+
+/// What the shards of this broker share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub config: TxnConfig,
+    /// `transaction.version`, as the cluster has it now.
+    pub level: AtomicI16,
+    pub jobs: JobQueue,
+}
+
+impl Shared {
+    pub fn level(&self) -> TransactionVersion {
+        TransactionVersion(self.level.load(Ordering::Relaxed))
+    }
+}
+
+/// What an operation stands on.
+pub(super) type At<'a> = coordinator::At<'a, Shared>;
+
+/// A transactional id in memory.
+#[derive(Debug)]
+pub(super) struct Entry {
+    /// As its last committed record has it.
+    pub transaction: Transaction,
+    /// Another record is on its way.
+    pub is_changing: bool,
+}
+
+/// A loaded shard. Dropped, all who wait are told that this is not the coordinator any more.
+#[derive(Debug)]
+pub(super) struct TxnShard {
+    pub(super) by_id: HashMap<Arc<str>, Entry>,
+    pub(super) log: ShardLog<Self>,
+    /// What the ids take of memory, about.
+    pub(super) bytes: usize,
+    /// When to look for transactions that take too long.
+    abort_ms: u64,
+    /// When to look for ids that are kept no longer.
+    pub(super) expiry_ms: u64,
+    /// Before that, no room is made again.
+    pub(super) crowded_ms: u64,
+}
+
+/// What was appended.
+#[derive(Debug)]
+pub(super) enum Written {
+    /// A transactional id as it is now.
+    Becomes { id: Arc<str>, next: Box<Transaction>, done: oneshot::Sender<()> },
+    /// Ids that are gone.
+    Forgotten(Vec<Arc<str>>),
+}
+
+/// How far an operation has come.
+#[derive(Debug)]
+pub(super) enum Step<A> {
+    /// It stands already.
+    Done(A),
+    /// It stands once the record is committed.
+    Written(A, oneshot::Receiver<()>),
+    /// Another producer id is needed: again with one.
+    NeedsProducerId,
+}
+
+impl TxnShard {
+    fn entry(&self, id: &str) -> Result<&Entry, TxnError> {
+        self.by_id.get(id).ok_or(TxnError::InvalidProducerIdMapping)
+    }
+
+    /// See [`Transaction::init`]. The answer may be that the producer has to ask again.
+    pub fn init(
+        &mut self,
+        request: &InitProducerId,
+        new_id: Option<i64>,
+        at: At<'_>,
+    ) -> Result<Step<Result<ProducerIdentity, TxnError>>, TxnError> {
+        let id = &*request.transactional_id;
+        let now_ms = at.now.wall_ms;
+        let verdict = match self.by_id.get(id) {
+            Some(entry) if entry.is_changing => return Err(TxnError::ConcurrentTransactions),
+            Some(entry) => entry.transaction.init(request, new_id, at.config.level(), now_ms)?,
+            None => {
+                let Some(new_id) = new_id else { return Ok(Step::NeedsProducerId) };
+                self.make_room(id, at)?;
+                Transaction::new(new_id, now_ms).init(request, Some(new_id), at.config.level(), now_ms)?
+            }
+        };
+        let answer = |next: &Transaction| match next.state {
+            // this epoch is nobody's: who asks again gets the next one
+            TransactionState::PrepareAbort => Err(TxnError::ConcurrentTransactions),
+            _ => Ok(next.producer),
+        };
+        self.carry_out(id, verdict, answer, at)
+    }
+
+    /// See [`Transaction::add`].
+    pub fn add(&mut self, request: &AddPartitions, at: At<'_>) -> Result<Step<()>, TxnError> {
+        let id = &*request.transactional_id;
+        let entry = self.entry(id)?;
+        if entry.is_changing {
+            return Err(TxnError::ConcurrentTransactions);
+        }
+        let verdict = entry.transaction.add(request, at.now.wall_ms)?;
+        self.carry_out(id, verdict, |_| (), at)
+    }
+
+    /// See [`Transaction::verify`].
+    pub fn verify(&self, request: &AddPartitions) -> Result<Vec<(String, i32)>, TxnError> {
+        let entry = self.entry(&request.transactional_id)?;
+        let missing = entry.transaction.verify(request.producer, &request.partitions)?;
+        Ok(missing.map(|(topic, partition)| (topic.to_owned(), partition)).collect())
+    }
+
+    /// See [`Transaction::end`]. The answer is who the producer is from now on.
+    pub fn end(
+        &mut self,
+        request: &EndTransaction,
+        new_id: Option<i64>,
+        at: At<'_>,
+    ) -> Result<Step<ProducerIdentity>, TxnError> {
+        let id = &*request.transactional_id;
+        let entry = self.entry(id)?;
+        let verdict = entry.transaction.end(request, new_id, at.now.wall_ms);
+        if entry.is_changing && !is_anothers(&verdict, request.version) {
+            return Err(TxnError::ConcurrentTransactions);
+        }
+        let verdict = verdict?;
+        self.carry_out(id, verdict, |next| next.completed(next.update_ms).producer, at)
+    }
+
+    /// Aborts a transaction that takes too long, if it is still there.
+    pub fn abort(
+        &mut self,
+        id: &str,
+        producer: ProducerIdentity,
+        new_id: Option<i64>,
+        at: At<'_>,
+    ) -> Result<Step<()>, TxnError> {
+        let entry = self.entry(id)?;
+        let Entry { transaction, is_changing } = entry;
+        if *is_changing || transaction.producer != producer || !transaction.is_late(at.now.wall_ms) {
+            return Err(TxnError::ConcurrentTransactions);
+        }
+        let verdict = transaction.abort(new_id, at.config.level(), at.now.wall_ms)?;
+        self.carry_out(id, verdict, |_| (), at)
+    }
+
+    /// Whether the transaction of this marker is still the one that is ending.
+    pub fn is_ending(&self, id: &str, marker: &Marker) -> bool {
+        let is_same = |entry: &Entry| {
+            entry.transaction.state.is_ending() && entry.transaction.producer == marker.producer && !entry.is_changing
+        };
+        marker.coordinator_epoch == self.log.epoch() && self.by_id.get(id).is_some_and(is_same)
+    }
+
+    /// Every partition has the marker.
+    pub fn complete(&mut self, id: &str, marker: &Marker, at: At<'_>) -> Result<(), TxnError> {
+        if self.is_ending(id, marker) {
+            let next = self.entry(id)?.transaction.completed(at.now.wall_ms);
+            self.write(id, next, at)?;
+        }
+        Ok(())
+    }
+
+    fn carry_out<A>(
+        &mut self,
+        id: &str,
+        verdict: Verdict,
+        answer: impl FnOnce(&Transaction) -> A,
+        at: At<'_>,
+    ) -> Result<Step<A>, TxnError> {
+        match verdict {
+            Verdict::NeedsProducerId => Ok(Step::NeedsProducerId),
+            Verdict::Done => Ok(Step::Done(answer(&self.entry(id)?.transaction))),
+            Verdict::Becomes(next) => {
+                let answer = answer(&next);
+                Ok(Step::Written(answer, self.write(id, next, at)?))
+            }
+        }
+    }
+
+    /// Appends what a transactional id becomes; it is so once that is committed.
+    fn write(&mut self, id: &str, next: Transaction, at: At<'_>) -> Result<oneshot::Receiver<()>, TxnError> {
+        let record =
+            record::encode_key(id).and_then(|key| Ok((key, Some(record::encode_value(&next, at.config.level())?))));
+        let record = record.map_err(|error| {
+            tracing::warn!(transactional_id = id, %error, "transaction cannot be written");
+            TxnError::Unknown
+        })?;
+        let id: Arc<str> = self.by_id.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
+        let (done, receiver) = oneshot::channel();
+        let fresh = Transaction::new(next.producer.id, next.update_ms);
+        let what = Written::Becomes { id: id.clone(), next: Box::new(next), done };
+        self.log.append(at.now.wall_ms, &[record], what)?;
+        let entry = self.by_id.entry(id);
+        if let std::collections::hash_map::Entry::Vacant(vacant) = &entry {
+            self.bytes += weight(vacant.key(), &fresh);
+        }
+        entry.or_insert(Entry { transaction: fresh, is_changing: false }).is_changing = true;
+        Ok(receiver)
+    }
+
+    fn becomes(&mut self, id: &Arc<str>, next: Transaction, config: &Shared) {
+        if next.state.is_ending() {
+            let marker = Marker {
+                producer: next.producer,
+                commit: next.state == TransactionState::PrepareCommit,
+                coordinator_epoch: self.log.epoch(),
+                version: next.version,
+            };
+            let partitions = next.partitions.clone();
+            config.jobs.push(Job::Finish { transactional_id: id.clone(), marker, partitions });
+        }
+        self.bytes += weight(id, &next);
+        let before = self.by_id.insert(id.clone(), Entry { transaction: next, is_changing: false });
+        if let Some(before) = before {
+            self.bytes = self.bytes.saturating_sub(weight(id, &before.transaction));
+        }
+    }
+
+    /// A transactional id as it is.
+    pub fn describe(&self, id: &str) -> Result<TransactionDescription, TxnError> {
+        let entry = self.by_id.get(id).ok_or(TxnError::TransactionalIdNotFound)?;
+        Ok(entry.transaction.description())
+    }
+
+    /// Transactional ids that the filter lets through.
+    pub fn list(&self, filter: &TransactionFilter, now: Now) -> impl Iterator<Item = ListedTransaction> {
+        let wanted = move |transaction: &Transaction| {
+            let is_listed = |list: &[i64]| list.is_empty() || list.contains(&transaction.producer.id);
+            let state = transaction.state.name();
+            is_listed(&filter.producer_ids)
+                && (filter.states.is_empty() || filter.states.iter().any(|name| name == state))
+                && filter.longer_than_ms.is_none_or(|ms| now.wall_ms.saturating_sub(transaction.start_ms) > ms)
+        };
+        let entries = self.by_id.iter().filter(move |(_, entry)| wanted(&entry.transaction));
+        entries.map(|(id, Entry { transaction, .. })| ListedTransaction {
+            transactional_id: id.to_string(),
+            producer_id: transaction.producer.id,
+            state: transaction.state,
+        })
+    }
+}
+
+/// Clients without epochs of their transactions are told first that the transaction is not theirs.
+fn is_anothers(verdict: &Result<Verdict, TxnError>, version: TransactionVersion) -> bool {
+    let refused = matches!(verdict, Err(TxnError::InvalidProducerIdMapping | TxnError::ProducerFenced));
+    refused && !version.bumps_epoch()
+}
+
+/// What a transactional id takes of memory, about.
+pub(super) fn weight(id: &str, transaction: &Transaction) -> usize {
+    const ENTRY: usize = 256;
+    const TOPIC: usize = 96;
+    const PARTITION: usize = 8;
+    let topics = transaction.partitions.iter();
+    ENTRY + id.len() + topics.map(|(topic, of_topic)| TOPIC + topic.len() + PARTITION * of_topic.len()).sum::<usize>()
+}
+
+impl Machine for TxnShard {
+    const NAME: &'static str = "transactions";
+    type Config = Shared;
+    type Error = TxnError;
+    type Loading = HashMap<Arc<str>, Transaction>;
+    type Written = Written;
+
+    fn load(loading: &mut Self::Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
+        if batch.attributes.is_control() {
+            return Ok(());
+        }
+        let id = record::decode_key(record.key.unwrap_or_default())?;
+        match record.value {
+            Some(value) => drop(loading.insert(id.into(), record::decode_value(value)?)),
+            None => drop(loading.remove(&*id)),
+        }
+        Ok(())
+    }
+
+    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: At<'_>) -> Self {
+        let (by_id, config) = (HashMap::with_capacity(loading.len()), &at.config.config);
+        let abort_ms = at.now.mono_ms + config.abort_interval_ms;
+        let expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
+        let mut led = Self { by_id, log, bytes: 0, abort_ms, expiry_ms, crowded_ms: 0 };
+        loading.into_iter().for_each(|(id, transaction)| led.becomes(&id, transaction, at.config));
+        led
+    }
+
+    fn settle(&mut self, written: Written, at: At<'_>) {
+        match written {
+            Written::Becomes { id, next, done } => {
+                self.becomes(&id, *next, at.config);
+                // who waited may have gone
+                let _ = done.send(());
+            }
+            Written::Forgotten(ids) => ids.iter().for_each(|id| self.forget(id)),
+        }
+    }
+
+    fn due_ms(&self) -> u64 {
+        self.abort_ms.min(self.expiry_ms)
+    }
+
+    fn tick(&mut self, at: At<'_>, expiry_ms: i64) {
+        let Now { mono_ms, wall_ms } = at.now;
+        if self.abort_ms <= mono_ms {
+            self.abort_ms = mono_ms + at.config.config.abort_interval_ms;
+            let late = self.by_id.iter().filter(|(_, entry)| !entry.is_changing && entry.transaction.is_late(wall_ms));
+            for (id, entry) in late {
+                let (transactional_id, producer) = (id.clone(), entry.transaction.producer);
+                at.config.jobs.push(Job::Abort { transactional_id, producer });
+            }
+        }
+        if self.expiry_ms <= mono_ms {
+            self.expire(at, expiry_ms);
+        }
+    }
+}
