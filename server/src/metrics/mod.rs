@@ -1,9 +1,13 @@
-//! Counters, gauges and histograms, and their text exposition for Prometheus. Each room declares its own names.
+//! Counters, gauges and histograms for Prometheus, built on `prometheus-client`.
 //!
-//! Not here: what is measured, and the page that serves the text.
+//! Each module registers its own metrics, and the HTTP bridge serves them. The name of a counter ends in `_total` and
+//! that of a histogram in `_seconds`. A series is never removed, so label values must come from a fixed set: never use
+//! a topic or a client as a label.
 
+mod instruments;
 mod log_limit;
 mod registry;
 
+pub use instruments::{Counter, Gauge, Histogram};
 pub use log_limit::LogLimit;
-pub use registry::{Counter, Gauge, Histogram, Registry};
+pub use registry::Registry;

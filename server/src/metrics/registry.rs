@@ -1,78 +1,18 @@
-//! The registry: asked for a metric once, at start; updating one is a single atomic add.
+//! The registry of a broker's metrics. A lookup takes a lock, so code on a hot path keeps the handle it gets.
 
 use std::{
-    fmt::Write,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
-    },
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
 };
 
-/// A number that only grows.
-#[derive(Debug, Clone, Default)]
-pub struct Counter(Arc<AtomicU64>);
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, text},
+    metrics::MetricType,
+};
 
-/// A number that goes up and down.
-#[derive(Debug, Clone, Default)]
-pub struct Gauge(Arc<AtomicI64>);
-
-/// Upper bounds of a histogram's buckets, in microseconds: from 50 µs to 10 s.
-const BOUNDS_US: [u64; 14] =
-    [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 500_000, 1_000_000, 10_000_000];
-
-/// Durations by bucket.
-#[derive(Debug, Clone, Default)]
-pub struct Histogram(Arc<Buckets>);
-
-#[derive(Debug, Default)]
-struct Buckets {
-    counts: [AtomicU64; BOUNDS_US.len() + 1],
-    sum_us: AtomicU64,
-}
-
-impl Counter {
-    /// Adds `by`.
-    pub fn add(&self, by: u64) {
-        self.0.fetch_add(by, Relaxed);
-    }
-    /// Adds one.
-    pub fn increment(&self) {
-        self.add(1);
-    }
-    /// Brings it up to a number that is counted elsewhere.
-    pub fn raise_to(&self, count: u64) {
-        self.0.fetch_max(count, Relaxed);
-    }
-    /// The number now.
-    pub fn get(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
-}
-
-impl Gauge {
-    /// Adds `by`, which may be negative.
-    pub fn add(&self, by: i64) {
-        self.0.fetch_add(by, Relaxed);
-    }
-    /// Replaces the number.
-    pub fn set(&self, value: i64) {
-        self.0.store(value, Relaxed);
-    }
-    /// The number now.
-    pub fn get(&self) -> i64 {
-        self.0.load(Relaxed)
-    }
-}
-
-impl Histogram {
-    /// Counts one duration.
-    pub fn observe(&self, duration: std::time::Duration) {
-        let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-        let bucket = BOUNDS_US.iter().position(|bound| us <= *bound).unwrap_or(BOUNDS_US.len());
-        self.0.counts[bucket].fetch_add(1, Relaxed);
-        self.0.sum_us.fetch_add(us, Relaxed);
-    }
-}
+use super::instruments::{Counter, Gauge, Histogram};
 
 #[derive(Debug, Clone)]
 enum Metric {
@@ -81,17 +21,37 @@ enum Metric {
     Histogram(Histogram),
 }
 
-#[derive(Debug)]
-struct Entry {
-    name: &'static str,
-    help: &'static str,
-    labels: String,
-    metric: Metric,
+impl EncodeMetric for Metric {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        match self {
+            // `encode_counter` would append `_total`, as OpenMetrics requires. In format 0.0.4 a sample has the same
+            // name as its `# TYPE` line, so counters are registered with the suffix.
+            Self::Counter(counter) => encoder.encode_gauge(&counter.get()),
+            Self::Gauge(gauge) => encoder.encode_gauge(&gauge.get()),
+            Self::Histogram(histogram) => histogram.0.encode(encoder),
+        }
+    }
+
+    fn metric_type(&self) -> MetricType {
+        match self {
+            Self::Counter(_) => MetricType::Counter,
+            Self::Gauge(_) => MetricType::Gauge,
+            Self::Histogram(_) => MetricType::Histogram,
+        }
+    }
 }
 
-/// All metrics of a broker; clones share it.
+/// All series that share a name, by their labels.
+#[derive(Debug)]
+struct Family {
+    help: &'static str,
+    kind: MetricType,
+    series: BTreeMap<Vec<(String, String)>, Metric>,
+}
+
+/// All metrics of a broker. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Registry(Arc<Mutex<Vec<Entry>>>);
+pub struct Registry(Arc<Mutex<BTreeMap<&'static str, Family>>>);
 
 impl Registry {
     /// An empty registry.
@@ -100,17 +60,13 @@ impl Registry {
     }
 
     fn add(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)], metric: Metric) -> Metric {
-        let labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
-        let labels = labels.join(",");
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = entries.iter().find(|entry| entry.name == name && entry.labels == labels) {
-            return known.metric.clone();
-        }
-        entries.push(Entry { name, help, labels, metric: metric.clone() });
-        metric
+        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), escaped(value))).collect();
+        let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let family = families.entry(name).or_insert(Family { help, kind: metric.metric_type(), series: BTreeMap::new() });
+        family.series.entry(labels).or_insert(metric).clone()
     }
 
-    /// A counter; the same name and labels give the same one.
+    /// Returns the counter with this name and these labels, and registers it on first use.
     pub fn counter(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)]) -> Counter {
         match self.add(name, help, labels, Metric::Counter(Counter::default())) {
             Metric::Counter(counter) => counter,
@@ -118,7 +74,7 @@ impl Registry {
         }
     }
 
-    /// A gauge; the same name and labels give the same one.
+    /// Returns the gauge with this name and these labels, and registers it on first use.
     pub fn gauge(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)]) -> Gauge {
         match self.add(name, help, labels, Metric::Gauge(Gauge::default())) {
             Metric::Gauge(gauge) => gauge,
@@ -126,7 +82,7 @@ impl Registry {
         }
     }
 
-    /// A histogram of durations; the same name and labels give the same one.
+    /// Returns the histogram with this name and these labels, and registers it on first use.
     pub fn histogram(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)]) -> Histogram {
         match self.add(name, help, labels, Metric::Histogram(Histogram::default())) {
             Metric::Histogram(histogram) => histogram,
@@ -134,52 +90,36 @@ impl Registry {
         }
     }
 
-    /// Prometheus text, format 0.0.4, sorted by name.
+    /// Renders all metrics in the Prometheus text format 0.0.4, sorted by name.
     pub fn render(&self) -> String {
-        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut sorted: Vec<&Entry> = entries.iter().collect();
-        sorted.sort_by(|a, b| (a.name, &a.labels).cmp(&(b.name, &b.labels)));
-        let mut out = String::new();
-        let mut last = "";
-        for entry in sorted {
-            if entry.name != last {
-                let kind = match entry.metric {
-                    Metric::Counter(_) => "counter",
-                    Metric::Gauge(_) => "gauge",
-                    Metric::Histogram(_) => "histogram",
-                };
-                let _ = writeln!(out, "# HELP {} {}\n# TYPE {} {kind}", entry.name, entry.help, entry.name);
-                last = entry.name;
-            }
-            entry.render(&mut out);
-        }
-        out
+        let mut registry = prometheus_client::registry::Registry::default();
+        registry.register_collector(Box::new(self.clone()));
+        let mut page = String::new();
+        // Writing to a `String` cannot fail.
+        let _ = text::encode_registry(&mut page, &registry);
+        // Queries match labels as text, and the released bounds are "1" and "10".
+        page.replace("{le=\"1.0\"", "{le=\"1\"").replace("{le=\"10.0\"", "{le=\"10\"")
     }
 }
 
-impl Entry {
-    fn render(&self, out: &mut String) {
-        let Self { name, labels, .. } = self;
-        let braced = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
-        // writing to a String cannot fail
-        let _ = match &self.metric {
-            Metric::Counter(counter) => writeln!(out, "{name}{braced} {}", counter.get()),
-            Metric::Gauge(gauge) => writeln!(out, "{name}{braced} {}", gauge.get()),
-            Metric::Histogram(histogram) => {
-                let comma = if labels.is_empty() { "" } else { "," };
-                let mut total = 0;
-                for (place, count) in histogram.0.counts.iter().enumerate() {
-                    total += count.load(Relaxed);
-                    let bound = BOUNDS_US.get(place).map_or("+Inf".to_owned(), |us| format!("{}", *us as f64 / 1e6));
-                    let _ = writeln!(out, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {total}");
+impl Collector for Registry {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for (name, family) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            let mut encoder = encoder.encode_descriptor(name, family.help, None, family.kind)?;
+            match family.series.first_key_value() {
+                Some((labels, metric)) if labels.is_empty() && family.series.len() == 1 => metric.encode(encoder)?,
+                _ => {
+                    for (labels, metric) in &family.series {
+                        metric.encode(encoder.encode_family(labels)?)?;
+                    }
                 }
-                let sum = histogram.0.sum_us.load(Relaxed) as f64 / 1e6;
-                writeln!(out, "{name}_sum{braced} {sum}\n{name}_count{braced} {total}")
             }
-        };
+        }
+        Ok(())
     }
 }
 
+/// Escapes a label value, which `prometheus-client` leaves to its caller.
 fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
@@ -199,6 +139,7 @@ mod tests {
         assert!(text.contains("# TYPE a_total counter\na_total{api=\"x\\\"y\"} 4\n"), "{text}");
         assert!(text.contains("b -2\n"));
         assert!(text.contains("c_seconds_bucket{le=\"0.00005\"} 0\nc_seconds_bucket{le=\"0.0001\"} 1\n"));
+        assert!(text.contains("c_seconds_bucket{le=\"1\"} 1\nc_seconds_bucket{le=\"10\"} 1\n"), "{text}");
         assert!(text.contains("c_seconds_count 1\n"));
     }
 }
