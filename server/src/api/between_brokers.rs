@@ -9,10 +9,7 @@ use kafka_protocol::{
     protocol::{Decodable, Encodable, Request},
 };
 
-use super::{
-    context::BrokerServices,
-    forwarded::{ForwardError, answer_forwarded},
-};
+use super::{context::BrokerServices, forward::ForwardError, forwarded::answer_forwarded};
 
 /// What brokers ask each other besides what they forward to the controller.
 pub(super) const ASKED: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];

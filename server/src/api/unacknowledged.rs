@@ -27,9 +27,10 @@ type Key = (u64, i32, i64, i16);
 
 impl Numbered {
     /// `None`: it has no number.
-    pub fn of(topic: impl Hash, partition: i32, batch: &[u8]) -> Option<Self> {
-        let is_numbered = |header: &BatchHeader| header.has_producer_id() && header.base_sequence >= 0;
-        let header = BatchHeader::parse(batch).ok().filter(is_numbered)?;
+    pub fn of(topic: impl Hash, partition: i32, header: &BatchHeader) -> Option<Self> {
+        if !header.has_producer_id() || header.base_sequence < 0 {
+            return None;
+        }
         let mut hasher = DefaultHasher::new();
         topic.hash(&mut hasher);
         let key = (hasher.finish(), partition, header.producer_id, header.producer_epoch);
@@ -77,7 +78,7 @@ mod tests {
     fn sent(partition: i32, sequence: i32) -> Numbered {
         let mut builder = BatchBuilder::new().producer(7, 0, sequence);
         builder.append_plain(0, None, Some(b"value"));
-        Numbered::of("topic", partition, &builder.build().unwrap()).unwrap()
+        Numbered::of("topic", partition, &BatchHeader::parse(&builder.build().unwrap()).unwrap()).unwrap()
     }
 
     #[test]

@@ -62,7 +62,8 @@ impl Registry {
     fn add(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)], metric: Metric) -> Metric {
         let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), escaped(value))).collect();
         let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let family = families.entry(name).or_insert(Family { help, kind: metric.metric_type(), series: BTreeMap::new() });
+        let family =
+            families.entry(name).or_insert(Family { help, kind: metric.metric_type(), series: BTreeMap::new() });
         family.series.entry(labels).or_insert(metric).clone()
     }
 

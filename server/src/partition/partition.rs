@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock, atomic::AtomicUsize};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use tidemark_record::BatchHeader;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -123,9 +124,19 @@ impl Partition {
     /// # Errors
     /// See [`AppendError`]; nothing was written.
     pub fn append(&self, batch: &Bytes, options: &AppendOptions) -> Result<Append, AppendError> {
+        self.append_parsed(batch, None, options)
+    }
+
+    /// Like [`Self::append`]. A caller that has already parsed the header of `batch` passes it in `header`.
+    pub(crate) fn append_parsed(
+        &self,
+        batch: &Bytes,
+        header: Option<BatchHeader>,
+        options: &AppendOptions,
+    ) -> Result<Append, AppendError> {
         let settings = self.settings.load();
         let now_ms = self.clock.wall_ms();
-        let validated = validate(batch, &settings, options, now_ms)?;
+        let validated = validate(batch, header, &settings, options, now_ms)?;
         if !self.role().leads() {
             return Err(AppendError::NotLeader);
         }

@@ -56,12 +56,13 @@ pub(super) const PACKED_RECORDS_MAX: i64 = (INFLATED_BYTES_MAX / RECORD_BYTES_MI
 /// The first rule that is broken; nothing was written.
 pub(super) fn validate(
     bytes: &Bytes,
+    header: Option<BatchHeader>,
     settings: &PartitionSettings,
     options: &AppendOptions,
     now_ms: i64,
 ) -> Result<Validated, AppendError> {
     let bytes = only_batch(bytes, options)?;
-    let header = checked(&bytes, settings, options)?;
+    let header = checked(&bytes, header, settings, options)?;
     if options.origin == AppendOrigin::Coordinator {
         return Ok(Validated { batch: bytes, header, log_append_time_ms: NO_TIMESTAMP });
     }
@@ -108,9 +109,14 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
 }
 
 /// Base offset, size and checksum.
-fn checked(bytes: &Bytes, settings: &PartitionSettings, options: &AppendOptions) -> Result<BatchHeader, AppendError> {
+fn checked(
+    bytes: &Bytes,
+    header: Option<BatchHeader>,
+    settings: &PartitionSettings,
+    options: &AppendOptions,
+) -> Result<BatchHeader, AppendError> {
     let corrupt = |error: batch::BatchError| AppendError::CorruptMessage(error.to_string());
-    let header = BatchHeader::parse(bytes).map_err(corrupt)?;
+    let header = header.map_or_else(|| BatchHeader::parse(bytes), Ok).map_err(corrupt)?;
     let client = options.origin == AppendOrigin::Client;
     if client && header.base_offset != 0 {
         return Err(invalid(format!(
@@ -120,7 +126,9 @@ fn checked(bytes: &Bytes, settings: &PartitionSettings, options: &AppendOptions)
     }
     // a coordinator's own limit may be above the topic's
     too_large(bytes.len(), if client { settings.max_message_bytes } else { BATCH_BYTES_MAX })?;
-    batch::verify(bytes).map_err(corrupt)
+    // `only_batch` has already cut the bytes to the length in the header.
+    let found = batch::checksum(bytes);
+    if found == header.crc { Ok(header) } else { Err(corrupt(batch::BatchError::Crc { stored: header.crc, found })) }
 }
 
 fn too_large(size: usize, max: usize) -> Result<(), AppendError> {

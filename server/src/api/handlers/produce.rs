@@ -78,11 +78,17 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceRequest) -> Handling {
     drop_repeats(&mut request.topic_data);
     let image = context.broker.controller.image();
-    let within = InTransaction::of(context, &image, &request);
+    let headers = parse_headers(&request);
+    let within = InTransaction::of(context, &image, &request, &headers);
     let full_partitions = full_partitions(context, &image, &request);
     let is_open = !matches!(&within, Ok(Some(within)) if !within.is_open());
     if is_open && full_partitions.is_empty() {
-        return append(context, request, within.map(|within| within.map(|within| within.open()).unwrap_or_default()));
+        return append(
+            context,
+            request,
+            &headers,
+            within.map(|within| within.map(|within| within.open()).unwrap_or_default()),
+        );
     }
     let context = context.clone();
     // nothing is read meanwhile: a producer that is faster than the group is slowed down by its own connection
@@ -95,7 +101,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
             Ok(None) => Ok(Verified::default()),
             Err(error) => Err(error),
         };
-        append(&context, request, verified).reply().await
+        append(&context, request, &headers, verified).reply().await
     }))
 }
 
@@ -110,22 +116,37 @@ fn full_partitions(context: &RequestContext, image: &Image, request: &ProduceReq
     full_partitions
 }
 
+/// The header of one partition's batch, or the reason why it cannot be parsed.
+type ParsedHeader = Result<BatchHeader, BatchError>;
+
+/// Parses each batch header once. The result has one entry per partition, in the order of the request.
+fn parse_headers(request: &ProduceRequest) -> Vec<ParsedHeader> {
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    partitions.map(|data| BatchHeader::parse(data.records.as_deref().unwrap_or_default())).collect()
+}
+
 fn wait_of(request: &ProduceRequest) -> Duration {
     Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0).max(DISK_WAIT_MIN_MS))
 }
 
-fn append(context: &RequestContext, request: ProduceRequest, verified: Result<Verified, ResponseError>) -> Handling {
+fn append(
+    context: &RequestContext,
+    request: ProduceRequest,
+    headers: &[ParsedHeader],
+    verified: Result<Verified, ResponseError>,
+) -> Handling {
     let deadline = Instant::now() + wait_of(&request);
     let image = context.broker.controller.image();
     let (verified, refusal) = match verified {
         Ok(verified) => (verified, None),
         Err(error) => (Verified::default(), Some(error)),
     };
-    let options = refusal.map_or_else(|| options_of(&request, context.version), Err);
+    let options = refusal.map_or_else(|| options_of(&request, headers, context.version), Err);
     let silent = matches!(&options, Ok(options) if options.acks == AckLevel::None);
     let answers = Vec::with_capacity(request.topic_data.len());
     let mut work = Work { context, options, verified, answers, waits: Vec::new() };
-    request.topic_data.into_iter().for_each(|topic| work.topic(&image, topic));
+    let mut headers = headers.iter();
+    request.topic_data.into_iter().for_each(|topic| work.topic(&image, topic, &mut headers));
     let Work { answers, waits, .. } = work;
     if silent {
         let partitions = || answers.iter().flat_map(|topic| &topic.partition_responses);
@@ -159,20 +180,19 @@ fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
 }
 
 /// How to append, or why nothing may be.
-fn options_of(request: &ProduceRequest, version: i16) -> Result<AppendOptions, ResponseError> {
+fn options_of(
+    request: &ProduceRequest,
+    headers: &[ParsedHeader],
+    version: i16,
+) -> Result<AppendOptions, ResponseError> {
     let transactional = request.transactional_id.is_some();
-    if !transactional && request.topic_data.iter().any(has_transactional_batch) {
+    if !transactional && headers.iter().flatten().any(|header| header.attributes.is_transactional()) {
         return Err(ResponseError::TransactionalIdAuthorizationFailed);
     }
     let acks = AckLevel::from_acks(request.acks).ok_or(ResponseError::InvalidRequiredAcks)?;
     let zstd_allowed = version >= ZSTD_SINCE;
     let options = AppendOptions { zstd_allowed, transactional, ..AppendOptions::client(acks) };
     Ok(if version >= ADDING_SINCE { options.epoch_bumped() } else { options })
-}
-
-fn has_transactional_batch(topic: &TopicProduceData) -> bool {
-    let batches = topic.partition_data.iter().filter_map(|data| data.records.as_deref());
-    batches.filter_map(|batch| BatchHeader::parse(batch).ok()).any(|header| header.attributes.is_transactional())
 }
 
 /// Where the leaders are that an answer names.
@@ -275,19 +295,19 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    fn topic(&mut self, image: &Image, data: TopicProduceData) {
+    fn topic(&mut self, image: &Image, data: TopicProduceData, headers: &mut std::slice::Iter<'_, ParsedHeader>) {
         let by_id = self.context.version >= TOPIC_IDS_SINCE;
         let topic = topic_of(self.context.version, image, &data);
         let unknown_id = by_id && topic.is_none();
         let named = (data.topic_id, data.name.as_str());
         let mut partitions = Vec::with_capacity(data.partition_data.len());
-        for data in data.partition_data {
-            let (index, batch) = (data.index, self.numbered(named, &data));
+        for (data, header) in data.partition_data.into_iter().zip(headers) {
+            let (index, batch) = (data.index, self.numbered(named, data.index, header));
             let unacknowledged = &self.context.connection.unacknowledged;
             let follows_unacknowledged = batch.is_some_and(|batch| unacknowledged.begin(batch));
             let appended = match unknown_id {
                 true => Err(ResponseError::UnknownTopicId.into()),
-                false => self.append(topic, data, follows_unacknowledged),
+                false => self.append(topic, data, header, follows_unacknowledged),
             };
             partitions.push(match appended {
                 Ok(append) => {
@@ -318,9 +338,9 @@ impl Work<'_> {
     }
 
     /// What its producer calls a batch, if it waits for the answer.
-    fn numbered(&self, topic: (Uuid, &str), data: &PartitionProduceData) -> Option<Numbered> {
+    fn numbered(&self, topic: (Uuid, &str), partition: i32, header: &ParsedHeader) -> Option<Numbered> {
         self.options.as_ref().ok().filter(|options| options.acks != AckLevel::None)?;
-        Numbered::of(topic, data.index, data.records.as_deref()?)
+        Numbered::of(topic, partition, header.as_ref().ok()?)
     }
 
     /// `follows_unacknowledged`: its producer sent others before, which are not acknowledged.
@@ -328,6 +348,7 @@ impl Work<'_> {
         &self,
         topic: Option<&Arc<Topic>>,
         data: PartitionProduceData,
+        header: &ParsedHeader,
         follows_unacknowledged: bool,
     ) -> Result<Append, Failure> {
         let partition = partition_of(&self.context.broker, topic, data.index)?;
@@ -338,13 +359,15 @@ impl Work<'_> {
         }
         check_writable(topic)?;
         let records = data.records.unwrap_or_default();
-        check_one_batch(&records)?;
+        let header = check_one_batch(&records, header)?;
         let mut options = match self.verified.of(topic, data.index)? {
             Some(at) => options.verified(at),
             None => *options,
         };
         options.terms.behind_unacknowledged = follows_unacknowledged;
-        partition.append(&records, &options).map_err(|error| Failure::of_append(error, partition.log_start_offset()))
+        partition
+            .append_parsed(&records, Some(header), &options)
+            .map_err(|error| Failure::of_append(error, partition.log_start_offset()))
     }
 
     /// What this version can tell about a failure.
@@ -383,12 +406,12 @@ fn check_writable(topic: Option<&Arc<Topic>>) -> Result<(), Failure> {
 
 /// As Kafka's `ProduceRequest.validateRecords`: exactly one batch, of magic 2. What it refuses never reaches a log. Bytes
 /// behind it that are no whole batch are not looked at.
-fn check_one_batch(records: &[u8]) -> Result<(), ResponseError> {
-    match BatchHeader::parse(records) {
+fn check_one_batch(records: &[u8], header: &ParsedHeader) -> Result<BatchHeader, ResponseError> {
+    match *header {
         Ok(header) if header.size_in_bytes() <= records.len() => {
             let another = BatchHeader::parse(&records[header.size_in_bytes()..]);
             let whole = another.is_ok_and(|next| header.size_in_bytes() + next.size_in_bytes() <= records.len());
-            if whole { Err(ResponseError::InvalidRecord) } else { Ok(()) }
+            if whole { Err(ResponseError::InvalidRecord) } else { Ok(header) }
         }
         // a magic to come is not a record format at all
         Err(BatchError::Magic(magic)) if !(0..=2).contains(&magic) => Err(ResponseError::CorruptMessage),

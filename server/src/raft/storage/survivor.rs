@@ -102,11 +102,11 @@ impl Storage {
                 replica.flush().map_err(refused)?;
             }
             // all of them are synced at once
-            drop(StorageError::at(self.dir(), group::vote_for_itself(replica, log.epoch))?);
+            drop(StorageError::at(self.dir(), consensus::vote_for_itself(replica, log.epoch))?);
         }
         self.sync()?;
         for (log, replica) in &logs {
-            StorageError::at(self.dir(), group::append_sole(replica, log.epoch, log.batch.as_deref()))?;
+            StorageError::at(self.dir(), consensus::append_sole(replica, log.epoch, log.batch.as_deref()))?;
             if replica.durability() == Durability::WriteCaching {
                 replica.flush().map_err(refused)?;
             }
@@ -119,7 +119,7 @@ fn remains(entry: &Entry) -> Remains {
     let (replica, kept) = (&entry.replica, entry.last.member.as_ref().map(|member| &member.kept));
     let node = replica.node();
     let known = kept.and_then(|kept| kept.committed).map_or(0, |(_, _, offset)| offset);
-    let (high_watermark, voters) = (replica.high_watermark().max(known), group::voters(replica));
+    let (high_watermark, voters) = (replica.high_watermark().max(known), consensus::voters(replica));
     let look = replica.look(|log| {
         let last = log.next_index().checked_sub(1).map(|index| (log.last_leader_epoch(), index));
         Remains {

@@ -109,7 +109,7 @@ fn rounds(replica: &Replica) -> Vec<i64> {
 
 impl Replica {
     /// Appends a batch that is of no transaction.
-    pub(super) fn append(
+    pub(in crate::raft) fn append(
         self: &Arc<Self>,
         batch: &[u8],
         header: &BatchHeader,

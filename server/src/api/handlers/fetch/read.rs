@@ -5,16 +5,16 @@ use std::sync::Arc;
 use kafka_protocol::{error::ResponseError, messages::FetchRequest};
 
 use super::{
-    super::{
+    envelope::{NODE_ENDPOINTS_SINCE, PartitionAnswer},
+    preferred::preferred,
+};
+use crate::{
+    api::{
         context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
         fetch_session::{TopicKey, Wanted},
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
-    envelope::{NODE_ENDPOINTS_SINCE, PartitionAnswer},
-    preferred::preferred,
-};
-use crate::{
     metadata::Image,
     partition::{FetchParams, FetchedRecords, Partition},
 };

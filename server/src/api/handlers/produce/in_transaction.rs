@@ -7,7 +7,7 @@ use kafka_protocol::{error::ResponseError, messages::ProduceRequest};
 use tidemark_record::BatchHeader;
 use uuid::Uuid;
 
-use super::{Failure, topic_of};
+use super::{Failure, ParsedHeader, topic_of};
 use crate::{
     api::{
         context::{BrokerServices, RequestContext},
@@ -57,6 +57,7 @@ impl InTransaction {
         context: &RequestContext,
         image: &Image,
         request: &ProduceRequest,
+        headers: &[ParsedHeader],
     ) -> Result<Option<Self>, ResponseError> {
         let Some(transactional_id) = &request.transactional_id else { return Ok(None) };
         let spoken = Spoken::of(context.version, ABORTABLE_SINCE, ADDING_SINCE);
@@ -64,11 +65,11 @@ impl InTransaction {
             return Ok(None);
         }
         let (mut writes_as, mut partitions) = (None, Vec::new());
+        let mut headers = headers.iter();
         for data in &request.topic_data {
-            for of_partition in &data.partition_data {
-                let header = of_partition.records.as_deref().and_then(|records| BatchHeader::parse(records).ok());
+            for (of_partition, header) in data.partition_data.iter().zip(&mut headers) {
                 let is_within = |header: &BatchHeader| header.attributes.is_transactional() && header.has_producer_id();
-                let Some(header) = header.filter(is_within) else { continue };
+                let Some(header) = header.clone().ok().filter(is_within) else { continue };
                 let producer = ProducerIdentity { id: header.producer_id, epoch: header.producer_epoch };
                 if *writes_as.get_or_insert(producer) != producer {
                     return Err(ResponseError::InvalidProducerIdMapping);
