@@ -31,7 +31,7 @@ fn sources(root: &Path) -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_house_is_in_order() {
+fn the_repository_follows_the_layout_rules() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let files = sources(root);
     assert!(files.len() > 50, "only {} source files found under {}", files.len(), root.display());
@@ -114,8 +114,8 @@ fn each_rule_finds_what_it_forbids() {
         ("server/src/net/x.rs", "//! x\nuse axum::Router;", "`axum` is confined"),
         ("server/src/journal/x.rs", "//! x\nuse tokio::sync::mpsc;", "`tokio` must not be known"),
         ("server/src/log/x.rs", "// x\nfn f() {}", "x.rs:1: the first line must be `//!`"),
-        ("server/src/log/mod.rs", "//! x\nmod a;\npub struct B;", "mod.rs:3: a `mod.rs` is a door"),
-        ("server/src/log/mod.rs", "//! x\n#[derive(Debug)]\nenum B { C }", "mod.rs:3: a `mod.rs` is a door"),
+        ("server/src/log/mod.rs", "//! x\nmod a;\npub struct B;", "mod.rs:3: a `mod.rs` holds only docs"),
+        ("server/src/log/mod.rs", "//! x\n#[derive(Debug)]\nenum B { C }", "mod.rs:3: a `mod.rs` holds only docs"),
         ("server/src/log/util.rs", "//! x", "the name `util` says nothing"),
         ("server/src/common/x.rs", "//! x", "the name `common` says nothing"),
         ("server/src/log/x.rs", "//! x\nmod type_manager {}", "the name `type_manager` says nothing"),

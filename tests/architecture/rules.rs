@@ -2,7 +2,7 @@
 
 use crate::{
     lexer::{self, NamedPath, Token},
-    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, PACKAGES, PRODUCTION_LINES_MAX, ROOMS},
+    tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
 };
 
 /// All that is wrong with one file.
@@ -21,13 +21,13 @@ pub fn judge(path: &str, text: &str) -> Vec<String> {
     }
     names(path, &production, &mut findings);
     if path.ends_with("/mod.rs") {
-        door(path, &production, &mut findings);
+        mod_file(path, &production, &mut findings);
     }
     if !is_test_file(path) {
         let found = lexer::paths(&production);
         third_parties(path, &found, &mut findings);
         packages(path, &found, &mut findings);
-        rooms(path, &found, &mut findings);
+        modules(path, &found, &mut findings);
     }
     findings
 }
@@ -77,21 +77,21 @@ fn resolve(path: &str, found: &NamedPath) -> Option<String> {
     Some(base.iter().chain(rest).copied().collect::<Vec<_>>().join("::"))
 }
 
-fn rooms(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
-    let Some(room) = module_of(path).and_then(|module| module.first().copied()) else { return };
-    let Some((_, allowed)) = ROOMS.iter().find(|(name, _)| *name == room) else {
-        findings.push(format!("{path}: the room `{room}` is not in the table: add its row to tests/architecture/tables.rs, or move the file"));
+fn modules(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
+    let Some(module) = module_of(path).and_then(|module| module.first().copied()) else { return };
+    let Some((_, allowed)) = MODULES.iter().find(|(name, _)| *name == module) else {
+        findings.push(format!("{path}: the module `{module}` is not in the table: add its row to tests/architecture/tables.rs, or move the file"));
         return;
     };
     for named in found {
         let Some(target) = resolve(path, named) else { continue };
-        let known = ROOMS.iter().any(|(name, _)| covers(name, &target));
-        let fine = !known || covers(room, &target) || allowed.iter().any(|prefix| covers(prefix, &target));
+        let known = MODULES.iter().any(|(name, _)| covers(name, &target));
+        let fine = !known || covers(module, &target) || allowed.iter().any(|prefix| covers(prefix, &target));
         if !fine && !excepted(path, &target) {
             let shown =
                 target.split("::").take(if target.starts_with("os::") { 2 } else { 1 }).collect::<Vec<_>>().join("::");
             findings.push(format!(
-                "{path}:{}: `{room}` must not import `{shown}` (`{target}`); it may import {allowed:?}: pass in what it needs, or move the code",
+                "{path}:{}: `{module}` must not import `{shown}` (`{target}`); it may import {allowed:?}: pass in what it needs, or move the code",
                 named.line
             ));
         }
@@ -129,7 +129,7 @@ fn third_parties(path: &str, found: &[NamedPath], findings: &mut Vec<String>) {
         let name = named.segments[0].as_str();
         if let Some((_, homes)) = CONFINED.iter().find(|(party, homes)| *party == name && !within(path, homes)) {
             findings
-                .push(format!("{path}:{}: `{name}` is confined to {homes:?}: ask the room that owns it", named.line));
+                .push(format!("{path}:{}: `{name}` is confined to {homes:?}: ask the module that owns it", named.line));
         }
         if let Some((_, homes)) = BANNED.iter().find(|(party, homes)| *party == name && within(path, homes)) {
             findings.push(format!("{path}:{}: `{name}` must not be known in {homes:?}", named.line));
@@ -142,7 +142,7 @@ fn within(path: &str, homes: &[&str]) -> bool {
 }
 
 /// A `mod.rs` holds `mod x;`, `use …;` and attributes.
-fn door(path: &str, tokens: &[Token], findings: &mut Vec<String>) {
+fn mod_file(path: &str, tokens: &[Token], findings: &mut Vec<String>) {
     let mut at = 0;
     while at < tokens.len() {
         let start = at;
@@ -163,7 +163,7 @@ fn door(path: &str, tokens: &[Token], findings: &mut Vec<String>) {
         if !fine {
             let line = tokens[start].line;
             findings.push(format!(
-                "{path}:{line}: a `mod.rs` is a door (docs, `mod`, `use`): move this item to a file named after it"
+                "{path}:{line}: a `mod.rs` holds only docs, `mod` and `use`: move this item to a file named after it"
             ));
         }
         // a `use` tree has braces before its semicolon

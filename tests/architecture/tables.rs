@@ -1,8 +1,8 @@
-//! The tables: arrows between rooms and packages, confinement of third parties, and the exceptions with their reasons.
+//! The tables: arrows between modules and packages, confinement of third parties, and the exceptions with their reasons.
 
-/// Room of `server/src` → what it may import, as path prefixes. Rooms that hold no row are not allowed at all.
-/// `metrics` may be imported by all: each room declares its own counters.
-pub const ROOMS: &[(&str, &[&str])] = &[
+/// Module of `server/src` → what it may import, as path prefixes. Modules that hold no row are not allowed at all.
+/// `metrics` may be imported by all: each module declares its own counters.
+pub const MODULES: &[(&str, &[&str])] = &[
     ("os", &[]),
     ("metrics", &[]),
     ("tasks", &["metrics"]),
@@ -34,12 +34,12 @@ pub const ROOMS: &[(&str, &[&str])] = &[
         ],
     ),
     ("net", &["os", "api", "auth", "metrics", "tasks"]),
-    ("config", EVERY_ROOM),
-    ("node", EVERY_ROOM),
-    ("lib", EVERY_ROOM),
+    ("config", EVERY_MODULE),
+    ("node", EVERY_MODULE),
+    ("lib", EVERY_MODULE),
 ];
 
-const EVERY_ROOM: &[&str] = &[
+const EVERY_MODULE: &[&str] = &[
     "os",
     "metrics",
     "tasks",
