@@ -3,6 +3,7 @@
 //! Data falls: net → api → partition → raft → log and journal. No arrow goes up; `tests/architecture.rs` holds the table.
 
 pub mod api;
+pub mod auth;
 pub mod config;
 pub mod controller;
 pub mod coordinator;

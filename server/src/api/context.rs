@@ -9,8 +9,8 @@ use super::{
     unacknowledged::Unacknowledged,
 };
 use crate::{
-    controller::Controller, group::GroupCoordinator, metadata::GROUP_VERSION, os::clock::Clock, partition::Partitions,
-    txn::TxnCoordinator,
+    auth::Principal, controller::Controller, group::GroupCoordinator, metadata::GROUP_VERSION, os::clock::Clock,
+    partition::Partitions, txn::TxnCoordinator,
 };
 
 /// The broker's services, shared by all connections.
@@ -96,6 +96,10 @@ pub struct ConnectionInfo {
     pub advertised_port: u16,
     /// Who connected.
     pub peer: IpAddr,
+    /// The client's identity, from its login or certificate.
+    pub principal: Principal,
+    /// Whether the connection uses TLS.
+    pub is_encrypted: bool,
     /// Batches that are not answered, or will come again.
     pub(super) unacknowledged: Unacknowledged,
 }
@@ -103,7 +107,20 @@ pub struct ConnectionInfo {
 impl ConnectionInfo {
     /// A connection that has just come in, by a listener that clients know under this host and port.
     pub fn new(advertised_host: Arc<str>, advertised_port: u16, peer: IpAddr) -> Self {
-        Self { advertised_host, advertised_port, peer, unacknowledged: Unacknowledged::default() }
+        Self {
+            advertised_host,
+            advertised_port,
+            peer,
+            principal: Principal::anonymous(),
+            is_encrypted: false,
+            unacknowledged: Unacknowledged::default(),
+        }
+    }
+
+    /// Sets the identity of the client, which is anonymous by default.
+    #[must_use]
+    pub fn with_principal(self, principal: Principal) -> Self {
+        Self { principal, ..self }
     }
 }
 

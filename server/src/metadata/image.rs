@@ -8,15 +8,21 @@ use std::{
     sync::Arc,
 };
 
+use tidemark_wire::{
+    Secret,
+    scram::{Credential, Mechanism},
+};
 use uuid::Uuid;
 
 use super::{
+    acl_index::AclIndex,
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
     feature::GROUP_VERSION,
     name::metric_name,
     record::MetadataRecord,
+    security::{Security, Users},
     topic::{NO_BROKER, PartitionInfo, Topic},
 };
 
@@ -36,6 +42,7 @@ pub struct Image {
     owner_configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
     /// Those above 0.
     feature_levels: BTreeMap<String, i16>,
+    security: Security,
     next_producer_id: i64,
     partitions: usize,
 }
@@ -84,6 +91,7 @@ impl Image {
                     self.owner_configs.remove(owner);
                 }
             }
+            MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::ProducerIds { next_producer_id } => {
                 self.next_producer_id = self.next_producer_id.max(*next_producer_id);
             }
@@ -287,6 +295,26 @@ impl Image {
     /// Clients' quotas by whom they are for.
     pub fn client_quotas(&self) -> &BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>> {
         &self.client_quotas
+    }
+
+    /// All ACLs.
+    pub fn acls(&self) -> &AclIndex {
+        &self.security.acls
+    }
+
+    /// All users that have a SCRAM credential.
+    pub fn users(&self) -> &Users {
+        &self.security.users
+    }
+
+    /// A user's credential for one SCRAM mechanism.
+    pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<&Credential> {
+        self.security.users.get(user)?.get(&mechanism)
+    }
+
+    /// The key from which fake salts for unknown users are derived. It is written with the first ACL or credential.
+    pub fn login_secret(&self) -> Option<&Secret> {
+        self.security.login_secret.as_ref()
     }
 
     /// The level of a feature that the cluster works at; 0: without it.

@@ -2,6 +2,8 @@
 //!
 //! Not here: where records are stored, who may propose them, and the wire's names for all this.
 
+mod acl;
+mod acl_index;
 mod broker;
 mod client_quota;
 mod config_owner;
@@ -10,10 +12,15 @@ mod fields;
 mod image;
 mod name;
 mod record;
+mod security;
 mod topic;
 pub mod topic_config;
 mod topic_mirror;
 
+pub use acl::{
+    Acl, AclFilter, CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceType, WILDCARD,
+};
+pub use acl_index::{AclIndex, AclsByPrincipal};
 pub use broker::{Broker, Endpoint};
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
@@ -22,6 +29,7 @@ pub use fields::{FieldReader, FieldWriter};
 pub use image::Image;
 pub use name::{NameError, check_topic_name, metric_name};
 pub use record::{MetadataRecord, RecordError};
+pub use security::{SecurityRecord, Users};
 pub use topic::{NO_BROKER, PartitionInfo, Replica, Topic, first_replicas};
 pub use topic_config::TopicSettings;
 pub use topic_mirror::{MirrorState, TopicMirror};

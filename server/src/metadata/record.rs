@@ -10,6 +10,7 @@ use super::{
     broker::Endpoint,
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
+    security::SecurityRecord,
     topic::Replica,
     topic_mirror::TopicMirror,
 };
@@ -171,6 +172,8 @@ pub enum MetadataRecord {
         /// From where, and how that stands.
         mirror: TopicMirror,
     },
+    /// Changes an ACL, a credential or the login secret.
+    Security(SecurityRecord),
 }
 
 #[cfg(test)]

@@ -61,6 +61,7 @@ impl Image {
         let features = self.feature_levels.iter();
         records
             .extend(features.map(|(name, level)| MetadataRecord::FeatureLevel { name: name.clone(), level: *level }));
+        records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
         if self.next_producer_id > 0 {
             records.push(MetadataRecord::ProducerIds { next_producer_id: self.next_producer_id });

@@ -9,6 +9,7 @@ use crate::metadata::{
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
     fields::{FieldReader, FieldWriter},
+    security::{ACL, LOGIN_SECRET, SecurityRecord},
     topic::{Replica, first_replicas},
     topic_mirror::{MirrorState, TopicMirror},
 };
@@ -39,7 +40,7 @@ const CLIENT_QUOTA: u8 = 16;
 const FEATURE_LEVEL: u8 = 17;
 const OWNER_CONFIG: u8 = 18;
 const TOPIC_MIRROR: u8 = 19;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=TOPIC_MIRROR;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=LOGIN_SECRET;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -79,6 +80,7 @@ impl MetadataRecord {
             Self::FeatureLevel { .. } => FEATURE_LEVEL,
             Self::OwnerConfig { .. } => OWNER_CONFIG,
             Self::TopicMirror { .. } => TOPIC_MIRROR,
+            Self::Security(record) => record.kind(),
         }
     }
 
@@ -146,6 +148,7 @@ impl MetadataRecord {
                 out.uuid(topic_id);
                 write_mirror(&mut out, mirror);
             }
+            Self::Security(record) => record.write(&mut out),
             partition => partition.encode_partition(&mut out),
         }
         out.finish()
@@ -236,6 +239,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
             MetadataRecord::OwnerConfig { owner, key: body.text()?, value: body.optional_text()? }
         }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
+        ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },
         _ => MetadataRecord::UnregisterBroker { broker_id: body.int()? },
     })

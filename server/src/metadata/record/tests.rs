@@ -1,13 +1,55 @@
 //! Records as bytes, and the records that image tests are made of.
 
-use proptest::prelude::*;
+use proptest::{prelude::*, sample::select};
+use tidemark_wire::scram::{Credential, Mechanism};
 
 use super::*;
-use crate::metadata::{client_quota::EntityType, topic::first_replicas, topic_mirror::MirrorState};
+use crate::metadata::{
+    Acl, Operation, PatternType, Permission, ResourceType, client_quota::EntityType, topic::first_replicas,
+    topic_mirror::MirrorState,
+};
 
 /// Few brokers, topics and partitions, so that records meet.
 pub(crate) fn any_record() -> impl Strategy<Value = MetadataRecord> {
-    prop_oneof![of_brokers(), of_topics(), of_partitions(), of_quotas(), of_features(), of_owners(), of_mirrors()]
+    prop_oneof![
+        of_brokers(),
+        of_topics(),
+        of_partitions(),
+        of_quotas(),
+        of_features(),
+        of_owners(),
+        of_mirrors(),
+        of_security()
+    ]
+}
+
+fn of_security() -> impl Strategy<Value = MetadataRecord> {
+    let acl = || {
+        (select(PatternType::VALUES), "[ab]", select(Permission::VALUES)).prop_map(
+            |(pattern_type, name, permission)| {
+                let (resource_type, operation) = (ResourceType::Topic, Operation::Read);
+                Acl {
+                    resource_type,
+                    pattern_type,
+                    name,
+                    principal: "User:a".into(),
+                    host: "*".into(),
+                    operation,
+                    permission,
+                }
+            },
+        )
+    };
+    let credential =
+        any::<[u8; 3]>().prop_map(|salt| Credential::from_salted_password(Mechanism::Sha256, b"p", &salt, 4096));
+    let user = ("[ab]", select(Mechanism::ALL.to_vec()), proptest::option::of(credential));
+    prop_oneof![
+        acl().prop_map(SecurityRecord::CreateAcl),
+        acl().prop_map(SecurityRecord::DeleteAcl),
+        user.prop_map(|(user, mechanism, credential)| SecurityRecord::Credential { user, mechanism, credential }),
+        text().prop_map(|secret| SecurityRecord::LoginSecret(secret.into())),
+    ]
+    .prop_map(MetadataRecord::Security)
 }
 
 fn of_quotas() -> impl Strategy<Value = MetadataRecord> {
@@ -134,7 +176,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(kind in 0..20_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
+    fn any_bytes_are_judged_without_a_panic(kind in 0..24_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
         let _ = MetadataRecord::decode(&body);
         for version in 0..2 {
             let _ = MetadataRecord::decode(&[&[kind, version], &body[..]].concat());

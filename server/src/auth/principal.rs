@@ -1,0 +1,54 @@
+//! The identity of a client, as ACLs, quotas and the audit log name it.
+
+use std::{fmt, sync::Arc};
+
+const USER_PREFIX: &str = "User:";
+/// Logins only yield principals of the type `User`, so no client can have this one.
+const BROKER: &str = "Broker:internal";
+
+/// A principal such as `User:alice`. Clones share the text.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Principal(Arc<str>);
+
+impl Principal {
+    /// The principal of a client that neither logged in nor presented a certificate.
+    pub fn anonymous() -> Self {
+        Self::user("ANONYMOUS")
+    }
+
+    /// The principal of the user with this name.
+    pub fn user(name: &str) -> Self {
+        Self(format!("{USER_PREFIX}{name}").into())
+    }
+
+    /// The principal of the brokers themselves. Neither ACLs nor quotas apply to it.
+    pub fn broker() -> Self {
+        Self(BROKER.into())
+    }
+
+    /// Whether this is [`Self::broker`].
+    pub fn is_broker(&self) -> bool {
+        &*self.0 == BROKER
+    }
+
+    /// Reverses [`Self::as_str`]. The text must come from another broker, never from a client.
+    pub fn parse(text: &str) -> Option<Self> {
+        (text == BROKER || text.starts_with(USER_PREFIX)).then(|| Self(text.into()))
+    }
+
+    /// The name without the type, such as `alice`.
+    pub fn name(&self) -> &str {
+        self.0.split_once(':').map_or(&self.0, |(_, name)| name)
+    }
+
+    /// The type and the name, such as `User:alice`.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}

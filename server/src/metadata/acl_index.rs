@@ -1,0 +1,107 @@
+//! All ACLs of a cluster, indexed so that a check needs a few lookups however many ACLs there are.
+//!
+//! The index is part of the image, so a reader never sees half of a change.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use super::acl::{Acl, PatternType, ResourceType, WILDCARD};
+
+/// ACLs grouped by principal.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AclsByPrincipal(BTreeMap<String, BTreeSet<Arc<Acl>>>);
+
+impl AclsByPrincipal {
+    /// The ACLs that name exactly this principal.
+    pub fn of<'a>(&'a self, principal: &str) -> impl Iterator<Item = &'a Acl> + use<'a> {
+        self.0.get(principal).into_iter().flatten().map(|acl| &**acl)
+    }
+
+    fn insert(&mut self, acl: &Arc<Acl>) {
+        self.0.entry(acl.principal.clone()).or_default().insert(acl.clone());
+    }
+
+    fn remove(&mut self, acl: &Acl) {
+        if self.0.get_mut(&acl.principal).is_some_and(|acls| acls.remove(acl) && acls.is_empty()) {
+            self.0.remove(&acl.principal);
+        }
+    }
+}
+
+/// The ACLs of one resource type and one pattern type.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Patterns {
+    by_name: HashMap<String, Arc<AclsByPrincipal>>,
+    /// The number of ACLs for each length of name. Only prefixes of these lengths have to be looked up.
+    name_lengths: BTreeMap<usize, usize>,
+}
+
+/// A set of ACLs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AclIndex {
+    all: BTreeSet<Arc<Acl>>,
+    by_principal: AclsByPrincipal,
+    patterns: BTreeMap<(ResourceType, PatternType), Patterns>,
+}
+
+impl AclIndex {
+    /// Adds an ACL unless it is already present.
+    pub fn insert(&mut self, acl: &Acl) {
+        let acl = Arc::new(acl.clone());
+        if !self.all.insert(acl.clone()) {
+            return;
+        }
+        self.by_principal.insert(&acl);
+        let patterns = self.patterns.entry((acl.resource_type, acl.pattern_type)).or_default();
+        Arc::make_mut(patterns.by_name.entry(acl.name.clone()).or_default()).insert(&acl);
+        *patterns.name_lengths.entry(acl.name.len()).or_default() += 1;
+    }
+
+    /// Removes an ACL if it is present.
+    pub fn remove(&mut self, acl: &Acl) {
+        let key = (acl.resource_type, acl.pattern_type);
+        let (true, Some(patterns)) = (self.all.remove(acl), self.patterns.get_mut(&key)) else { return };
+        self.by_principal.remove(acl);
+        if let Some(acls) = patterns.by_name.get_mut(&acl.name) {
+            Arc::make_mut(acls).remove(acl);
+            if acls.0.is_empty() {
+                patterns.by_name.remove(&acl.name);
+            }
+        }
+        if let Some(count @ 2..) = patterns.name_lengths.remove(&acl.name.len()) {
+            patterns.name_lengths.insert(acl.name.len(), count - 1);
+        }
+        if patterns.by_name.is_empty() {
+            self.patterns.remove(&key);
+        }
+    }
+
+    /// Whether exactly this ACL is present.
+    pub fn contains(&self, acl: &Acl) -> bool {
+        self.all.contains(acl)
+    }
+
+    /// All ACLs, sorted by resource.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Acl> {
+        self.all.iter().map(|acl| &**acl)
+    }
+
+    /// All ACLs, grouped by principal.
+    pub fn by_principal(&self) -> &AclsByPrincipal {
+        &self.by_principal
+    }
+
+    /// The ACLs of each pattern that matches this resource. No item is empty.
+    pub fn covering(&self, resource_type: ResourceType, name: &str) -> impl Iterator<Item = &AclsByPrincipal> {
+        let patterns = |pattern_type| self.patterns.get(&(resource_type, pattern_type)).into_iter();
+        let literal = patterns(PatternType::Literal)
+            .flat_map(move |patterns| [name, WILDCARD].into_iter().filter_map(|name| patterns.by_name.get(name)));
+        let prefixed = patterns(PatternType::Prefixed).flat_map(move |patterns| {
+            let lengths = patterns.name_lengths.range(..=name.len());
+            lengths.filter_map(move |(len, _)| patterns.by_name.get(name.get(..*len)?))
+        });
+        literal.chain(prefixed).map(|acls| &**acls)
+    }
+}
