@@ -1,34 +1,46 @@
-//! What a mirror is told.
+//! The settings of a mirror in exact mode.
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{selection::Selection, totals::Totals};
+use crate::{bandwidth::Bandwidth, metrics::Metrics, selection::Selection, totals::Totals};
 
 /// Settings of a mirror. Start from [`MirrorConfig::new`] and change fields.
 #[derive(Debug, Clone)]
 pub struct MirrorConfig {
-    /// Which topics, and what their copies are called.
+    /// The topics to mirror, and the names of their copies.
     pub selection: Selection,
-    /// How often the source is asked for new topics and partitions. Default 5 s.
+    /// The consumer groups whose offsets are kept for a promotion. The default, `None`, selects all groups.
+    pub groups: Option<Selection>,
+    /// How often the mirror looks for new topics and partitions. Default 5 s.
     pub refresh: Duration,
-    /// Bytes that may be on their way to the target without its acknowledgement. Default 16 MiB; a long line needs its bandwidth times its
-    /// round trip.
+    /// How often the mirror stores changed settings, group offsets and lag at the target. Default 5 s.
+    pub report: Duration,
+    /// The limit on bytes that were sent and not yet acknowledged. Default 16 MiB. To fill a link, it must be at least
+    /// the bandwidth times the round-trip time.
     pub unacknowledged_bytes_max: usize,
+    /// The bandwidth limit. Unlimited by default.
+    pub bandwidth: Bandwidth,
+    /// Where the mirror records its metrics.
+    pub metrics: Metrics,
+    /// The values of the metric labels `source` and `target`. The default is the two cluster ids.
+    pub aliases: Option<(String, String)>,
     /// Where the mirror counts what it does.
     pub totals: Arc<Totals>,
-    /// How often the target is told how far the copies are, while they move. Default 10 s; without news once a minute.
-    pub report: Duration,
 }
 
 impl MirrorConfig {
-    /// Defaults.
+    /// Returns the default settings for a selection of topics.
     pub fn new(selection: Selection) -> Self {
         Self {
             selection,
+            groups: None,
             refresh: Duration::from_secs(5),
+            report: Duration::from_secs(5),
             unacknowledged_bytes_max: 16 << 20,
+            bandwidth: Bandwidth::default(),
+            metrics: Metrics::default(),
+            aliases: None,
             totals: Arc::default(),
-            report: Duration::from_secs(10),
         }
     }
 }

@@ -27,6 +27,7 @@
 //! end, and goes on there.
 
 mod align;
+mod bandwidth;
 mod config;
 mod discovery;
 mod gap;
@@ -34,6 +35,7 @@ mod history;
 mod latest;
 mod links;
 mod marker;
+mod metrics;
 mod mirror;
 mod outcome;
 mod partition;
@@ -49,12 +51,14 @@ mod topic;
 mod totals;
 mod verify;
 
+pub use bandwidth::Bandwidth;
 pub use config::MirrorConfig;
 pub use history::Gap;
+pub use metrics::{FlowMetrics, Metrics, PartitionMetrics};
 pub use promote::{PromoteError, Promotion, promote};
 pub use report::Report;
 pub use run::{MirrorError, run};
-pub use selection::{PatternError, Selection};
+pub use selection::{PatternError, Selection, TopicRule};
 pub use status::{CopyStatus, status};
 pub use store::StoreError;
 pub use totals::Totals;

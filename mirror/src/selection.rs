@@ -1,20 +1,43 @@
 //! Which topics are mirrored, and what their copies are called.
 
+use std::{fmt::Debug, sync::Arc};
+
 use regex::{Regex, RegexBuilder};
 
-/// Memory that a compiled pattern may take.
+/// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
-/// Topics by patterns, and the prefix of their copies' names.
+/// Decides which topics are mirrored and names their copies. The mirror asks again at every refresh.
+pub trait TopicRule: Debug + Send + Sync {
+    /// Returns whether the topic is mirrored.
+    fn contains(&self, topic: &str) -> bool;
+    /// Returns the name of the topic's copy.
+    fn copy_of(&self, topic: &str) -> String;
+}
+
+/// A shared [`TopicRule`].
 #[derive(Debug, Clone)]
-pub struct Selection {
+pub struct Selection(Arc<dyn TopicRule>);
+
+#[derive(Debug)]
+struct PrefixRule {
     pattern: Regex,
     prefix: String,
 }
 
-/// A pattern that is no regular expression.
+impl TopicRule for PrefixRule {
+    fn contains(&self, topic: &str) -> bool {
+        !topic.starts_with("__") && self.pattern.is_match(topic)
+    }
+
+    fn copy_of(&self, topic: &str) -> String {
+        format!("{}{topic}", self.prefix)
+    }
+}
+
+/// A topic pattern that does not compile.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{pattern:?} is no regular expression for topics: {cause}")]
+#[error("the topic pattern {pattern:?} is not a valid regular expression: {cause}")]
 pub struct PatternError {
     /// The pattern.
     pub pattern: String,
@@ -23,15 +46,15 @@ pub struct PatternError {
 }
 
 impl Selection {
-    /// Topics whose whole name fits one of the regular expressions.
+    /// Selects topics whose whole name matches one of the regular expressions and does not start with `__`.
     ///
     /// # Errors
-    /// The first pattern that does not compile.
+    /// Returns the first pattern that does not compile.
     pub fn new<P: AsRef<str>>(patterns: &[P], prefix: &str) -> Result<Self, PatternError> {
         let compiled = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
         let wrong = |pattern: &str, cause: &regex::Error| PatternError {
             pattern: pattern.to_owned(),
-            // its last line says what is wrong, those before it draw the place
+            // The last line has the cause. The lines before it only mark the position.
             cause: cause.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned(),
         };
         for pattern in patterns.iter().map(AsRef::as_ref) {
@@ -40,22 +63,22 @@ impl Selection {
         let each: Vec<String> = patterns.iter().map(|pattern| format!("(?:{})", pattern.as_ref())).collect();
         let all = format!("^(?:{})$", each.join("|"));
         let pattern = compiled(&all).map_err(|cause| wrong(&all, &cause))?;
-        Ok(Self { pattern, prefix: prefix.to_owned() })
+        Ok(Self::custom(Arc::new(PrefixRule { pattern, prefix: prefix.to_owned() })))
     }
 
-    /// Whether a topic is mirrored. A cluster's own topics never are.
+    /// Selects and names topics by the caller's own rule.
+    pub fn custom(rule: Arc<dyn TopicRule>) -> Self {
+        Self(rule)
+    }
+
+    /// Returns whether the topic is mirrored.
     pub fn contains(&self, topic: &str) -> bool {
-        !topic.starts_with("__") && self.pattern.is_match(topic)
+        self.0.contains(topic)
     }
 
-    /// What a topic's copy is called.
+    /// Returns the name of the topic's copy.
     pub fn copy_of(&self, topic: &str) -> String {
-        format!("{}{topic}", self.prefix)
-    }
-
-    /// The topic that a copy would be of, if it is one of these.
-    pub fn source_of<'a>(&self, copy: &'a str) -> Option<&'a str> {
-        copy.strip_prefix(&self.prefix).filter(|topic| self.contains(topic))
+        self.0.copy_of(topic)
     }
 }
 
@@ -74,8 +97,6 @@ mod tests {
         let all = Selection::new(&[".*"], "").unwrap();
         assert!(all.contains("a") && !all.contains("__consumer_offsets"));
         assert_eq!(selection.copy_of("logs"), "plant-7.logs");
-        assert_eq!(selection.source_of("plant-7.logs"), Some("logs"));
-        assert_eq!((selection.source_of("logs"), selection.source_of("plant-7.other")), (None, None));
     }
 
     #[test]

@@ -64,7 +64,7 @@ fn clusters_that_do_not_fit_together_are_named() {
     assert_eq!(mirror.wait(PATIENCE).code(), Some(1));
     assert!(mirror.printed().contains("source and target are the same cluster"), "{}", mirror.printed());
     let wrong = Process::start(command(&["mirror", "run", "--from", &edge, "--to", &edge, "--topics", "a("]));
-    wrong.await_line(PATIENCE, |line| line.contains("no regular expression for topics").then_some(())).unwrap();
+    wrong.await_line(PATIENCE, |line| line.contains("is not a valid regular expression").then_some(())).unwrap();
 }
 
 #[test]
