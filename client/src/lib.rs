@@ -54,6 +54,7 @@
 //! consumer's heartbeats.
 
 pub mod admin;
+mod append;
 mod client;
 mod clock;
 pub mod cluster;
@@ -75,6 +76,7 @@ mod tasks;
 pub mod timestamp;
 
 pub use admin::Admin;
+pub use append::{ConditionalAppend, IdempotentWriter, StampedRecord};
 pub use client::Client;
 pub use config::ClientConfig;
 pub use connector::Connector;

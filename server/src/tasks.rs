@@ -53,6 +53,8 @@ pub enum TaskKind {
     Confirm,
     /// Coordinates consumer groups: their deadlines, their log's leaders, their writes.
     Coordinator,
+    /// Loads a partition's table of idempotency keys, or updates it after one append.
+    Dedup,
     /// Mirrors this broker's topics to another cluster.
     Mirror,
     /// Waits for SIGTERM and Ctrl-C.

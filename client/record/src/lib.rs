@@ -9,6 +9,7 @@
 pub mod batch;
 pub mod builder;
 pub mod compression;
+pub mod dedup;
 pub mod fuzz;
 pub mod inflate;
 pub mod marker;

@@ -6,6 +6,7 @@
 //! mean.
 
 mod answer;
+pub mod append;
 mod call;
 pub mod consumer_protocol;
 pub mod follower_lag;

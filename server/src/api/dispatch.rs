@@ -25,6 +25,7 @@ use kafka_protocol::{
     protocol::{Decodable, Message, Request, StrBytes},
 };
 use tidemark_wire::{
+    append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
     mirror::{AlterMirrorsRequest, DescribeMirrorsRequest, MirrorAppendRequest},
     shape::{self, Shape},
 };
@@ -42,15 +43,16 @@ use super::{
     forwarded::{ToController, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
-        alter_partition_reassignments, alter_replica_log_dirs, api_versions, consumer_group_describe,
-        consumer_group_heartbeat, create_acls, create_partitions, create_topics, delete_acls, delete_groups,
-        delete_records, delete_topics, describe_acls, describe_client_quotas, describe_cluster, describe_configs,
-        describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum,
-        describe_topic_partitions, describe_transactions, describe_user_scram_credentials, elect_leaders, end_txn,
-        fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group, leave_group,
-        list_config_resources, list_groups, list_offsets, list_partition_reassignments, list_transactions, metadata,
-        mirror_append, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter,
-        sync_group, txn_offset_commit, unregister_broker, update_features, write_txn_markers,
+        alter_partition_reassignments, alter_replica_log_dirs, api_versions, conditional_append,
+        consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions, create_topics, delete_acls,
+        delete_groups, delete_records, delete_topics, describe_acls, describe_client_quotas, describe_cluster,
+        describe_configs, describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum,
+        describe_readiness, describe_sequence, describe_topic_partitions, describe_transactions,
+        describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
+        incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
+        list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
+        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, sync_group,
+        txn_offset_commit, unregister_broker, update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -390,6 +392,10 @@ pub(super) static APIS: &[Api] = &[
         within | request | request.timeout_ms
     ),
     api!(DescribeMirrors, describe_mirrors, DescribeMirrorsRequest, &[Access(Describe, Topic)]),
+    api!(ConditionalAppend, conditional_append, ConditionalAppendRequest, &[Access(Write, Topic)]),
+    api!(IdempotentAppend, idempotent_append, IdempotentAppendRequest, &[Access(Write, Topic)]),
+    api!(DescribeSequence, describe_sequence, DescribeSequenceRequest, &[Access(Write, Topic)]),
+    api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest, &[]),
 ];
 
 impl Api {

@@ -35,6 +35,7 @@ mod txn_outside;
 mod txn_partitions;
 mod unacknowledged;
 mod until_led;
+mod writable_partition;
 
 #[cfg(test)]
 pub(crate) mod tests;

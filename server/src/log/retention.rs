@@ -49,6 +49,20 @@ impl Log {
         Ok((start > self.log_start_offset).then_some(start))
     }
 
+    /// Returns an offset below which every record was written before `time_ms`. It uses the modification times of the
+    /// segments, because producers choose the timestamps of their records.
+    pub fn first_offset_written_since(&self, time_ms: i64) -> i64 {
+        let mut offset = self.next_offset;
+        for segment in self.segments.iter().rev() {
+            let modified_ms = segment.file(&*self.disk, &self.dir).ok().and_then(|file| file.modified_ms().ok()?);
+            if modified_ms.is_some_and(|modified_ms| modified_ms < time_ms) {
+                break;
+            }
+            offset = segment.base_offset;
+        }
+        offset.max(self.log_start_offset)
+    }
+
     /// The largest timestamp of the log's newest segment: what a clock is held against before it may expire anything.
     pub fn newest_timestamp(&self) -> i64 {
         self.active().max_timestamp

@@ -16,7 +16,9 @@
 
 mod append;
 mod compaction;
+mod conditional;
 mod damaged;
+mod dedup;
 mod delete_records;
 mod expiry_clock;
 mod fetch;
@@ -42,6 +44,7 @@ mod tests;
 pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Appended, Proposing};
 pub use compaction::CleanerConfig;
 pub use damaged::renew_metadata;
+pub use dedup::Deduplicator;
 pub use delete_records::{DeleteRecordsError, DeletedRecords};
 pub use fetch::{FetchError, FetchParams, Fetched, FetchedRecords, RecordSlice};
 pub use leadership::{Follower, Leadership};

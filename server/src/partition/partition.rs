@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::{
     append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Proposing, appended},
+    dedup::DedupSlot,
     leadership::Looked,
     partitions::PartitionsConfig,
     presence::Presence,
@@ -57,6 +58,7 @@ pub struct Partition {
     /// What the metadata says of it.
     presence: ArcSwap<Presence>,
     pub(super) looked: Looked,
+    pub(super) dedup: DedupSlot,
     pub(super) reassignment: ReassignmentTarget,
     /// Replicas that the metadata gives the partition; `usize::MAX` before it is told.
     pub(super) replication_factor: AtomicUsize,
@@ -95,6 +97,7 @@ impl Partition {
             groups,
             presence: ArcSwap::from_pointee(Presence::Solo),
             looked: Looked::default(),
+            dedup: DedupSlot::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
         }

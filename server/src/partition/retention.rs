@@ -22,6 +22,7 @@ impl Partitions {
         for partition in self.all() {
             partition.retain(now_ms).await;
         }
+        self.trim_dedup_tables();
         self.make_missing();
     }
 }

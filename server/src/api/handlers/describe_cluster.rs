@@ -5,7 +5,7 @@ use kafka_protocol::{
     messages::{DescribeClusterRequest, DescribeClusterResponse, describe_cluster_response::DescribeClusterBroker},
 };
 use tidemark_wire::{
-    mirror,
+    append, mirror,
     shape::{Kind, Shape, field},
 };
 
@@ -67,7 +67,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         .with_brokers(brokers.collect())
         .with_cluster_authorized_operations(operations);
     let answer = match asks_for_mirrors {
-        true => answer.with_unknown_tagged_field(mirror::TAG, mirror::encode(&mirror::VERSIONS).into()),
+        true => answer.with_unknown_tagged_field(
+            mirror::TAG,
+            mirror::encode(&[&mirror::VERSIONS[..], &append::VERSIONS].concat()).into(),
+        ),
         false => answer,
     };
     Handling::ready(&answer, context.version)

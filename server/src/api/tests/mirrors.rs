@@ -111,5 +111,5 @@ async fn only_who_asks_hears_of_these_requests() {
     let asked = DescribeClusterRequest::default().with_endpoint_type(1);
     assert!(client.ask(2, asked.clone()).await.unknown_tagged_fields.is_empty());
     let told = client.ask(2, asked.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
-    assert_eq!(decode(&told[&TAG]), VERSIONS);
+    assert_eq!(decode(&told[&TAG]), [&VERSIONS[..], &tidemark_wire::append::VERSIONS].concat());
 }

@@ -1,0 +1,206 @@
+//! Recognises repeated records in the client, for brokers without IdempotentAppend.
+//!
+//! The table of a partition is read from the log on first use, and afterwards only learns of this writer's records.
+//! Loads and writes run in tasks of their own, so that a caller's timeout never leaves the table behind the log.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tidemark_record::dedup::{Gaps, Position, RECORDS_MAX, STAMP_HEADER, Sequence, Table, Verdict, WINDOW_MS};
+use tokio::{sync::OwnedMutexGuard, time::Instant};
+use uuid::Uuid;
+
+use super::idempotent::{StampedRecord, timed_out};
+use crate::{
+    Client, ClientError, FetchLimits, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
+    admin::OffsetSpec, clock, cluster::Creation, error::Subject, tasks,
+};
+
+/// The number of partitions whose tables are kept. The least recently used one is dropped and read again if needed.
+const PARTITIONS_MAX: usize = 256;
+/// Large enough for the records of one call to form one batch.
+const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// The topic id is part of the key, because a topic can be deleted and created again.
+type PartitionKey = (String, Option<Uuid>, i32);
+
+#[derive(Debug)]
+pub(super) struct Fallback {
+    client: Client,
+    partitions: Mutex<HashMap<PartitionKey, (Arc<PartitionState>, Instant)>>,
+}
+
+#[derive(Debug)]
+struct PartitionState {
+    /// `None` until it is loaded. The lock is held during a write.
+    table: Arc<tokio::sync::Mutex<Option<Table>>>,
+    /// The id of the first record of the running write.
+    writing: Mutex<Option<u128>>,
+    producer: Producer,
+}
+
+impl Fallback {
+    pub(super) fn new(client: Client) -> Self {
+        Self { client, partitions: Mutex::default() }
+    }
+
+    pub(super) async fn append(
+        &self,
+        topic: &str,
+        partition: i32,
+        records: &[StampedRecord],
+        gaps: Gaps,
+    ) -> Result<Vec<Verdict>, ClientError> {
+        let state = self.state(topic, partition).await?;
+        let first_id = records.first().map(|first| first.stamp.id);
+        if records.len() == 1 && *lock(&state.writing) == first_id {
+            return Ok(vec![Verdict::InProgress]);
+        }
+        let mut guard = self.lock_table(&state, topic, partition).await?;
+        let (name, records) = (topic.to_owned(), records.to_vec());
+        let task = tasks::spawn(async move {
+            *lock(&state.writing) = first_id;
+            let verdicts =
+                write(&state.producer, guard.get_or_insert_default(), (&name, partition), records, gaps).await;
+            *lock(&state.writing) = None;
+            if verdicts.as_ref().is_err_and(ProduceError::maybe_written) {
+                *guard = None;
+            }
+            verdicts
+        });
+        task.await.map_err(|_| timed_out(topic))?.map_err(|error| match error {
+            ProduceError::Client(error) => error,
+            ProduceError::Refused { topic, error, .. } => {
+                ClientError::kafka(Subject::Partition(topic, partition), error)
+            }
+            _ => timed_out(topic),
+        })
+    }
+
+    pub(super) async fn last_sequence(
+        &self,
+        topic: &str,
+        partition: i32,
+        id: u128,
+    ) -> Result<Option<Sequence>, ClientError> {
+        let state = self.state(topic, partition).await?;
+        let guard = self.lock_table(&state, topic, partition).await?;
+        Ok(guard.as_ref().and_then(|table| table.last_sequence(id, clock::wall_ms())))
+    }
+
+    async fn state(&self, topic: &str, partition: i32) -> Result<Arc<PartitionState>, ClientError> {
+        let metadata = self.client.cluster().fetch_topic(topic, Creation::Never).await?;
+        let mut partitions = lock(&self.partitions);
+        let (state, used) = partitions.entry((topic.to_owned(), metadata.id, partition)).or_insert_with(|| {
+            let config = ProducerConfig {
+                batch_bytes: BATCH_BYTES_MAX,
+                request_bytes_max: BATCH_BYTES_MAX,
+                buffer_bytes: BATCH_BYTES_MAX,
+                linger: Duration::from_secs(10),
+                in_flight_max: 1,
+                ..ProducerConfig::default()
+            };
+            let producer = Producer::new(self.client.clone(), config);
+            (Arc::new(PartitionState { table: Arc::default(), writing: Mutex::default(), producer }), Instant::now())
+        });
+        *used = Instant::now();
+        let state = Arc::clone(state);
+        if partitions.len() > PARTITIONS_MAX {
+            let idle = partitions.iter().filter(|(_, (state, _))| Arc::strong_count(state) == 1);
+            if let Some(oldest) = idle.min_by_key(|(_, (_, used))| *used).map(|(key, _)| key.clone()) {
+                partitions.remove(&oldest);
+            }
+        }
+        Ok(state)
+    }
+
+    /// Locks the table, and loads it if necessary.
+    async fn lock_table(
+        &self,
+        state: &PartitionState,
+        topic: &str,
+        partition: i32,
+    ) -> Result<OwnedMutexGuard<Option<Table>>, ClientError> {
+        let mut guard = Arc::clone(&state.table).lock_owned().await;
+        if guard.is_some() {
+            return Ok(guard);
+        }
+        let (client, name) = (self.client.clone(), topic.to_owned());
+        let task = tasks::spawn(async move {
+            *guard = Some(load(&client, &name, partition).await?);
+            Ok(guard)
+        });
+        task.await.map_err(|_| timed_out(topic))?
+    }
+}
+
+async fn write(
+    producer: &Producer,
+    table: &mut Table,
+    (topic, partition): (&str, i32),
+    records: Vec<StampedRecord>,
+    gaps: Gaps,
+) -> Result<Vec<Verdict>, ProduceError> {
+    let stamps: Vec<_> = records.iter().map(|stamped| stamped.stamp).collect();
+    let mut verdicts = table.begin(&stamps, gaps, clock::wall_ms());
+    // The table's lock already excludes other requests.
+    stamps.iter().for_each(|stamp| table.finish(stamp));
+    let (mut deliveries, mut failure) = (Vec::new(), None);
+    for (StampedRecord { record, stamp }, verdict) in records.into_iter().zip(&mut verdicts) {
+        if verdict.is_none() && failure.is_none() {
+            let mut encoded = Vec::new();
+            stamp.encode(&mut encoded);
+            let record = ProducerRecord { topic: topic.to_owned(), ..record }.partition(partition);
+            match producer.queue(record.header(STAMP_HEADER, encoded)).await {
+                Ok(delivery) => deliveries.push((stamp, delivery, verdict)),
+                Err(error) => failure = Some(error),
+            }
+        }
+    }
+    producer.flush().await;
+    for (stamp, delivery, verdict) in deliveries {
+        match delivery.await.map(|written| (written.offset, written.timestamp_ms)) {
+            Ok((Some(offset), timestamp_ms)) => {
+                table.insert(&stamp, Position { offset, timestamp_ms });
+                *verdict = Some(Verdict::Written(Position { offset, timestamp_ms }));
+            }
+            // The broker has the record but did not return its offset. The retry reads it from the log.
+            Ok((None, _)) => return Err(ProduceError::Closed),
+            Err(error) if error.maybe_written() => return Err(error),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    failure.map_or_else(|| Ok(verdicts.into_iter().flatten().collect()), Err)
+}
+
+/// Reads the records of the last 24 hours. Kafka can only search by the records' own timestamps, which may be older than
+/// the write, so [`RECORDS_MAX`] records before them are read as well.
+async fn load(client: &Client, topic: &str, partition: i32) -> Result<Table, ClientError> {
+    let now_ms = clock::wall_ms();
+    let end = client.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
+    let recent = client.list_offset(topic, partition, OffsetSpec::Timestamp((now_ms - WINDOW_MS).max(0))).await?.offset;
+    let mut offset = recent.unwrap_or(end).saturating_sub(RECORDS_MAX as i64).max(0);
+    let mut table = Table::default();
+    while offset < end {
+        match client.fetch_once(topic, partition, offset, &FetchLimits::default()).await {
+            Ok(fetched) if fetched.is_empty() && fetched.high_watermark < end => return Err(timed_out(topic)),
+            // Compaction has removed the rest.
+            Ok(fetched) if fetched.is_empty() => break,
+            Ok(fetched) => {
+                fetched.batches().iter().for_each(|batch| table.insert_batch(&batch.header, &batch.bytes, now_ms));
+                offset = fetched.next_offset;
+            }
+            Err(ReadError::OffsetOutOfRange { earliest, .. }) if earliest > offset => offset = earliest,
+            Err(ReadError::Client(error)) => return Err(error),
+            Err(error) => return Err(ClientError::Invalid(error.to_string())),
+        }
+    }
+    Ok(table)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

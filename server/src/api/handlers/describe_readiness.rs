@@ -1,0 +1,41 @@
+//! DescribeReadiness, one of Tidemark's own requests: reports whether writes would succeed. The bridge's `/ready` uses it.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    append::{DescribeReadinessRequest, DescribeReadinessResponse},
+    shape::Shape,
+};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        internal_topic::is_internal,
+        reply::Handling,
+        topic::describe,
+    },
+    partition::AckLevel,
+};
+
+pub(in crate::api) static REQUEST: Shape = DescribeReadinessRequest::SHAPE;
+
+pub(in crate::api) fn handle(
+    context: &RequestContext,
+    DescribeReadinessRequest { acks }: DescribeReadinessRequest,
+) -> Handling {
+    let error_code = check(context, acks).map_or_else(|error| error.code(), |()| NONE);
+    Handling::ready(&DescribeReadinessResponse { error_code }, context.version)
+}
+
+fn check(context: &RequestContext, acks: i16) -> Result<(), ResponseError> {
+    let acks = AckLevel::from_acks(acks).ok_or(ResponseError::InvalidRequiredAcks)?;
+    // The client may lack the permission to see these topics in its own metadata.
+    let image = context.broker.controller.image();
+    for topic in image.topics().filter(|topic| !is_internal(&topic.name)) {
+        let mut partitions = (0..).zip(topic.partitions.iter());
+        if partitions.any(|(index, info)| describe(&context.broker, &image, (topic.id, index), info).leader.is_none()) {
+            return Err(ResponseError::LeaderNotAvailable);
+        }
+    }
+    context.broker.partitions.check_writable(acks).map_err(|error| error.response_error())
+}

@@ -1,0 +1,65 @@
+//! IdempotentAppend, one of Tidemark's own requests: appends the records that the partition does not have yet.
+//! `partition::dedup` makes the decision.
+
+use futures_util::FutureExt;
+use kafka_protocol::error::ResponseError;
+use tidemark_record::{BatchHeader, dedup::Gaps};
+use tidemark_wire::{
+    append::{IdempotentAppendRequest, IdempotentAppendResponse, RECORDS_MAX},
+    shape::Shape,
+};
+use tokio::time::timeout;
+
+use crate::{
+    api::{
+        context::RequestContext,
+        reply::{Handling, Reply},
+        writable_partition::{self, COMMIT_TIMEOUT, Rejection},
+    },
+    partition::Deduplicator,
+};
+
+pub(in crate::api) static REQUEST: Shape = IdempotentAppendRequest::SHAPE;
+
+/// Appends at once if the table is loaded and the partition has capacity. Otherwise the connection waits for both.
+pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppendRequest) -> Handling {
+    let version = context.version;
+    let partition = match writable_partition::find(context, &request.topic, request.partition) {
+        Ok(partition) => partition,
+        Err(rejection) => return Handling::ready(&rejected(rejection), version),
+    };
+    if BatchHeader::parse(&request.records).is_ok_and(|header| header.records_count > RECORDS_MAX as i32) {
+        return Handling::ready(&rejected(ResponseError::RecordListTooLarge.into()), version);
+    }
+    let mut ready = Box::pin(async move {
+        timeout(COMMIT_TIMEOUT, partition.wait_for_capacity()).await.map_err(|_| ResponseError::RequestTimedOut)?;
+        writable_partition::deduplicator(partition).await
+    });
+    match ready.as_mut().now_or_never() {
+        Some(deduplicator) => append(deduplicator, &request, version),
+        None => Handling::Exclusive(Box::pin(async move { append(ready.await, &request, version).reply().await })),
+    }
+}
+
+fn append(deduplicator: Result<Deduplicator, Rejection>, request: &IdempotentAppendRequest, version: i16) -> Handling {
+    let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
+    let committed = match deduplicator.and_then(|deduplicator| Ok(deduplicator.append(&request.records, gaps)?)) {
+        Ok(committed) => committed,
+        Err(rejection) => return Handling::ready(&rejected(rejection), version),
+    };
+    Handling::Pipelined(Box::pin(async move {
+        let response = match timeout(COMMIT_TIMEOUT, committed).await {
+            Ok(Ok(verdicts)) => IdempotentAppendResponse {
+                verdicts: verdicts.into_iter().map(Into::into).collect(),
+                ..Default::default()
+            },
+            Ok(Err(error)) => rejected(error.into()),
+            Err(_) => rejected(ResponseError::RequestTimedOut.into()),
+        };
+        Reply::encode(&response, version)
+    }))
+}
+
+fn rejected(Rejection { error_code, error_message }: Rejection) -> IdempotentAppendResponse {
+    IdempotentAppendResponse { error_code, error_message, verdicts: Vec::new() }
+}
