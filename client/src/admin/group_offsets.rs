@@ -46,6 +46,13 @@ pub struct CommittedOffset {
     pub metadata: String,
 }
 
+impl CommittedOffset {
+    /// Creates an offset without a leader epoch and without metadata.
+    pub fn new(topic: impl Into<String>, partition: i32, offset: i64) -> Self {
+        Self { topic: topic.into(), partition, offset, leader_epoch: None, metadata: String::new() }
+    }
+}
+
 /// Who commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Committer {
@@ -56,7 +63,7 @@ pub(crate) struct Committer {
 
 impl Committer {
     /// Somebody who is no member.
-    const OUTSIDE: Self = Self { generation: -1, member_id: String::new(), instance_id: None };
+    pub(crate) const OUTSIDE: Self = Self { generation: -1, member_id: String::new(), instance_id: None };
 }
 
 impl Admin {
@@ -77,7 +84,9 @@ impl Admin {
         group: &str,
         offsets: &[(&str, i32, i64)],
     ) -> Result<PartitionOutcomes<()>, ClientError> {
-        commit_offsets(&Coordinator::of_group(self.cluster(), group), group, &Committer::OUTSIDE, offsets).await
+        let offsets: Vec<_> =
+            offsets.iter().map(|&(topic, partition, offset)| CommittedOffset::new(topic, partition, offset)).collect();
+        commit_offsets(&Coordinator::of_group(self.cluster(), group), group, &Committer::OUTSIDE, &offsets).await
     }
 
     /// Takes back what a group committed of partitions. Its members, if it has any, must not read their topics.
@@ -138,16 +147,17 @@ pub(crate) async fn commit_offsets(
     coordinator: &Coordinator,
     group: &str,
     who: &Committer,
-    offsets: &[(&str, i32, i64)],
+    offsets: &[CommittedOffset],
 ) -> Result<PartitionOutcomes<()>, ClientError> {
     let build = |_| {
-        let topics = by_topic(offsets.iter().map(|(topic, partition, offset)| (*topic, (*partition, *offset))));
+        let topics = by_topic(offsets.iter().map(|offset| (offset.topic.as_str(), offset)));
         let topics = topics.into_iter().map(|(topic, partitions)| {
-            let partitions = partitions.into_iter().map(|(partition, offset)| {
+            let partitions = partitions.into_iter().map(|offset| {
                 OffsetCommitRequestPartition::default()
-                    .with_partition_index(partition)
-                    .with_committed_offset(offset)
-                    .with_committed_metadata(Some(StrBytes::new()))
+                    .with_partition_index(offset.partition)
+                    .with_committed_offset(offset.offset)
+                    .with_committed_leader_epoch(offset.leader_epoch.unwrap_or(-1))
+                    .with_committed_metadata(Some(text(&offset.metadata)))
             });
             OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())
         });
@@ -166,7 +176,7 @@ pub(crate) async fn commit_offsets(
         });
         unless_moving(topics.collect())
     });
-    Ok(in_order(offsets.iter().map(|(topic, partition, _)| (*topic, *partition)), &answers.await?))
+    Ok(in_order(offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition)), &answers.await?))
 }
 
 /// Error codes by topic and partition.

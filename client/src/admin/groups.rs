@@ -2,8 +2,8 @@
 //! offsets that they committed.
 
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest,
-    ListGroupsResponse, consumer_group_describe_response as consumers,
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
+    ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumers,
     describe_groups_response::{DescribedGroup, DescribedGroupMember},
 };
 
@@ -73,6 +73,21 @@ pub struct GroupMember {
 }
 
 impl Admin {
+    /// Returns the node id of a group's coordinator, once that broker has confirmed that this client may read the group.
+    /// The group need not exist, and the call does not create it.
+    ///
+    /// # Errors
+    /// GROUP_AUTHORIZATION_FAILED (30), or an error that any request can have.
+    pub async fn group_coordinator(&self, group: &str) -> Result<i32, ClientError> {
+        // A heartbeat without a member id needs the same permission as a join, and changes nothing.
+        let build = |_| HeartbeatRequest::default().with_group_id(group_id(group)).with_generation_id(-1);
+        self.of_group(group, Again::Always, build, |node_id, response| match response.error_code {
+            KafkaError::UNKNOWN_MEMBER_ID | KafkaError::GROUP_ID_NOT_FOUND => Ok(node_id),
+            code => outcome(code, None, node_id),
+        })
+        .await
+    }
+
     /// Every group of the cluster, in the order of their names. All brokers are asked, and one that cannot be is an error.
     ///
     /// # Errors

@@ -1,7 +1,8 @@
 //! What the user of a group's member holds: polls, commits, closes. Not here: the group (`member`).
 
-use std::{sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -11,12 +12,13 @@ use tokio::{
 use super::{
     ConsumerConfig, beginning,
     fetching::Fetching,
+    manual,
     member::Member,
     standing::{Assignment, Attendant, Standing},
 };
 use crate::{
     Client, ClientError, ConsumeError, Fetched, KafkaError,
-    admin::{Committer, commit_offsets},
+    admin::{CommittedOffset, Committer, commit_offsets},
     coordinator::Coordinator,
     error::Subject,
     retry::after,
@@ -66,6 +68,24 @@ impl Consumer {
         topics: impl IntoIterator<Item = T>,
         config: ConsumerConfig,
     ) -> Self {
+        let topics = topics.into_iter().map(Into::into).collect();
+        Self::start(client, topics, config, |member| tasks::spawn(member.run()))
+    }
+
+    /// Reads the given partitions from the group's committed offsets, without joining the group. The coordinator accepts
+    /// the commits of such a consumer only while the group has no members.
+    pub fn assign(client: Client, mut partitions: Vec<(String, i32)>, config: ConsumerConfig) -> Self {
+        partitions.sort();
+        partitions.dedup();
+        Self::start(client, Vec::new(), config, |member| tasks::spawn(manual::run(member, partitions)))
+    }
+
+    fn start(
+        client: Client,
+        topics: Vec<String>,
+        config: ConsumerConfig,
+        spawn: impl FnOnce(Member) -> JoinHandle<()>,
+    ) -> Self {
         let config = Arc::new(config);
         let coordinator = Arc::new(Coordinator::of_group(client.cluster(), &config.group));
         let (joining, standing) = watch::channel(Standing::Joining);
@@ -74,13 +94,13 @@ impl Consumer {
             client: client.clone(),
             coordinator: Arc::clone(&coordinator),
             config: Arc::clone(&config),
-            topics: topics.into_iter().map(Into::into).collect(),
+            topics,
             member_id: String::new(),
             standing: joining,
             attention,
         };
         let fetching = Fetching::new(client.clone(), config.limits.clone(), config.offset_reset);
-        let member = tasks::spawn(member.run());
+        let member = spawn(member);
         let (reads, commit_at, owes, lost) = (None, Instant::now(), false, false);
         Self { client, config, coordinator, standing, attendant, member, reads, fetching, commit_at, owes, lost }
     }
@@ -96,11 +116,7 @@ impl Consumer {
         let deadline = after(wait_max);
         loop {
             self.follow_group().await?;
-            let commit_at = if self.config.commit_interval.is_some() { self.commit_at } else { after(Duration::MAX) };
-            if Instant::now() >= commit_at {
-                // an error: the next one says it all again
-                let _ = timeout(COMMIT_WAIT_MAX, self.commit_by_itself()).await;
-            }
+            let commit_at = self.commit_if_due().await;
             tokio::select! {
                 biased;
                 Ok(()) = self.standing.changed() => {}
@@ -113,6 +129,75 @@ impl Consumer {
                 () = sleep_until(commit_at) => {}
             }
         }
+    }
+
+    /// Returns more records if they have already arrived. Unlike [`Self::poll`], it never waits, commits or gives up
+    /// partitions, so the caller can collect several results before it processes them.
+    ///
+    /// # Errors
+    /// The records cannot be read. The position stays.
+    pub fn poll_buffered(&mut self) -> Result<Option<Fetched>, ConsumeError> {
+        let fetched = self.fetching.next().now_or_never().transpose()?;
+        self.owes |= fetched.is_some();
+        Ok(fetched)
+    }
+
+    /// Takes back the records of the last poll from `offset` on. They are not committed, and the next poll returns them.
+    pub fn put_back(&mut self, fetched: Fetched, offset: i64) {
+        self.fetching.put_back(fetched, offset);
+    }
+
+    /// Waits until the consumer has an assignment, which may be empty. The future can be dropped at any time.
+    ///
+    /// # Errors
+    /// The group has rejected the consumer.
+    pub async fn wait_for_assignment(&mut self) -> Result<(), ConsumeError> {
+        let _polling = self.attendant.poll();
+        while self.reads.is_none() {
+            self.follow_group().await?;
+            if self.reads.is_none() && self.standing.changed().await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes part in rebalances and commits automatically, like a poll that returns no records, until the future is
+    /// dropped. Call it only when all polled records have been processed. The next poll reports any error.
+    pub async fn idle(&mut self) {
+        while self.follow_group().await.is_ok() {
+            let commit_at = self.commit_if_due().await;
+            tokio::select! {
+                Ok(()) = self.standing.changed() => {}
+                () = sleep_until(commit_at) => {}
+            }
+        }
+        pending().await
+    }
+
+    /// Whether the group has rejected the consumer, so that every further poll fails.
+    pub fn has_failed(&self) -> bool {
+        matches!(*self.standing.borrow(), Standing::Failed(_))
+    }
+
+    /// Fetches and commits through another client of the same cluster, for example one with a renewed token. The
+    /// group membership stays with the first client, so there is no rebalance.
+    pub fn switch_client(&mut self, client: Client) {
+        self.coordinator = Arc::new(Coordinator::of_group(client.cluster(), &self.config.group));
+        self.fetching.switch_client(client.clone());
+        self.client = client;
+    }
+
+    /// Commits if the commit interval has passed, and returns the time of the next automatic commit.
+    async fn commit_if_due(&mut self) -> Instant {
+        if self.config.commit_interval.is_none() {
+            return after(Duration::MAX);
+        }
+        if Instant::now() >= self.commit_at {
+            // After a timeout, the next commit includes these offsets.
+            let _ = timeout(COMMIT_WAIT_MAX, self.commit_by_itself()).await;
+        }
+        self.commit_at
     }
 
     /// Reads what the member reads.
@@ -161,22 +246,34 @@ impl Consumer {
     /// again what was not committed.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         self.commit_at = after(self.config.commit_interval.unwrap_or_default());
-        let Some(reads) = &self.reads else { return Ok(()) };
-        let places = self.fetching.uncommitted();
-        if places.is_empty() {
-            return Ok(());
-        }
+        let places = self.fetching.uncommitted().into_iter();
         let offsets: Vec<_> =
-            places.iter().map(|(topic, partition, offset)| (topic.as_str(), *partition, *offset)).collect();
-        let outcomes = commit_offsets(&self.coordinator, &self.config.group, &reads.who, &offsets).await?;
+            places.map(|(topic, partition, offset)| CommittedOffset::new(topic, partition, offset)).collect();
+        if !offsets.is_empty() {
+            self.commit_offsets(&offsets).await?;
+            self.owes = false;
+        }
+        Ok(())
+    }
+
+    /// Commits the given offsets. The consumer's positions do not change.
+    ///
+    /// # Errors
+    /// Those of [`Self::commit`], and REBALANCE_IN_PROGRESS (27) while the consumer has no assignment.
+    pub async fn commit_offsets(&mut self, offsets: &[CommittedOffset]) -> Result<(), ClientError> {
+        let group = &self.config.group;
+        let Some(reads) = &self.reads else {
+            let error = KafkaError::new(KafkaError::REBALANCE_IN_PROGRESS);
+            return Err(ClientError::kafka(Subject::Named(format!("group {group}")), error));
+        };
+        let outcomes = commit_offsets(&self.coordinator, group, &reads.who, offsets).await?;
         let mut committed = Ok(());
-        for ((topic, partition, offset), (_, _, outcome)) in offsets.into_iter().zip(outcomes) {
+        for (offset, (_, _, outcome)) in offsets.iter().zip(outcomes) {
             match outcome {
-                Ok(()) => self.fetching.committed(topic, partition, offset),
+                Ok(()) => self.fetching.committed(&offset.topic, offset.partition, offset.offset),
                 Err(error) => committed = Err(error),
             }
         }
-        self.owes &= committed.is_err();
         committed
     }
 
@@ -228,9 +325,14 @@ impl Consumer {
     /// As [`Self::commit`]; it has left all the same.
     pub async fn close(mut self) -> Result<(), ClientError> {
         let committed = if self.config.commit_interval.is_some() { self.commit().await } else { Ok(()) };
+        self.leave().await;
+        committed
+    }
+
+    /// Leaves the group without committing.
+    pub async fn leave(self) {
         drop(self.attendant);
         // the task's own panic is all that can fail here
         let _ = self.member.await;
-        committed
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct Fetching {
     partitions: Vec<Progress>,
     asked: FuturesUnordered<BoxFuture<'static, Vec<Answer>>>,
     ready: VecDeque<Answer>,
+    /// Records that the user has put back. They are returned before any others.
+    unread: Option<Fetched>,
 }
 
 #[derive(Debug)]
@@ -56,13 +58,12 @@ struct Answer {
 impl Fetching {
     pub(super) fn new(client: Client, limits: FetchLimits, reset: OffsetReset) -> Self {
         let (partitions, asked, ready) = (Vec::new(), FuturesUnordered::new(), VecDeque::new());
-        Self { client, limits, reset, partitions, asked, ready }
+        Self { client, limits, reset, partitions, asked, ready, unread: None }
     }
 
     /// Reads these from now on, and nothing else. What was fetched and not given is forgotten.
     pub(super) fn assign(&mut self, places: &[Beginning]) {
-        self.asked.clear();
-        self.ready.clear();
+        self.discard_fetches();
         let progress = |place: &Beginning| Progress {
             topic: place.topic.clone(),
             partition: place.partition,
@@ -92,17 +93,43 @@ impl Fetching {
 
     /// Goes on elsewhere in a partition; nothing if it is not read here.
     pub(super) fn seek(&mut self, topic: &str, partition: i32, offset: i64) {
-        // records that wait are of the old place
-        let waiting = self.ready.iter().position(|answer| answer.topic == topic && answer.partition == partition);
-        let forgotten = waiting.and_then(|at| self.ready.remove(at)).is_some();
         if let Some(progress) = self.find(topic, partition) {
             progress.position = offset;
-            progress.busy &= !forgotten;
+            // A fetch that waits at the old position would delay the first fetch at the new one.
+            self.discard_fetches();
         }
+    }
+
+    /// Moves the position back to `offset`, and keeps the records from there on for the next call of `next`.
+    pub(super) fn put_back(&mut self, mut fetched: Fetched, offset: i64) {
+        fetched.skip_to(offset);
+        if let Some(progress) = self.find(&fetched.topic, fetched.partition) {
+            progress.position = fetched.offset;
+            self.unread = Some(fetched).filter(|fetched| !fetched.batches().is_empty());
+        }
+    }
+
+    pub(super) fn switch_client(&mut self, client: Client) {
+        self.client = client;
+        self.discard_fetches();
+    }
+
+    /// Cancels the fetches in flight and drops the records that were not returned yet. Positions do not change.
+    fn discard_fetches(&mut self) {
+        self.asked.clear();
+        self.ready.clear();
+        self.unread = None;
+        self.partitions.iter_mut().for_each(|progress| progress.busy = false);
     }
 
     /// The next records of any partition; without partitions, never. Dropping the future loses nothing.
     pub(super) async fn next(&mut self) -> Result<Fetched, ReadError> {
+        if let Some(fetched) = self.unread.take()
+            && let Some(progress) = self.find(&fetched.topic, fetched.partition)
+        {
+            progress.position = fetched.next_offset;
+            return Ok(fetched);
+        }
         loop {
             if let Some(answer) = self.ready.pop_front() {
                 let Some(fetched) = self.take(answer) else { continue };

@@ -18,6 +18,7 @@ mod config;
 mod consumer;
 mod fetching;
 mod join;
+mod manual;
 mod member;
 mod standing;
 

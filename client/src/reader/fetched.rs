@@ -84,6 +84,12 @@ impl Fetched {
         self.next_offset == self.offset
     }
 
+    /// Removes the records below `offset`.
+    pub(crate) fn skip_to(&mut self, offset: i64) {
+        self.offset = offset.clamp(self.offset, self.next_offset);
+        self.batches.retain(|batch| batch.header.last_offset() >= offset);
+    }
+
     fn decoded(&self, batch: &Batch) -> Vec<Result<Record, ReadError>> {
         match decode(batch, self.offset, self.inflated_bytes_max) {
             Ok(records) => records.into_iter().map(Ok).collect(),
