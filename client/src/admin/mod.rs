@@ -15,6 +15,7 @@ mod offsets;
 mod quorum;
 mod reassignments;
 mod share_groups;
+mod topic_deletion;
 mod topics;
 mod transactions;
 
