@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemark_client::{Client, Producer, ProducerConfig};
 use tokio::sync::watch;
 
-use crate::{BridgeConfig, MetricsPage, body::BodyRoom, metrics::Counters, room::Room};
+use crate::{BridgeConfig, MetricsPage, body::BodyRoom, durable::StreamCache, metrics::Counters, room::Room};
 
 /// What a request carries beside its value: key, headers and the batch's own bytes.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
@@ -27,6 +27,7 @@ pub(crate) struct Shared {
     pub(crate) bodies: BodyRoom,
     pub(crate) answers: Room,
     pub(crate) counters: Counters,
+    pub(crate) durable_streams: StreamCache,
     pub(crate) metrics_page: MetricsPage,
     /// Turns true when the bridge is to stop: nobody waits for records any more.
     pub(crate) stopping: watch::Receiver<bool>,
@@ -44,6 +45,7 @@ impl Bridge {
             bodies: BodyRoom::new(config.body_bytes_max, config.bodies_bytes_max),
             config,
             counters: Counters::default(),
+            durable_streams: StreamCache::default(),
             metrics_page,
             stopping,
         };

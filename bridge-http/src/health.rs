@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Extension, Json,
     extract::State,
-    http::{HeaderMap, HeaderValue, Method, header::CONTENT_TYPE},
+    http::{
+        HeaderMap, HeaderValue, Method,
+        header::{CONTENT_TYPE, VARY},
+    },
     response::IntoResponse,
 };
 use serde_json::{Value, json};
@@ -13,8 +16,9 @@ use tokio::time::timeout;
 
 use crate::{
     bridge::Bridge,
-    coding,
+    coding, console,
     error::{Kind, Problem},
+    preferences,
     proxy::Asked,
     route::Route,
     schema::{any, boolean, object, string, unsigned},
@@ -26,7 +30,8 @@ const READY_IN: Duration = Duration::from_secs(2);
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::new(Method::GET, "/", "getRoot", root)
-            .summary("Returns the name and version of the bridge, and links to its main routes.")
+            .summary("Returns the name and version of the bridge, and links to its main routes. Browsers get a page.")
+            .response(200, "text/html", string())
             .response(200, "application/json", object(&[("name", string()), ("version", string()), ("links", any())])),
         Route::new(Method::GET, "/healthy", "getHealth", healthy)
             .summary("Succeeds while the process is running.")
@@ -40,8 +45,15 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// Name, version, and where to go on.
-pub(crate) async fn root(asked: Option<Extension<Arc<Asked>>>) -> Json<Value> {
+/// Returns the page to browsers, and JSON to all other clients.
+async fn root(asked: Option<Extension<Arc<Asked>>>, headers: HeaderMap) -> impl IntoResponse {
+    let response =
+        if preferences::prefers_html(&headers) { console::page() } else { index(asked.as_ref()).into_response() };
+    ([(VARY, "accept")], response)
+}
+
+/// Returns the name, the version and links to the main routes.
+fn index(asked: Option<&Extension<Arc<Asked>>>) -> Json<Value> {
     let link = |path: &str| format!("{}{path}", asked.as_ref().map_or("", |asked| asked.prefix.as_str()));
     Json(json!({
         "name": "tidemark",

@@ -30,6 +30,29 @@ fn preferences(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
+/// Whether `Accept` ranks HTML above JSON.
+pub(crate) fn prefers_html(headers: &HeaderMap) -> bool {
+    let is_html = |range: &str| {
+        matches!(range, "text/html" | "application/json" | "application/*" | "*/*").then(|| range == "text/html")
+    };
+    best_accepted(headers, is_html).unwrap_or(false)
+}
+
+/// Returns the offer for the media range with the highest quality. Among equals, the first one wins.
+fn best_accepted<T>(headers: &HeaderMap, offer: impl Fn(&str) -> Option<T>) -> Option<T> {
+    let lines = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    let (mut best, mut best_quality) = (None, 0.0);
+    for range in lines.flat_map(|line| line.split(',')) {
+        let mut parts = range.split(';').map(str::trim);
+        let offered = offer(&parts.next().unwrap_or_default().to_ascii_lowercase());
+        let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(1.0, |q| q.parse::<f32>().unwrap_or(0.0));
+        if offered.is_some() && quality > best_quality {
+            (best, best_quality) = (offered, quality);
+        }
+    }
+    best
+}
+
 /// The formats of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -52,26 +75,18 @@ impl Format {
         if !headers.contains_key(ACCEPT) {
             return Ok(Self::Json);
         }
-        let lines = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-        let mut best = None;
-        for range in lines.flat_map(|line| line.split(',')) {
-            let mut parts = range.split(';').map(str::trim);
-            let format = match parts.next().unwrap_or_default().to_ascii_lowercase().as_str() {
+        let best = best_accepted(headers, |range| {
+            Some(match range {
                 "application/json" | "application/*" | "*/*" => Self::Json,
                 "application/x-ndjson" => Self::Lines,
                 "application/octet-stream" => Self::Raw,
                 "text/event-stream" => Self::Events,
-                _ => continue,
-            };
-            let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(Some(1.0), |q| q.parse::<f32>().ok());
-            let quality = quality.unwrap_or(0.0);
-            if quality > 0.0 && best.is_none_or(|(other, _)| quality > other) {
-                best = Some((quality, format));
-            }
-        }
+                _ => return None,
+            })
+        });
         let detail =
             "application/json, application/x-ndjson, application/octet-stream and text/event-stream are served";
-        best.map(|(_, format)| format).ok_or_else(|| Problem::new(Kind::NotAcceptable, detail))
+        best.ok_or_else(|| Problem::new(Kind::NotAcceptable, detail))
     }
 }
 

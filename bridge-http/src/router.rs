@@ -21,6 +21,8 @@ pub(crate) fn table() -> Vec<Route> {
         crate::streams::routes(),
         crate::replay::routes(),
         crate::produce::routes(),
+        crate::durable::routes(),
+        crate::console::routes(),
     ];
     modules.into_iter().flatten().collect()
 }

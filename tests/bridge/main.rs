@@ -9,6 +9,7 @@
 )]
 
 mod clients;
+mod durable_streams;
 mod events;
 mod metrics;
 mod origins;

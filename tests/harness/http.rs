@@ -75,7 +75,7 @@ impl Http {
         for (name, value) in headers {
             request.push_str(&format!("{name}: {value}\r\n"));
         }
-        if method == "POST" {
+        if method == "POST" || !body.is_empty() {
             request.push_str(&format!("Content-Length: {}\r\n", body.len()));
         }
         let bytes = [request.as_bytes(), b"\r\n", body].concat();
@@ -111,6 +111,25 @@ impl Http {
         answer.body.resize(length, 0);
         self.0.read_exact(&mut answer.body).unwrap();
         answer
+    }
+
+    /// Reads the chunked body that follows a response from [`Self::receive`].
+    ///
+    /// # Panics
+    /// If the body is malformed or does not end.
+    pub fn receive_chunks(&mut self) -> Vec<u8> {
+        let mut body = Vec::new();
+        loop {
+            let mut line = String::new();
+            self.0.read_line(&mut line).unwrap();
+            let length = usize::from_str_radix(line.trim(), 16).unwrap();
+            let mut chunk = vec![0; length + 2];
+            self.0.read_exact(&mut chunk).unwrap();
+            if length == 0 {
+                return body;
+            }
+            body.extend_from_slice(&chunk[..length]);
+        }
     }
 
     /// Asks for a path.

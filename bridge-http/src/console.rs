@@ -1,0 +1,41 @@
+//! The page that browsers get at `/`. Its three files in `console/` are compiled into the program as they are.
+
+use axum::{
+    http::{
+        Method,
+        header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+    },
+    response::{IntoResponse, Response},
+};
+
+use crate::route::Route;
+
+/// The browser loads nothing from other hosts, runs no inline script, and lets no other page embed this one.
+const POLICY: &str = "default-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+pub(crate) fn routes() -> Vec<Route> {
+    let script = || async { file("text/javascript; charset=utf-8", include_str!("console/script.js")) };
+    let style = || async { file("text/css; charset=utf-8", include_str!("console/style.css")) };
+    vec![
+        Route::new(Method::GET, "/console/script.js", "getConsoleScript", script)
+            .summary("Returns the script of the page at /.")
+            .status(200, "The script."),
+        Route::new(Method::GET, "/console/style.css", "getConsoleStyle", style)
+            .summary("Returns the style sheet of the page at /.")
+            .status(200, "The style sheet."),
+    ]
+}
+
+pub(crate) fn page() -> Response {
+    file("text/html; charset=utf-8", include_str!("console/index.html"))
+}
+
+fn file(content_type: &'static str, text: &'static str) -> Response {
+    let headers = [
+        (CONTENT_TYPE, content_type),
+        (CACHE_CONTROL, "no-cache"),
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (headers, text).into_response()
+}

@@ -1,0 +1,108 @@
+//! GET with `live=sse`: `data` events carry messages, and a `control` event after each says where to continue.
+
+use std::{convert::Infallible, time::Duration};
+
+use axum::{
+    body::Body,
+    http::{
+        HeaderValue,
+        header::{CACHE_CONTROL, CONTENT_TYPE},
+    },
+    response::{IntoResponse, Response},
+};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use futures_util::stream::unfold;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    chunk::Chunk,
+    content,
+    protocol::{format_offset, next_cursor},
+    read::wait_for_change,
+    stream::Snapshot,
+};
+use crate::{bridge::Bridge, error::Problem, headers::X_ACCEL_BUFFERING};
+
+/// The protocol asks servers to end a response after about a minute. Clients reconnect by themselves.
+const RESPONSE_DURATION: Duration = Duration::from_secs(60);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+const EVENT_BYTES: usize = 32 * 1024;
+
+pub(super) fn follow(bridge: Bridge, stream: Snapshot, offset: i64, cursor: Option<i64>) -> Response {
+    let is_text = content::is_text(&stream.status.settings.content_type);
+    let deadline = Instant::now() + RESPONSE_DURATION;
+    let reader = Reader { bridge, stream, offset, cursor: next_cursor(cursor), is_up_to_date: false };
+    let events = unfold(reader, move |mut reader| async move {
+        if reader.is_up_to_date && reader.stream.status.closed || Instant::now() >= deadline {
+            return None;
+        }
+        let bridge = reader.bridge.clone();
+        // An error ends the response. The client gets its status when it reconnects.
+        let events = tokio::select! {
+            events = reader.next_events() => events.ok()?,
+            () = bridge.stopped() => return None,
+        };
+        Some((Ok::<_, Infallible>(events), reader))
+    });
+    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache"), (X_ACCEL_BUFFERING, "no")];
+    let mut response = (headers, Body::from_stream(events)).into_response();
+    if !is_text {
+        response.headers_mut().insert("stream-sse-data-encoding", HeaderValue::from_static("base64"));
+    }
+    response
+}
+
+struct Reader {
+    bridge: Bridge,
+    stream: Snapshot,
+    offset: i64,
+    cursor: i64,
+    /// Whether the last control event said that the client has everything.
+    is_up_to_date: bool,
+}
+
+impl Reader {
+    async fn next_events(&mut self) -> Result<Bytes, Problem> {
+        if self.is_up_to_date {
+            self.stream = wait_for_change(&self.bridge, &self.stream, KEEP_ALIVE_INTERVAL).await?;
+        }
+        let share = self.bridge.answers.share(EVENT_BYTES).await?;
+        let chunk = Chunk::read(&self.bridge, &self.stream, self.offset, EVENT_BYTES).await?;
+        let status = &self.stream.status;
+        (self.offset, self.is_up_to_date) = (chunk.next_offset, chunk.next_offset >= status.tail());
+        let mut events = String::new();
+        if !chunk.messages.is_empty() {
+            let content_type = &status.settings.content_type;
+            let data = content::join(content_type, &chunk.messages);
+            let text = if content::is_text(content_type) {
+                String::from_utf8_lossy(&data)
+            } else {
+                STANDARD.encode(&data).into()
+            };
+            write_event(&mut events, "data", &text);
+        }
+        let mut control = json!({"streamNextOffset": format_offset(self.offset)});
+        if self.is_up_to_date && status.closed {
+            control["streamClosed"] = true.into();
+        } else {
+            control["streamCursor"] = self.cursor.to_string().into();
+        }
+        if self.is_up_to_date {
+            control["upToDate"] = true.into();
+        }
+        write_event(&mut events, "control", &control.to_string());
+        share.hold(&self.bridge.answers, events.into_bytes())
+    }
+}
+
+/// Gives every line its own `data:` field, so that a message cannot end its event or begin another one.
+fn write_event(events: &mut String, name: &str, text: &str) {
+    events.extend(["event: ", name, "\n"]);
+    for line in text.split("\r\n").flat_map(|part| part.split(['\r', '\n'])) {
+        // Clients remove one space after the colon.
+        events.extend([if line.starts_with(' ') { "data: " } else { "data:" }, line, "\n"]);
+    }
+    events.push('\n');
+}
