@@ -1,7 +1,8 @@
-//! The checkpoint: what a start needs beside the journal's tail. Two files take turns, so that one is always whole.
+//! The checkpoint file, which holds everything that recovery needs besides the tail of the journal. Two files
+//! alternate, so that one is always intact.
 //!
-//! It repeats the newest vote, purge point, epoch and replica list and each log's end, because the journal files that
-//! held them are reused. Not here: deciding what is in it.
+//! It repeats the latest votes, log start offsets, boot epoch, replicas and log ends, because the journal files that
+//! held them are reused. `raft::storage` supplies the contents.
 
 use std::{
     io::{self, IoSlice},
@@ -22,12 +23,12 @@ const MAGIC: [u8; 8] = *b"TIDECKPT";
 const NAMES: [&str; 2] = ["checkpoint-a", "checkpoint-b"];
 const HEAD_LEN: usize = 28;
 
-/// Where one log ends: plain data, whose meaning is the log's.
+/// The position at which a log ends. The journal stores it without interpreting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogEnd {
     /// Base offset of the active segment.
     pub segment_base_offset: i64,
-    /// Bytes of it.
+    /// The size of the active segment.
     pub position: u64,
     /// The next record's offset.
     pub next_offset: i64,
@@ -42,15 +43,16 @@ pub struct LogEnd {
 /// What a checkpoint keeps of a replica that is a member of a Raft group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberCheckpoint {
-    /// What it is called in the group.
+    /// The Raft node id.
     pub node: u64,
-    /// The last frame known committed: Raft index, leader epoch, and the offset behind it.
+    /// The Raft index, leader epoch and next offset of the last frame known to be committed.
     pub committed: Option<(u64, i32, i64)>,
-    /// What it promised may be lost: it must never vote or acknowledge again under this name.
+    /// Votes or acknowledged entries may be lost, so the member must never vote or acknowledge under this id again.
     pub given_up: bool,
-    /// Its log may have lost its end: it must not vote or acknowledge before the others have confirmed that end.
+    /// The log may have lost its tail. The member must not vote or acknowledge until other members have confirmed the
+    /// log.
     pub unconfirmed: bool,
-    /// Who was a member from which frame on: Raft index, leader epoch, and the frame's own words. Those that may still matter.
+    /// The Raft index, leader epoch and payload of each membership that may still be in effect.
     pub memberships: Vec<(u64, i32, Vec<u8>)>,
 }
 
@@ -65,7 +67,7 @@ pub struct ReplicaCheckpoint {
     pub partition: i32,
     /// Its directory's name.
     pub dir: String,
-    /// Its records below this are in the synced segments.
+    /// The replica's journal records below this position are in the synced segments.
     pub captured: Lsn,
     /// Its entries bypass the journal.
     pub unjournaled: bool,
@@ -75,9 +77,9 @@ pub struct ReplicaCheckpoint {
     pub vote: Option<(u64, u64, bool)>,
     /// Where its synced segments end.
     pub end: LogEnd,
-    /// Offset ranges that cannot be served: first, first good behind.
+    /// The offset ranges that cannot be served, with exclusive ends.
     pub quarantined: Vec<(i64, i64)>,
-    /// Of a member of a group.
+    /// The Raft state, unless the replica is solo.
     pub member: Option<MemberCheckpoint>,
 }
 
@@ -96,14 +98,14 @@ pub struct Checkpoint {
     pub replicas: Vec<ReplicaCheckpoint>,
 }
 
-/// What the two files hold.
+/// The result of reading both checkpoint files.
 pub(super) struct Found {
     pub newest: Option<(u64, Checkpoint)>,
-    /// Files that do not check, or cannot be read. Rot: a write that was torn never got the name.
+    /// The corrupt or unreadable files. A torn write cannot cause this, because files are renamed only when complete.
     pub bad: Vec<PathBuf>,
 }
 
-/// Reads both files; the newest whole one wins.
+/// Reads both files and selects the newest intact one.
 pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Result<Found, JournalError> {
     let mut found = Found { newest: None, bad: Vec::new() };
     for name in NAMES {
@@ -137,7 +139,7 @@ pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Result<Found, JournalError>
     Ok(found)
 }
 
-/// Writes the file whose turn it is: synced, renamed, its directory synced. Without room for it there is nothing of it.
+/// Atomically and durably replaces the older checkpoint file. On a full disk, nothing changes.
 pub(super) fn write(
     disk: &SharedDisk,
     dir: &Path,
@@ -148,9 +150,10 @@ pub(super) fn write(
     let temporary = dir.join("checkpoint.tmp");
     let file = unless_full(&temporary, disk.open(&temporary, OpenMode::Create))?;
     let written = file.write_all_at(&[IoSlice::new(&encode(generation, checkpoint))], 0);
-    // some file systems find out at the sync that there is no room; nobody counts on the file yet
+    // Some file systems report a full disk only at the sync. That is harmless here, since nothing depends on the file
+    // yet.
     unless_full(&temporary, written.and_then(|()| file.sync_data())).inspect_err(|_| {
-        // what stays is written over by the next
+        // If this fails, the next checkpoint overwrites the file.
         let _ = disk.remove_file(&temporary);
     })?;
     at(&path, disk.rename(&temporary, &path))?;
@@ -238,7 +241,7 @@ fn decode(bytes: &[u8], path: &Path) -> Result<Option<(u64, Checkpoint)>, Journa
     Ok(decode_body(&mut Reader(body)))
 }
 
-/// Takes numbers off the front of bytes.
+/// Reads integers from the front of a byte slice.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {

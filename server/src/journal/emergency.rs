@@ -1,5 +1,5 @@
-//! A file that only takes room. Once the journal finds none for its next file, this one goes, and what makes room can still be
-//! written: where a log starts, which replicas are deleted. Not here: when it is made and when it goes (`writer`).
+//! A ballast file that reserves disk space. `writer` deletes it when the disk is full, so that the records that free
+//! space (log start offsets and replica deletions) can still be written.
 
 use std::path::Path;
 
@@ -7,12 +7,12 @@ use super::file::fill;
 use crate::os::disk::SharedDisk;
 
 const NAME: &str = "emergency";
-/// As long as so many of the journal's first file.
+/// The size of the file, as a multiple of the first journal file's size.
 const FILES: u64 = 4;
-/// It is made where so many times its bytes are free, or it would take the room that was just made.
+/// The file is created only if this multiple of its size is free, so that it does not use up space that was just freed.
 const FREE_TIMES: u64 = 64;
 
-/// Makes it, if there is none and the disk has room.
+/// Creates the file if it is missing and enough space is free.
 pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
     let path = dir.join(NAME);
     if !disk.exists(&path)
@@ -24,14 +24,14 @@ pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
     }
 }
 
-/// Before a start, which writes, too: gives its room back where there is little.
+/// Deletes the file if space is low, because the startup needs to write too.
 pub(super) fn release_if_needed(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
     if !has_room(disk, dir, first_file_bytes) {
         release(disk, dir);
     }
 }
 
-/// Gives its room back, if there is one.
+/// Deletes the file if it exists.
 pub(super) fn release(disk: &SharedDisk, dir: &Path) {
     let _ = disk.remove_file(&dir.join(NAME));
 }

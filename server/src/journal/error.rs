@@ -1,16 +1,16 @@
-//! What can go wrong with the journal, worded for the operator who must act.
+//! Errors of the journal. The messages tell the operator what to do.
 
 use std::{io, path::PathBuf, sync::Arc};
 
 use crate::os::disk::lacks_descriptors;
 
-/// Why the journal could not be opened or went on no further.
+/// Why the journal could not be opened or written.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The disk refused.
     #[error("journal {path}: {cause}")]
     Io {
-        /// What was being used.
+        /// The file or directory.
         path: PathBuf,
         /// What the machine said.
         cause: io::Error,
@@ -61,8 +61,7 @@ pub enum JournalError {
         /// Bytes that are left.
         len: u64,
     },
-    /// The disk has no room, or the system no file descriptor. Nothing of the record counts as written, and the journal goes
-    /// on.
+    /// Disk space or file descriptors ran out. The record was not written, and the journal remains usable.
     #[error("journal {path}: {cause}; nothing was written")]
     Full {
         /// The file that could not be made.
@@ -76,7 +75,7 @@ pub enum JournalError {
 }
 
 impl JournalError {
-    /// Only a file descriptor was lacking: nothing happened to the file.
+    /// Whether file descriptors ran out, which leaves the file unchanged.
     pub fn lacks_descriptors(&self) -> bool {
         matches!(self, Self::Io { cause, .. } | Self::Full { cause, .. } if lacks_descriptors(cause))
     }

@@ -1,4 +1,4 @@
-//! A journal file: its name and its 64-byte header. Not here: the records behind the header.
+//! The name and the 64-byte header of a journal file. `record` defines the records that follow the header.
 
 use std::{
     cmp::Ordering,
@@ -18,22 +18,22 @@ pub(super) const FILE_HEADER_LEN: u64 = 64;
 pub(super) const FORMAT_VERSION: u32 = 2;
 const MAGIC: [u8; 8] = *b"TIDEJRNL";
 const SUFFIX: &str = ".journal";
-/// Of a file that is being made.
+/// The suffix of a file that is still being created.
 const MAKING: &str = ".new";
 
-/// What a file's header says.
+/// The header of a journal file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FileHeader {
     /// Stream position of its first record.
     pub start: Lsn,
     /// Checksum of the record before its first.
     pub previous: u32,
-    /// Of the process that wrote it.
+    /// The boot epoch of the process that wrote the header.
     pub boot_epoch: u32,
-    /// Bytes of the file, which never change: with fewer it was cut off.
+    /// The size of the file, which never changes. A shorter file has been truncated.
     pub len: u64,
-    /// Of its records' checksums; the same in all files of a journal. It stands there twice: where one is rotten, the other
-    /// still reads the records.
+    /// The salt of the record checksums, which is the same in all files of a journal. It is stored twice, so that the
+    /// records stay readable if one copy is corrupt.
     pub salt: u64,
 }
 
@@ -63,7 +63,7 @@ impl FileHeader {
         out
     }
 
-    /// `Ok(None)`: no whole header.
+    /// Decodes a header. Returns `Ok(None)` if it is not intact.
     pub fn decode(bytes: &[u8; FILE_HEADER_LEN as usize], path: &Path) -> Result<Option<Self>, JournalError> {
         let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
         if bytes[0..8] != MAGIC || word(60) != checksum::crc32c(&bytes[..60]) {
@@ -75,7 +75,7 @@ impl FileHeader {
         Ok(Some(Self { start, previous: word(24), boot_epoch: word(28), len: long(32), salt }))
     }
 
-    /// The salts that a header may have had that is torn or rotten.
+    /// The candidate salts in a torn or corrupt header.
     pub fn likely_salts(bytes: &[u8; FILE_HEADER_LEN as usize]) -> [u64; 2] {
         [40, 48].map(|at| u64::from_le_bytes(std::array::from_fn(|i| bytes[at + i])))
     }
@@ -96,7 +96,7 @@ pub(super) fn path_of(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:020}{SUFFIX}"))
 }
 
-/// The path of that file while it is made.
+/// The temporary path of a file that is being created.
 pub(super) fn making_of(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:020}{MAKING}"))
 }
@@ -116,7 +116,8 @@ pub(super) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, JournalErro
     result.map_err(|cause| JournalError::Io { path: path.to_path_buf(), cause })
 }
 
-/// The same for opens and writes, of which nothing is lost where only room or descriptors lack.
+/// Like [`at`], but reports a shortage of disk space or file descriptors as `Full`. Only for opens and writes, where a
+/// shortage loses nothing.
 pub(super) fn unless_full<T>(path: &Path, result: io::Result<T>) -> Result<T, JournalError> {
     let path = path.to_path_buf();
     result.map_err(|cause| match is_lack(&cause) {
@@ -139,8 +140,8 @@ pub(super) fn fill(disk: &SharedDisk, path: &Path, len: u64) -> io::Result<Share
 }
 
 impl JournalFile {
-    /// Makes a file of `len` zeros, synced, its name too. It has another name until it is whole: a file under a journal's name
-    /// that is shorter than its header lost its end.
+    /// Durably creates a file of `len` zeros. It has a temporary name until it is complete, so a short journal file
+    /// always indicates damage.
     pub fn create(disk: &SharedDisk, dir: &Path, sequence: u64, len: u64) -> Result<Self, JournalError> {
         let (path, making) = (path_of(dir, sequence), making_of(dir, sequence));
         let file = at(&making, fill(disk, &making, len))?;
@@ -158,10 +159,10 @@ impl JournalFile {
         Ok(Self { sequence, path, file, len, unreadable: Unreadable::default() })
     }
 
-    /// Reads its header. What it is without one, [`salvage`](super::salvage) finds out.
+    /// Reads the header. [`salvage`](super::salvage) handles files with a bad one.
     ///
     /// # Errors
-    /// The disk's; or a file that is cut off inside its header, of which nothing can be told.
+    /// Fails on an I/O error or if the file ends inside its header.
     pub fn header(&self) -> Result<FoundHeader, JournalError> {
         let mut bytes = [0; FILE_HEADER_LEN as usize];
         if self.len < FILE_HEADER_LEN {
@@ -176,12 +177,12 @@ impl JournalFile {
     }
 }
 
-/// What stands where a header belongs.
+/// The result of reading a file header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FoundHeader {
     Whole(FileHeader),
-    /// Zeros: prepared, and no record in it was ever synced.
+    /// All zeros: the file was preallocated, and no record in it was ever synced.
     Unused,
-    /// Torn while it was written, or rotten; with the salts that it may have had.
+    /// The header is torn or corrupt. Holds the candidate salts.
     Bad([u64; 2]),
 }

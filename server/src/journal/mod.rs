@@ -1,9 +1,9 @@
-//! One ordered stream, per broker, of everything that must survive: entries of all partitions, truncations, purge
-//! points, votes, the boot epoch, the making and removing of replicas.
+//! The broker's write-ahead journal: one ordered stream with the entries, truncations, log start offsets and votes of
+//! all partitions, the boot epoch, and the creation and deletion of replicas.
 //!
-//! Files `<sequence>.journal` of 1 to 16 MiB, zeroed before use and reused after a checkpoint. A file is a 64-byte
-//! header and records; a record is a 72-byte header, its payload, and zeros up to a multiple of 8. A position in the
-//! stream ([`Lsn`]) counts record bytes only, so it goes on from file to file.
+//! The files `<sequence>.journal` have 1 to 16 MiB. They are zeroed before use and reused after a checkpoint. A file
+//! has a 64-byte header followed by records. A record has a 72-byte header and a payload padded to a multiple of 8
+//! bytes. A stream position ([`Lsn`]) counts only record bytes and continues across files.
 //!
 //! ```text
 //! checkpoint.replay_from ≤ synced ≤ written         a record below `synced` survives a power cut,
@@ -11,13 +11,13 @@
 //! --------[ replayed at start ........ ]--> next
 //! ```
 //!
-//! Old bytes in a reused file are never taken for new ones: each record carries its own position, the epoch of the
-//! process that wrote it, and the checksum of the record before it. Each also carries the position known synced when it was
-//! written: a bad record below such a mark is damage, a bad one above every mark is a torn tail. Each is followed by as many zeros
-//! as a record's header has bytes, so that a tail that ends there can be told from one that was torn.
+//! Each record carries its own position, the boot epoch of its writer and the checksum of the previous record, so stale
+//! bytes in a reused file are never mistaken for new records. It also carries a *sync mark*, the position known to be
+//! synced when it was written. A bad record below a sync mark is damage, and one above all marks is a torn tail. Every
+//! write ends with a header's length of zeros, which distinguishes a clean end from a torn one.
 //!
-//! Not here: what a partition is, segments, Raft. Synchronous: no `.await`. One thread, `journal-sync`, groups the syncs:
-//! everything that was written while the last sync ran is made durable by the next. It sleeps while nothing is written.
+//! The module is synchronous and does not interpret partitions or Raft. The `journal-sync` thread does group commit:
+//! each sync covers everything written during the previous one. The thread sleeps while nothing is written.
 
 mod checkpoint;
 mod emergency;

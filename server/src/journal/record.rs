@@ -1,12 +1,13 @@
-//! One journal record: what it can say, and its bytes.
+//! The kinds of journal records and their encoding.
 //!
 //! ```text
 //!  0 magic u16   2 kind u8   3 flags u8   4 payload length u32   8 lsn u64   16 synced mark u64   24 replica u64
 //! 32 index u64  40 number i64  48 epoch i32  52 previous record's header crc u32  56 payload crc u32
 //! 60 crc of the payload's first 61 bytes u32   64 writer's boot epoch u32   68 crc of salt and bytes 0..68 u32
 //! ```
-//! The salt is a random number of the journal, which its files' headers carry: a payload that somebody has made to look like
-//! a record, in the hope that a start searches through it behind a torn tail, does not check.
+//!
+//! The salt is a random number stored in the file headers. It keeps a client from crafting a payload that recovery
+//! would accept as a record when it searches past a torn tail.
 
 use std::io::IoSlice;
 
@@ -20,7 +21,7 @@ pub(super) const RECORD_HEADER_LEN: usize = 72;
 /// The most that one payload may hold; far above any batch.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 const MAGIC: u16 = 0x544a;
-/// How much of a frame has a checksum of its own: a batch header.
+/// The length of the frame prefix that has its own checksum, which is one batch header.
 const FRAME_HEAD: usize = 61;
 
 /// A position in the endless stream of record bytes.
@@ -31,18 +32,18 @@ pub struct Lsn(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u64);
 
-/// What a start finds behind the last good record: something that was being written when the power went, or rot among the records
-/// that were synced last, of which no later one could say so. The two cannot be told apart.
+/// Invalid data after the last good record. It is either an interrupted write or corruption of the last synced records,
+/// and the two cannot be distinguished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Torn {
-    /// Where it is one record and its header is whole: the replica that alone has lost something.
+    /// The only affected replica, if the data is a single record with an intact header.
     pub only: Option<ReplicaId>,
 }
 
-/// What a record says, borrowed for writing.
+/// A record to write, with borrowed contents.
 #[derive(Debug, Clone, Copy)]
 pub enum Record<'a> {
-    /// One frame, at the end of a replica's log, as it lies in the segment.
+    /// A frame appended to a replica's log, exactly as stored in the segment.
     Entry {
         /// Whose log.
         replica: ReplicaId,
@@ -56,7 +57,7 @@ pub enum Record<'a> {
         frame: &'a [IoSlice<'a>],
         /// CRC-32C of the whole frame.
         frame_crc: u32,
-        /// It is the first of its segment: replay begins one with it too.
+        /// The frame is the first of its segment, so replay must start a segment here too.
         opens_segment: bool,
     },
     /// A replica's log now ends before this index and offset.
@@ -77,26 +78,26 @@ pub enum Record<'a> {
     },
     /// A Raft vote.
     Vote {
-        /// Whose vote.
+        /// The voting replica.
         replica: ReplicaId,
         /// The term voted in.
         term: u64,
-        /// Who got it.
+        /// The node that received the vote.
         node: u64,
         /// Whether a quorum granted it.
         committed: bool,
     },
     /// A new start of this broker.
     BootEpoch {
-        /// One above the last.
+        /// The previous boot epoch plus one.
         epoch: i32,
-        /// What the start has cut off to write this in its place.
+        /// The torn tail that this record overwrites, if any.
         torn: Option<Torn>,
-        /// Any number. Without it a start that lost its first record would be followed by one whose first record is the same
-        /// to the bit, and what the lost process wrote behind it would come back.
+        /// A random number. Without it, a startup could write a record identical to a lost one, and the stale records
+        /// after that would become valid again.
         nonce: u64,
     },
-    /// A replica exists from here on.
+    /// A solo replica was created.
     CreateReplica {
         /// Its id.
         replica: ReplicaId,
@@ -112,7 +113,7 @@ pub enum Record<'a> {
         /// Its id.
         replica: ReplicaId,
     },
-    /// A replica that is a member of a Raft group exists from here on.
+    /// A replica was created as a Raft member.
     CreateMember {
         /// Its id.
         replica: ReplicaId,
@@ -120,25 +121,25 @@ pub enum Record<'a> {
         topic_id: [u8; 16],
         /// Its partition.
         partition: i32,
-        /// What it is called in the group.
+        /// The Raft node id.
         node: u64,
         /// The directory's name.
         dir: &'a str,
-        /// What its log's first frame says; empty for a log whose first frame comes from a leader.
+        /// The membership in the log's first frame. Empty if that frame will come from a leader.
         membership: &'a [u8],
     },
-    /// A replica is a member of a Raft group from here on, or alone again.
+    /// A replica has joined or left a Raft group.
     Join {
-        /// Whose.
+        /// The replica.
         replica: ReplicaId,
-        /// What it is called in the group; `None`: alone.
+        /// The Raft node id, or `None` if the replica becomes solo.
         node: Option<u64>,
-        /// The term that it has voted in, for itself.
+        /// The term in which the replica has voted for itself.
         term: u64,
-        /// The last frame that it committed alone: Raft index, leader epoch, and the offset behind it.
+        /// The Raft index, leader epoch and next offset of the last frame that it committed as a solo replica.
         committed: Option<(u64, i32, i64)>,
     },
-    /// A replica's log now holds nothing and goes on here: all before it is gone.
+    /// A replica's log was emptied and continues at this position.
     Reset {
         /// Whose log.
         replica: ReplicaId,
@@ -149,11 +150,11 @@ pub enum Record<'a> {
         /// Leader epoch of the frame before.
         leader_epoch: i32,
     },
-    /// A replica's log is from here on what lies, synced, in another directory, which then gets the name of the old one.
+    /// A synced snapshot directory replaces a replica's log, and is then renamed to the log's name.
     Install {
         /// Whose log.
         replica: ReplicaId,
-        /// What it holds.
+        /// The snapshot.
         installed: &'a Installed,
     },
 }
@@ -161,13 +162,13 @@ pub enum Record<'a> {
 /// A log that came from another member of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Installed {
-    /// Name of the directory that it lies in.
+    /// The name of the staging directory.
     pub dir: String,
     /// Its log start offset.
     pub log_start_offset: i64,
-    /// Where it ends.
+    /// The end of the log.
     pub end: LogEnd,
-    /// Who was a member from which frame on: Raft index, leader epoch, and the frame's own words.
+    /// The Raft index, leader epoch and payload of the snapshot's membership.
     pub membership: Option<(u64, i32, Vec<u8>)>,
 }
 
@@ -218,7 +219,7 @@ impl Installed {
     }
 }
 
-/// What a record says, as replay hands it out.
+/// A record as returned by replay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the fields are those of `Record`")]
 pub enum OwnedRecord {
@@ -286,7 +287,7 @@ impl Header {
         out
     }
 
-    /// `None` for bytes that are no record header of a journal with this salt.
+    /// Decodes a header. Returns `None` if the bytes are not a valid header under this salt.
     pub fn decode(bytes: &[u8; RECORD_HEADER_LEN], salt: u64) -> Option<Self> {
         if bytes[0..2] != MAGIC.to_le_bytes() || bytes[68..72] != salted_crc(salt, bytes).to_le_bytes() {
             return None;
@@ -319,27 +320,27 @@ impl Header {
         record_len(self.payload_len as usize)
     }
 
-    /// Where a replica's log starts from here on, for a record that says so.
+    /// The replica and offset of a `LogStart` record.
     pub fn log_start(&self) -> Option<(ReplicaId, i64)> {
         (self.kind == KIND_LOG_START).then_some((ReplicaId(self.replica), self.number))
     }
 
-    /// The replica whose log is another from here on, for a record that says so.
+    /// The replica of an `Install` record.
     pub fn install(&self) -> Option<ReplicaId> {
         (self.kind == KIND_INSTALL).then_some(ReplicaId(self.replica))
     }
 
-    /// The replica that is no more from here on, for a record that says so.
+    /// The replica of a `DeleteReplica` record.
     pub fn delete(&self) -> Option<ReplicaId> {
         (self.kind == KIND_DELETE_REPLICA).then_some(ReplicaId(self.replica))
     }
 
-    /// The replica whose log lost its end here, and the first index and offset that are gone, for a record that says so.
+    /// The replica, first removed index and first removed offset of a `Truncate` record.
     pub fn truncate(&self) -> Option<(ReplicaId, u64, i64)> {
         (self.kind == KIND_TRUNCATE).then_some((ReplicaId(self.replica), self.index, self.number))
     }
 
-    /// The replica it is about, for kinds that are about one.
+    /// The replica that the record refers to, if any.
     pub fn about(&self) -> Option<ReplicaId> {
         (self.kind != KIND_BOOT_EPOCH).then_some(ReplicaId(self.replica))
     }
@@ -371,14 +372,14 @@ const KIND_RESET: u8 = 10;
 const KIND_INSTALL: u8 = 11;
 /// The newest kind that this program knows.
 pub(super) const KIND_MAX: u8 = KIND_INSTALL;
-/// Of an entry: its frame is the first of its segment.
+/// On an entry: the frame is the first of its segment.
 const FLAG_OPENS_SEGMENT: u8 = 1;
-/// Of a boot epoch: something torn lay in its place …
+/// On a boot epoch: the record overwrites a torn tail.
 const FLAG_TORN: u8 = 2;
-/// … of one replica alone.
+/// On a boot epoch: the torn tail affected only one replica.
 const FLAG_TORN_ONE: u8 = 4;
 
-/// A header without the fields that only the writer knows, and the payload behind it.
+/// A record's payload and header, without the fields that the writer fills in.
 pub(super) struct Parts<'a> {
     pub header: Header,
     pub small: Vec<u8>,
@@ -482,8 +483,8 @@ fn head_crc(frame: &[IoSlice<'_>]) -> u32 {
 }
 
 impl OwnedRecord {
-    /// From a header and a payload whose checksums held. `None` for a kind this program does not know or a payload that does
-    /// not fit the kind.
+    /// Decodes a record with verified checksums. Returns `None` for an unknown kind or a payload that does not match
+    /// the kind.
     pub(super) fn read(header: &Header, payload: &[u8]) -> Option<Self> {
         let replica = ReplicaId(header.replica);
         Some(match header.kind {
@@ -544,8 +545,8 @@ impl OwnedRecord {
     }
 }
 
-/// Reads any bytes as a record, for the fuzz runner: their header is sealed first, or its checksum would turn every one away.
-/// Whether they were one. Must never panic.
+/// Fuzz target that decodes arbitrary bytes as a record and returns whether they were valid. It fixes the header
+/// checksum first, which would otherwise reject every input. It must never panic.
 pub fn fuzz_journal_record(bytes: &[u8]) -> bool {
     let Some((head, payload)) = bytes.split_first_chunk::<RECORD_HEADER_LEN>() else { return false };
     let mut head = *head;

@@ -1,4 +1,4 @@
-//! Opens a journal: finds the newest checkpoint, walks what follows it, and readies the writer to go on behind it.
+//! Opens a journal: finds the newest checkpoint, scans the records after it, and prepares the writer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,19 +19,19 @@ use super::{
 };
 use crate::os::disk::SharedDisk;
 
-/// Where logs lost their ends: behind which position, and the first index and offset that were gone.
+/// The truncations of each log: the journal position, and the first removed index and offset.
 #[derive(Debug, Clone, Default)]
 pub struct Truncates(BTreeMap<ReplicaId, Vec<(Lsn, u64, i64)>>);
 
 impl Truncates {
-    /// The lowest index, with its offset, that a log has lost since a position. All below it is as it was then.
+    /// The lowest index and offset to which a log was truncated after `since`. The log is unchanged below them.
     pub fn lowest_since(&self, replica: ReplicaId, since: Lsn) -> Option<(u64, i64)> {
         let since = self.0.get(&replica)?.iter().filter(|(at, ..)| *at > since);
         since.map(|(_, next_index, next_offset)| (*next_index, *next_offset)).min()
     }
 }
 
-/// A journal that was read and is not written yet.
+/// A journal that has been read but is not open for writing yet.
 #[derive(Debug)]
 pub struct Recovery {
     disk: SharedDisk,
@@ -41,11 +41,11 @@ pub struct Recovery {
     checkpoint: Option<Checkpoint>,
     bad_checkpoint: Option<PathBuf>,
     parts: Vec<Part>,
-    /// The part that the stream ends in; those behind it hold nothing.
+    /// The part in which the stream ends. Later parts are empty.
     last_part: usize,
     end: Lsn,
     chain: u32,
-    /// Below it all is known to be synced.
+    /// Everything below this position is known to be synced.
     synced: Lsn,
     damage: Vec<Damage>,
     log_starts: BTreeMap<ReplicaId, i64>,
@@ -53,16 +53,16 @@ pub struct Recovery {
     truncates: Truncates,
     deletes: BTreeSet<ReplicaId>,
     torn: Option<Torn>,
-    /// A file that is none of the parts cannot be read.
+    /// A file outside `parts` is unreadable.
     unreadable: bool,
     next_sequence: u64,
     unused: Vec<PathBuf>,
 }
 
-/// Reads the journal in `dir`, which may not exist yet. Nothing is written but the directory.
+/// Reads the journal in `dir`. This creates the directory if necessary, but writes nothing else.
 ///
 /// # Errors
-/// The disk's, a newer format, two damaged checkpoint files, or a journal that lacks its start.
+/// Fails on an I/O error or a newer format, if both checkpoints are damaged, or if the start of the journal is missing.
 pub fn recover(disk: &SharedDisk, dir: &Path, config: JournalConfig) -> Result<Recovery, JournalError> {
     at(dir, disk.create_dir_all(dir))?;
     if let Some(above) = dir.parent() {
@@ -76,7 +76,7 @@ pub fn recover(disk: &SharedDisk, dir: &Path, config: JournalConfig) -> Result<R
     let (generation, checkpoint) =
         found.newest.map_or((0, None), |(generation, checkpoint)| (generation, Some(checkpoint)));
     let (from, previous) = checkpoint.as_ref().map_or((Lsn(0), 0), |known| (known.replay_from, known.previous));
-    // a checkpoint is written once all that it tells of is synced
+    // A checkpoint is written only after all positions in it are synced.
     let captured = checkpoint.iter().flat_map(|known| known.replicas.iter().map(|replica| replica.captured));
     let synced = captured.fold(from, Lsn::max);
     let mut recovery = Recovery {
@@ -126,7 +126,7 @@ impl Recovery {
                 FoundHeader::Bad(salts) => bad.push((file, salts)),
             }
         }
-        // all files have the same one
+        // All files share one salt.
         let known: Vec<u64> =
             self.parts.iter().map(|part| part.header.salt).chain(salt::read(&self.disk, &self.dir)).collect();
         for (file, likely) in bad {
@@ -140,7 +140,7 @@ impl Recovery {
             match salvage::header_before(&file, &salts, replay)? {
                 Some(header) if !self.covers(replay.from) => self.parts.push(Part { file, header, salvaged: true }),
                 _ => {
-                    // its header was being written, or it is one that replay does not need
+                    // Either the header was torn, or replay does not need this file.
                     self.torn = Some(Torn { only: None });
                     self.unreadable |= file.unreadable.any();
                     self.unused.push(file.path);
@@ -175,7 +175,7 @@ impl Recovery {
         (self.end, self.chain) = scanner.position();
         self.synced = self.synced.max(scanner.synced());
         self.last_part = scanner.part();
-        // the writer never goes on in one of them: what was lost is told until a checkpoint no longer needs it
+        // The writer never continues in a truncated file, so the loss is reported until a checkpoint has passed it.
         for part in self.parts.iter().skip(first_part).filter(|part| part.cut_off()) {
             let bytes_behind_header = |len: u64| len.saturating_sub(FILE_HEADER_LEN);
             let from = Lsn(part.header.start.0.saturating_add(bytes_behind_header(part.file.len)));
@@ -187,49 +187,47 @@ impl Recovery {
         Ok(())
     }
 
-    /// What the last checkpoint says; none before the first.
+    /// The latest checkpoint, if there is one.
     pub fn checkpoint(&self) -> Option<&Checkpoint> {
         self.checkpoint.as_ref()
     }
 
-    /// A checkpoint file that does not check: it may have been the newest.
+    /// A corrupt checkpoint file, which may have been the newest.
     pub fn bad_checkpoint(&self) -> Option<&Path> {
         self.bad_checkpoint.as_deref()
     }
 
-    /// Stretches that were synced once and are bad now, in order.
+    /// The ranges that were synced but are now corrupt, in order.
     pub fn damage(&self) -> &[Damage] {
         &self.damage
     }
 
-    /// Whether the disk does not give back a part of the files. Records that were synced last may be among what it lacks, though
-    /// nothing says so.
+    /// Whether parts of the files are unreadable. They may hide the last synced records, even if no damage is reported.
     pub fn is_unreadable(&self) -> bool {
         self.unreadable || self.parts.iter().any(|part| part.file.unreadable.any())
     }
 
-    /// Where replicas' logs start in the end, where replay moves their starts: what lies below may have been deleted already.
+    /// The final log start offsets in the replayed records. Segments below them may already be deleted.
     pub fn log_starts(&self) -> &BTreeMap<ReplicaId, i64> {
         &self.log_starts
     }
 
-    /// The position behind the last record that gives a replica another log: what it had before may be gone already.
+    /// The position after each replica's last snapshot installation. Its previous log may already be deleted.
     pub fn installs(&self) -> &BTreeMap<ReplicaId, Lsn> {
         &self.installs
     }
 
-    /// Where replay takes back the ends of logs.
+    /// The truncations in the replayed records.
     pub fn truncates(&self) -> &Truncates {
         &self.truncates
     }
 
-    /// Replicas that are no more in the end: their directories are gone, or another one's.
+    /// The replicas that replay deletes. Their directories may be gone or belong to other replicas.
     pub fn deletes(&self) -> &BTreeSet<ReplicaId> {
         &self.deletes
     }
 
-    /// What is cut off behind the good records, unless there is nothing. After kill -9 too: a write that was under way may be there
-    /// in part.
+    /// The torn tail after the good records, if any. `kill -9` can also leave a partial write.
     pub fn torn(&self) -> Option<Torn> {
         self.torn
     }
@@ -243,11 +241,11 @@ impl Recovery {
         self.end
     }
 
-    /// Hands out every good record from the checkpoint on, in order, each with the position behind it. Records of a kind
-    /// that this program does not know end the walk.
+    /// Passes each good record after the checkpoint to `take`, in order and with its end position. A record of an
+    /// unknown kind ends the replay.
     ///
     /// # Errors
-    /// The disk's, or `take`'s.
+    /// Fails on an I/O error or if `take` fails.
     pub fn replay<E: From<JournalError>>(
         &self,
         mut take: impl FnMut(Lsn, OwnedRecord) -> Result<(), E>,
@@ -269,11 +267,11 @@ impl Recovery {
         Ok(())
     }
 
-    /// Makes what was replayed durable, drops what lies behind it, and starts writing there. `nonce` is any random number: a
-    /// new journal is salted with it.
+    /// Makes the replayed records durable, discards everything after them, and opens the journal for writing. The
+    /// random `nonce` becomes the salt of a new journal.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn start(self, boot_epoch: i32, nonce: u64) -> Result<Journal, JournalError> {
         let Self { disk, dir, config, mut parts, mut unused, .. } = self;
         let behind = parts.split_off((self.last_part + 1).min(parts.len()));

@@ -1,8 +1,8 @@
-//! Writing the end of the journal again at a start. After a failed sync the kernel takes the pages for clean: this process reads
-//! them, no sync writes them, and the next power cut takes them. Which syncs went well, only the records say.
+//! Rewrites the tail of the journal at startup.
 //!
-//! The same bytes go to the same places, so that a power cut in the middle harms nothing. Not here: the syncs behind it
-//! (`recovery`).
+//! After a failed sync the kernel marks the pages as clean. They can still be read, but no sync writes them, and a
+//! power cut loses them. Only the sync marks show which syncs succeeded. The same bytes go to the same positions, so an
+//! interruption is harmless. `recovery` syncs them afterwards.
 
 use std::io::IoSlice;
 
@@ -16,8 +16,8 @@ use super::{
 /// Bytes read and written at once.
 const PIECE: usize = 1 << 20;
 
-/// Writes again what lies between `synced` and `end` in these files, with the headers of those that begin there and the zeros that
-/// follow the last record.
+/// Rewrites the bytes between `synced` and `end`, including file headers in that range and the zeros after the last
+/// record.
 pub(super) fn write_again(parts: &[Part], synced: Lsn, end: Lsn) -> Result<(), JournalError> {
     for (place, part) in parts.iter().enumerate() {
         let start = part.header.start;

@@ -1,5 +1,5 @@
-//! A second place for the journal's salt, which every file's header has. Where there is only one file, and its first block cannot be
-//! read, nothing else would tell its records from other bytes. Never synced: a power cut that takes it leaves the headers.
+//! A backup copy of the journal's salt. Without it, the records of a journal with a single file could not be verified
+//! if that file's first block were unreadable. The copy is never synced, since the file headers also hold the salt.
 //!
 //! ```text
 //! 0 magic   8 version u32   12 salt u64   20 crc of bytes 0..20 u32
@@ -27,7 +27,7 @@ fn encode(salt: u64) -> [u8; LEN] {
     out
 }
 
-/// The salt that was kept here; `None` if there is none, or the file is bad.
+/// Reads the salt. Returns `None` if the file is missing or corrupt.
 pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Option<u64> {
     let mut bytes = [0; LEN];
     disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(&mut bytes, 0).ok()?;
@@ -35,10 +35,10 @@ pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Option<u64> {
     (bytes == encode(salt)).then_some(salt)
 }
 
-/// Keeps it, if it can be.
+/// Stores the salt, ignoring errors.
 pub(super) fn keep(disk: &SharedDisk, dir: &Path, salt: u64) {
     if read(disk, dir) != Some(salt) {
-        // the headers have it
+        // A failure is harmless, because the file headers hold the salt too.
         let written = disk.open(&dir.join(NAME), OpenMode::Create);
         let _ = written.and_then(|file| file.write_all_at(&[IoSlice::new(&encode(salt))], 0));
     }

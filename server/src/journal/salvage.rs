@@ -1,9 +1,8 @@
-//! A file whose header is neither whole nor zeros: torn by a power cut while it was written, rotten, or unreadable. Its records
-//! tell.
+//! Reconstructs a torn, corrupt or unreadable file header from the file's records.
 //!
-//! A record of a file is synced together with the file's header. So a header that was torn has no synced record behind it,
-//! and one with a record written when an earlier record of the file was known synced is rot. Old records of a file that is
-//! used again all lie before the place where replay starts. Not here: damage among the records.
+//! A header is synced together with the file's first records, so a torn header is never followed by a synced record. If
+//! a sync mark shows that a record in the file was synced, the header was corrupted later. Stale records in a reused
+//! file all precede the start of the replay. `scan` handles damaged records.
 
 use super::{
     error::JournalError,
@@ -21,10 +20,11 @@ pub(super) struct ReplayStart {
     pub previous: u32,
 }
 
-/// The header that the file's records at or behind `replay`'s start imply. `None`: it holds none that was ever synced.
+/// Derives the header from the file's records at or after the start of the replay. Returns `None` if none of them was
+/// ever synced.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on an I/O error.
 pub(super) fn header(
     file: &JournalFile,
     salts: &[u64],
@@ -33,7 +33,7 @@ pub(super) fn header(
     find_salted(file, salts, |header, _| header.lsn >= replay.from)
 }
 
-/// As [`header`], for a file whose records all lie before the start, the last right before it.
+/// Like [`header`], for a file whose last record ends exactly at the start of the replay.
 pub(super) fn header_before(
     file: &JournalFile,
     salts: &[u64],
@@ -84,7 +84,7 @@ fn find(file: &JournalFile, salt: u64, lives: impl Fn(&Header) -> bool) -> Resul
                 _ => {}
             }
         }
-        // the next window takes the places that had no room for a whole header in this one
+        // Overlap the windows, so that a header on the boundary is not missed.
         offset += (len - RECORD_HEADER_LEN + 8) as u64 / 8 * 8;
     }
     Ok(None)

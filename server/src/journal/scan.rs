@@ -1,4 +1,4 @@
-//! Walks the records of the files in order, and tells damage from a torn tail.
+//! Scans the journal's records in order, and distinguishes damage from a torn tail.
 
 use super::{
     error::JournalError,
@@ -10,21 +10,21 @@ use crate::os::checksum;
 /// Bytes read ahead at once.
 const WINDOW: usize = 256 * 1024;
 
-/// A stretch of the stream that was once synced and can no longer be read.
+/// A range of the stream that was synced but can no longer be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Damage {
     /// First bad byte.
     pub from: Lsn,
-    /// First good byte behind it.
+    /// The first good byte after the range.
     pub to: Lsn,
-    /// The replica and Raft index that the bad record names, where its header is whole.
+    /// The replica and Raft index of the bad record, if its header is intact.
     pub entry: Option<(ReplicaId, u64)>,
-    /// Where the stretch is one record and its header is whole: the replica that alone has lost something.
+    /// The only affected replica, if the range is a single record with an intact header.
     pub only: Option<ReplicaId>,
 }
 
 impl Damage {
-    /// A stretch whose first record has this header, if that is whole.
+    /// Describes a damaged range. `named` is the header of its first record, if intact.
     pub(super) fn of(from: Lsn, to: Lsn, named: Option<&Header>) -> Self {
         let about = named.and_then(|header| Some((header.about()?, header)));
         let entry = about.map(|(replica, header)| (replica, header.index));
@@ -33,17 +33,17 @@ impl Damage {
     }
 }
 
-/// One file of the stream with what its header says.
+/// One file of the stream with its header.
 #[derive(Debug, Clone)]
 pub(super) struct Part {
     pub file: JournalFile,
     pub header: FileHeader,
-    /// The header is what the records imply: the one on the disk is torn or rotten.
+    /// The header was reconstructed from the records, because the stored one is torn or corrupt.
     pub salvaged: bool,
 }
 
 impl Part {
-    /// The file lost its end.
+    /// Whether the file has been truncated.
     pub fn cut_off(&self) -> bool {
         self.file.len < self.header.len
     }
@@ -60,24 +60,25 @@ pub(super) struct Scanner<'a> {
     parts: &'a [Part],
     part: usize,
     at: Lsn,
-    /// Checksum that the next record must carry; none right behind damage.
+    /// The checksum that the next record must refer to. `None` directly after damage.
     chain: Option<u32>,
     boot_epoch: u32,
     window: Vec<u8>,
     window_at: u64,
     payload: Vec<u8>,
-    /// Damage with nothing good behind it.
+    /// Damage that no good record follows.
     at_end: Option<Damage>,
-    /// No record of the stream behind its start is of an older process.
+    /// The lowest boot epoch that a record after the start of the scan can have.
     oldest_boot_epoch: u32,
-    /// Records of the stream lie behind its end, which were not known synced.
+    /// Records that are not known to be synced exist past the end of the stream.
     any_behind: bool,
     torn: Option<Torn>,
     synced: Lsn,
 }
 
 impl<'a> Scanner<'a> {
-    /// Starts at `from`, which lies in one of `parts` or at the end of the last, behind records of the process `oldest_boot_epoch`.
+    /// Starts at `from`, which is inside `parts` or at the end of the last one. `oldest_boot_epoch` is that of the
+    /// preceding records.
     pub fn new(parts: &'a [Part], (from, previous): (Lsn, u32), oldest_boot_epoch: u32) -> Self {
         let part = parts.iter().rposition(|part| part.header.start <= from).unwrap_or(0);
         Self {
@@ -97,7 +98,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Where the next record would stand, and the checksum it would carry.
+    /// The position of the next record and the checksum that it would refer to.
     pub fn position(&self) -> (Lsn, u32) {
         (self.at, self.chain.unwrap_or(0))
     }
@@ -107,12 +108,12 @@ impl<'a> Scanner<'a> {
         self.at_end
     }
 
-    /// What lies behind the end, unless that is as the last record left it.
+    /// The torn tail, unless the stream ends cleanly.
     pub fn torn(&self) -> Option<Torn> {
         self.torn
     }
 
-    /// Below it all was synced, as the records say that were read so far.
+    /// The highest sync mark in the records read so far.
     pub fn synced(&self) -> Lsn {
         self.synced
     }
@@ -132,7 +133,7 @@ impl<'a> Scanner<'a> {
         if let Some(good) = self.try_record()? {
             return Ok(Some((good, None)));
         }
-        // more than one where a file was cut off right behind its header
+        // This loops if a file was truncated directly after its header.
         while self.enter_next_part(|header, at| header.start == at) {
             if let Some(good) = self.try_record()? {
                 return Ok(Some((good, None)));
@@ -149,7 +150,7 @@ impl<'a> Scanner<'a> {
         self.chain = None;
         match self.try_record()? {
             Some(good) => Ok(Some((good, Some(damage)))),
-            // its header was whole and its payload is not: go on behind it, as one stretch of damage
+            // The header is intact but the payload is not. Continue after it, and merge adjacent damage.
             None => match self.next()? {
                 Some((good, more)) => {
                     let to = more.map_or(good.header.lsn, |more| more.to);
@@ -163,7 +164,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Whether something was written behind the end; `named` is the header that stands there, if it is whole.
+    /// Determines whether a torn tail follows the end. `named` is the header at that position, if intact.
     fn judge_end(&mut self, named: Option<&Header>) -> Result<(), JournalError> {
         let len = named.map_or(0, Header::record_len);
         let more = self.any_behind || !self.is_blank(Lsn(self.at.0.saturating_add(len)))?;
@@ -172,7 +173,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Whether zeros stand where a header would, as far as the file goes.
+    /// Whether the place of a header holds only zeros, up to the end of the file.
     fn is_blank(&mut self, at: Lsn) -> Result<bool, JournalError> {
         let offset = self.file_offset(at);
         let left = self.parts.get(self.part).map_or(0, |part| part.file.len.saturating_sub(offset));
@@ -214,7 +215,7 @@ impl<'a> Scanner<'a> {
         Ok(Some(Good { header, end }))
     }
 
-    /// The header at a position, if its checksum holds and it knows that position.
+    /// The header at a position, if its checksum is valid and it carries that position.
     fn header_at(&mut self, at: Lsn) -> Result<Option<Header>, JournalError> {
         let mut bytes = [0; RECORD_HEADER_LEN];
         let offset = self.file_offset(at);
@@ -225,7 +226,7 @@ impl<'a> Scanner<'a> {
         Ok(Header::decode(&bytes, part.header.salt).filter(|header| header.lsn == at))
     }
 
-    /// Looks behind `from` for a record that was written when `from` was known synced, and stops there.
+    /// Advances to a later record whose sync mark proves that `from` was synced. Returns whether there is one.
     fn find_synced_beyond(&mut self, from: Lsn) -> Result<bool, JournalError> {
         #[cfg(test)]
         if crate::os::planted::Bug::DamageTakenForTheEnd.is_planted() {

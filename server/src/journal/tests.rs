@@ -1,4 +1,4 @@
-//! The journal against a disk that loses power at every step, and against rot at every byte class.
+//! Tests the journal with a power cut at every step and with corruption of every kind of field.
 
 use std::{path::Path, sync::Arc};
 
@@ -24,7 +24,7 @@ fn open(disk: &SimDisk) -> Result<Recovery, JournalError> {
     recover(&shared, Path::new(DIR), config())
 }
 
-/// A disk on which the directory above the journal's is durable, as the owner of the data directory sees to.
+/// A disk on which the journal's parent directory is durable, as `Storage` ensures.
 fn fresh() -> SimDisk {
     let disk = SimDisk::new();
     disk.create_dir_all(Path::new("/data")).unwrap();
@@ -76,7 +76,8 @@ fn replayed(recovery: &Recovery) -> Vec<u64> {
     indexes
 }
 
-/// Appends, syncs and checkpoints until the power goes; returns what was surely synced and surely replayable from.
+/// Appends, syncs and checkpoints until the power cut. Returns the synced entries, the replay start and the number of
+/// appends.
 fn run(disk: &SimDisk, rounds: u64) -> (Vec<u64>, u64, u64) {
     let (mut synced, mut from, mut appended) = (Vec::new(), 0, 0);
     let Ok(recovery) = open(disk) else { return (synced, from, appended) };
@@ -138,7 +139,7 @@ fn what_was_synced_is_replayed_after_a_power_cut_at_every_step() {
                 );
             }
             assert!(first + found.len() as u64 <= appended, "step {step}: more than was written");
-            // and the next start goes on where this one ended
+            // The next startup continues where this one ended.
             let (_, _, more) = run(&after, 2);
             assert_eq!(replayed(&open(&after.power_cut(seed)).unwrap()).last().copied(), Some(more - 1));
         }
@@ -208,7 +209,7 @@ fn a_rotten_file_header_loses_nothing() {
                 drop(recovery.start(2, SALT).unwrap());
             }
         }
-        // with the first record it is damage, unless nothing of it is needed
+        // If the first record is corrupt too, this counts as damage unless replay does not need the file.
         let rotten = disk.process_killed();
         rotten.corrupt(file, 20, 1);
         rotten.corrupt(file, 64, 1);
@@ -254,7 +255,7 @@ fn a_file_that_is_cut_off_or_emptied_is_damage_until_a_checkpoint_is_behind_it()
         let journal = recovery.start(2, SALT).unwrap();
         append_entry(&journal, found.len() as u64).unwrap();
         journal.sync_blocking(journal.written()).unwrap();
-        // a start that ended before its checkpoint tells the next one
+        // Without a new checkpoint, the next startup sees the damage again.
         let again = open(&cut.process_killed()).unwrap();
         assert!(!again.damage().is_empty() && again.end() > end, "{left} bytes");
         assert_eq!(replayed(&again).len(), found.len() + 1, "{left} bytes");
@@ -268,7 +269,7 @@ fn a_checkpoint_tells_of_no_record_that_the_journal_may_still_lose() {
     for seed in 0..16 {
         let disk = fresh();
         let journal = open(&disk).unwrap().start(1, SALT).unwrap();
-        // logs are captured behind the mark, and appends go on meanwhile
+        // Logs are captured after the mark, while appends continue.
         let replay_from = journal.mark();
         let captured = append_entry(&journal, 0).unwrap();
         let replica = ReplicaCheckpoint {
@@ -285,7 +286,7 @@ fn a_checkpoint_tells_of_no_record_that_the_journal_may_still_lose() {
             member: None,
         };
         journal.checkpoint(&Checkpoint { replay_from, replicas: vec![replica], ..Checkpoint::default() }).unwrap();
-        // what is appended from there on must not be taken for what the log has already
+        // New records must not get positions that the checkpoint already covers.
         assert!(open(&disk.power_cut(seed)).unwrap().end() >= captured, "seed {seed}");
     }
 }
@@ -353,8 +354,7 @@ fn another_format_is_refused_by_name() {
     }
 }
 
-/// A payload at whose every eighth byte a record stands that claims its place in the stream, all before it synced, and to make
-/// a replica.
+/// A payload of forged `CreateReplica` records with correct stream positions and sync marks.
 fn crafted(lsn: Lsn, salt: u64) -> Vec<u8> {
     let record = Record::CreateReplica { replica: ReplicaId(666), topic_id: [6; 16], partition: 0, dir: "evil-0" };
     let parts = record.parts();
@@ -365,7 +365,7 @@ fn crafted(lsn: Lsn, salt: u64) -> Vec<u8> {
 
 #[test]
 fn a_payload_made_to_look_like_a_record_is_none() {
-    // with the salt it would pass: the payload is well made
+    // The forgery passes with the right salt, which shows that it is well-formed.
     for (salt, passes) in [(SALT, true), (0, false), (SALT ^ 1, false)] {
         let disk = fresh();
         let journal = open(&disk).unwrap().start(1, SALT).unwrap();
@@ -460,13 +460,13 @@ fn a_tail_that_ends_is_told_from_one_that_was_torn() {
     assert_eq!(with(ends[0] + 80), Some(Torn { only: None }), "others follow");
     assert_eq!(with(ends[3] + 30), Some(Torn { only: None }), "a piece of the next one");
     assert_eq!(with(ends[3] + 300), None, "nothing was ever written so far behind the end");
-    // the file's own header and the first record's, before anything in it was synced
+    // Corrupt the file header and the first record header before anything in the file is synced.
     let left = disk.process_killed();
     left.corrupt(&file, 20, 1);
     assert_eq!(torn(&left), None, "its records tell what it was");
     left.corrupt(&file, 64 + 20, 1);
     assert_eq!(torn(&left), Some(Torn { only: None }));
-    // the next start says so in the record that it writes over the torn bytes
+    // The next startup notes the torn tail in the record that overwrites it.
     let left = disk.process_killed();
     left.corrupt(&file, 64 + ends[2] + 80, 1);
     let recovery = open(&left).unwrap();

@@ -1,5 +1,7 @@
-//! Blocks of a journal file that the disk does not give back. Their records count as damaged, like those that rotted. Nothing can be
-//! written to a part of such a block, as the kernel would have to read the rest: all of it is written over first.
+//! Handles unreadable blocks in journal files. Their records count as damaged.
+//!
+//! A partial write to such a block fails, because the kernel would have to read the rest, so the whole block is
+//! overwritten first.
 
 use std::{
     collections::BTreeSet,
@@ -13,28 +15,27 @@ use super::{
 };
 use crate::os::disk::{SharedFile, is_unreadable};
 
-/// What the kernel reads and writes at once.
+/// The unit of the kernel's reads and writes.
 const BLOCK: u64 = 4096;
-/// What is read instead: neither a header, nor a record, nor the zeros behind the last one.
+/// Stands in for an unreadable block. It matches neither a header, a record, nor the zeros of a clean end.
 const FILLER: [u8; BLOCK as usize] = [0xff; BLOCK as usize];
 
-/// Where the blocks begin that could not be read; clones share it.
+/// The offsets of the unreadable blocks. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unreadable(Arc<Mutex<BTreeSet<u64>>>);
 
 impl Unreadable {
-    /// Whether there is any.
+    /// Whether any block was unreadable.
     pub fn any(&self) -> bool {
         !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 }
 
 impl JournalFile {
-    /// Fills `out` with the file's bytes from `offset` on. Blocks that cannot be read, also when asked for by themselves, are filled
-    /// with what no journal holds.
+    /// Reads into `out` from `offset`. Blocks that fail even when read individually are replaced with filler.
     ///
     /// # Errors
-    /// Those that say nothing about the data.
+    /// Returns I/O errors that do not indicate lost data.
     pub fn read(&self, out: &mut [u8], offset: u64) -> Result<(), JournalError> {
         match self.file.read_exact_at(out, offset) {
             Err(cause) if is_unreadable(&cause) => self.read_by_blocks(out, offset),
@@ -62,10 +63,10 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Writes over the blocks that could not be read, which gives most disks another place for them.
+    /// Overwrites the unreadable blocks, which makes most disks remap them.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn mend(&self) -> Result<(), JournalError> {
         for offset in std::mem::take(&mut *self.unreadable.0.lock().unwrap_or_else(PoisonError::into_inner)) {
             let filler = &FILLER[..BLOCK.min(self.len.saturating_sub(offset)) as usize];
@@ -75,13 +76,13 @@ impl JournalFile {
     }
 }
 
-/// Writes behind the last record of a file that was used before, and has `len` bytes. Nobody has read it since: the block that the new
-/// bytes end in may be lost.
+/// Writes after the last record of a reused file of `len` bytes. The block in which the write ends may have become
+/// unreadable unnoticed.
 pub(super) fn write(file: &SharedFile, len: u64, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
     let end = offset + parts.iter().map(|part| part.len() as u64).sum::<u64>();
     let last = end.saturating_sub(1) / BLOCK * BLOCK;
     match file.write_all_at(parts, offset) {
-        // with records before the new ones it is in the page cache, and something else is wrong
+        // A block with earlier records is in the page cache, so an error there has a different cause.
         Err(cause) if is_unreadable(&cause) && last >= offset => {
             let zeros = [0; BLOCK as usize];
             file.write_all_at(&[IoSlice::new(&zeros[..BLOCK.min(len.saturating_sub(last)) as usize])], last)?;

@@ -1,7 +1,7 @@
-//! Appends records, and groups their syncs.
+//! Appends records and syncs them in groups.
 //!
-//! An append is `write()`n before it returns, under one mutex: from then on it survives kill -9. The sync thread makes
-//! durable all that was written while it was busy, then answers those who wait, in stream order.
+//! An append calls `write()` under one mutex before it returns, so the record survives `kill -9` from then on. The sync
+//! thread syncs everything written during its previous sync, and then runs the callbacks in stream order.
 
 use std::{
     collections::VecDeque,
@@ -28,13 +28,14 @@ use crate::os::{
     thread,
 };
 
-/// Called once the record is durable, or never will be; on the sync thread, in stream order. Must be short.
+/// Called when the record is durable or the sync has failed. It runs on the sync thread, in stream order, and must be
+/// short.
 pub type Completion = Box<dyn FnOnce(Result<(), JournalFailed>) + Send>;
 
-/// Spare files that are kept for reuse; more are removed. As many of the largest size as two checkpoints free, so that a
-/// busy journal makes no new file: zeros cost as much as the records that come to lie there.
+/// The number of files kept for reuse. Two checkpoints free this many of the largest size, so a busy journal never
+/// creates files. Zeroing a new file costs as much as filling it with records.
 const SPARE_FILES_MAX: usize = 8;
-/// A record's padding, and what follows the last one: a tail that ends there can be told from one that was torn.
+/// Pads a record and follows the last one, which distinguishes a clean end from a torn one.
 const ZEROS: [u8; RECORD_HEADER_LEN] = [0; RECORD_HEADER_LEN];
 
 /// How the journal uses its files.
@@ -42,9 +43,9 @@ const ZEROS: [u8; RECORD_HEADER_LEN] = [0; RECORD_HEADER_LEN];
 pub struct JournalConfig {
     /// Bytes of the first file; small, so that a first start is fast.
     pub initial_file_bytes: u64,
-    /// Bytes of later files; each is four times the one before until this.
+    /// The maximum file size. Each file is four times as large as the previous one, up to this limit.
     pub file_bytes_max: u64,
-    /// No thread: whoever waits runs the sync itself. For tests that cut the power at every step.
+    /// Runs syncs on the waiting thread, with no sync thread. For tests that cut the power at every step.
     pub inline_sync: bool,
 }
 
@@ -54,7 +55,7 @@ impl Default for JournalConfig {
     }
 }
 
-/// What recovery hands over.
+/// The state that recovery passes to the writer.
 pub(super) struct Start {
     pub disk: SharedDisk,
     pub dir: PathBuf,
@@ -84,9 +85,9 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the sync thread: something was written, or the journal closes.
     work: Condvar,
-    /// Wakes those who wait for a sync.
+    /// Wakes the threads that wait for a sync.
     done: Condvar,
-    /// Only one sync at a time, also without a thread.
+    /// Serialises syncs, including inline ones.
     syncing: Mutex<()>,
     written: AtomicU64,
     synced: AtomicU64,
@@ -115,7 +116,7 @@ struct State {
     generation: u64,
     failed: Option<JournalFailed>,
     closing: bool,
-    /// The sync thread waits for work; else it will see by itself that there is some.
+    /// The sync thread is waiting and must be woken. Otherwise it notices new work by itself.
     asleep: bool,
 }
 
@@ -168,20 +169,20 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Writes one record and returns the position behind it. It survives kill -9 from here on, and a power cut once
-    /// `on_synced` was called with `Ok`.
+    /// Writes one record and returns the position after it. The record survives `kill -9` from now on, and a power cut
+    /// once `on_synced` has been called with `Ok`.
     ///
     /// # Errors
-    /// [`JournalError::Full`]: nothing was written. Any other: the write failed, now or earlier, the journal is finished,
-    /// and so is the process.
+    /// After [`JournalError::Full`], nothing was written. Any other error means that this or an earlier write failed,
+    /// and the process must stop.
     pub fn append(&self, record: &Record<'_>, on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         self.append_all(std::slice::from_ref(record), on_synced)
     }
 
-    /// The same with several records, one behind the other; those that lie in one file are written at once.
+    /// Writes several consecutive records, with one write per file.
     ///
     /// # Errors
-    /// As [`Self::append`]; but of several the first ones may have been written when there is no room for the next.
+    /// Fails like [`Self::append`], except that the first records may have been written before the disk filled up.
     pub fn append_all(&self, records: &[Record<'_>], on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         let shared = &*self.0;
         let mut state = shared.lock();
@@ -198,7 +199,7 @@ impl Journal {
         if let (Ok(end), Some(completion)) = (&written, on_synced) {
             state.waiting.push_back((*end, completion));
         }
-        // those that were written before the room ended are in the stream, and a checkpoint waits for them
+        // Records written before the disk filled up are part of the stream, and a checkpoint waits for their sync.
         shared.written.store(state.end.0, Ordering::Release);
         let asleep = std::mem::take(&mut state.asleep);
         drop(state);
@@ -210,10 +211,10 @@ impl Journal {
         written
     }
 
-    /// Calls back once all that is written so far survives a power cut; at once, if it does.
+    /// Calls `completion` once everything written so far is durable, which may be immediately.
     ///
     /// # Errors
-    /// A write or sync failed; nobody is called back.
+    /// Fails without calling it if a write or sync has failed.
     pub fn when_synced(&self, completion: Completion) -> Result<(), JournalError> {
         if self.0.config.inline_sync {
             self.sync_blocking(self.written())?;
@@ -230,7 +231,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The position behind the last record written.
+    /// The position after the last written record.
     pub fn written(&self) -> Lsn {
         Lsn(self.0.written.load(Ordering::Acquire))
     }
@@ -245,7 +246,7 @@ impl Journal {
         self.0.syncs.load(Ordering::Relaxed)
     }
 
-    /// Where the last checkpoint lets replay start; another one may name the same place.
+    /// The replay start of the last checkpoint. The next checkpoint may use the same position.
     pub fn checkpointed(&self) -> Lsn {
         self.0.lock().checkpointed
     }
@@ -269,13 +270,13 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes a checkpoint and frees the files that neither checkpoint file needs. The caller has synced the logs that it
-    /// tells of.
+    /// Writes a checkpoint and frees the files that neither checkpoint needs. The caller must have synced the logs in
+    /// it.
     ///
     /// # Errors
-    /// The disk's; the older checkpoint stays valid. Where it has no room, it can be tried again.
+    /// After an I/O error the older checkpoint stays valid. If the disk was full, the call can be retried.
     pub fn checkpoint(&self, checkpoint: &Checkpoint) -> Result<(), JournalError> {
-        // a start skips records below these places: were one beyond the journal's end, it would skip new ones
+        // Recovery skips records below these positions. If one were past the durable end, new records would be skipped.
         let captured = checkpoint.replicas.iter().map(|replica| replica.captured);
         self.sync_blocking(captured.fold(checkpoint.replay_from, Lsn::max))?;
         let (generation, previous) = {
@@ -287,20 +288,20 @@ impl Journal {
         let write = || checkpoint::write(&self.0.disk, &self.0.dir, generation, &checkpoint);
         write().or_else(|error| match error {
             JournalError::Full { .. } if !error.lacks_descriptors() => {
-                // it frees more room than it takes
+                // A checkpoint frees more space than it needs.
                 emergency::release(&self.0.disk, &self.0.dir);
                 write()
             }
             other => Err(other),
         })?;
-        // one that was not written must not take the turn: the next would replace the only good file
+        // Advance the generation only on success, or the next checkpoint would replace the only good file.
         self.0.lock().generation = generation;
         self.0.recycle(checkpoint.replay_from)?;
         emergency::keep(&self.0.disk, &self.0.dir, self.0.config.initial_file_bytes);
         Ok(())
     }
 
-    /// Remembers the present end as a place where a checkpoint may let replay start.
+    /// Remembers the current end as a possible replay start for a checkpoint.
     pub fn mark(&self) -> Lsn {
         let mut state = self.0.lock();
         let place = (state.end, state.chain);
@@ -317,7 +318,7 @@ impl Journal {
         self.0.lock().closing = true;
         self.0.work.notify_all();
         if let Some(handle) = lock(&self.0.thread).take() {
-            // a panic in a completion is the completion's; there is nothing left to do about it here
+            // If a callback has panicked, there is nothing left to do about it.
             let _ = handle.join();
         }
         result
@@ -368,7 +369,7 @@ impl Shared {
         Ok(state.end)
     }
 
-    /// Writes records to the current file, which has `room` for them.
+    /// Writes records to the current file, which has enough space left for them.
     fn write_to(
         &self,
         file: &SharedFile,
@@ -394,7 +395,8 @@ impl Shared {
         }
         let len = end.0 - state.end.0;
         slices.push(IoSlice::new(&ZEROS[..(room - len).min(RECORD_HEADER_LEN as u64) as usize]));
-        // what a full disk took of the records is written over by the next ones: their place and chain stay
+        // After a partial write to a full disk, the position and checksum chain are unchanged, so the next records
+        // overwrite it.
         unless_full(&self.dir, unreadable::write(file, state.position + room, &slices, state.position))?;
         if !state.dirty.iter().any(|dirty| Arc::ptr_eq(dirty, file)) {
             state.dirty.push(file.clone());
@@ -404,7 +406,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The file that has room for `len` more bytes, the current one or the next, and how much it has.
+    /// Returns the current or next file with space for `len` bytes, and the space left in it.
     fn file_for(&self, state: &mut State, len: u64) -> Result<(SharedFile, u64), JournalError> {
         if let Some(current) = state.current.as_ref().filter(|current| state.position + len <= current.len) {
             return Ok((current.file.clone(), current.len - state.position));
@@ -421,7 +423,7 @@ impl Shared {
                 state.next_sequence += 1;
                 match self.create_file(sequence, bytes) {
                     Err(error @ JournalError::Full { .. }) if !error.lacks_descriptors() => {
-                        // what makes room needs little
+                        // A small file is enough for the records that free disk space.
                         emergency::release(&self.disk, &self.dir);
                         self.create_file(sequence, self.config.initial_file_bytes.max(wanted))?
                     }
@@ -431,7 +433,7 @@ impl Shared {
         };
         let (start, previous, boot_epoch) = (state.end, state.chain, state.boot_epoch);
         let header = FileHeader { start, previous, boot_epoch, len: next.len, salt: self.salt };
-        // what was in the file before must not look torn behind the header
+        // Stale bytes after the header must not look like a torn tail.
         let left = next.len.saturating_sub(FILE_HEADER_LEN).min(RECORD_HEADER_LEN as u64) as usize;
         let (head, blank) = (header.encode(), &ZEROS[..left]);
         let written = unreadable::write(&next.file, next.len, &[IoSlice::new(&head), IoSlice::new(blank)], 0);
@@ -446,11 +448,11 @@ impl Shared {
         Ok(found)
     }
 
-    /// Makes the next file. Without room or descriptors for it, the beginning of one is removed again.
+    /// Creates the next file. If disk space or file descriptors run out, the partial file is removed.
     fn create_file(&self, sequence: u64, bytes: u64) -> Result<JournalFile, JournalError> {
         JournalFile::create(&self.disk, &self.dir, sequence, bytes).map_err(|error| match error {
             JournalError::Io { path, cause } if is_lack(&cause) => {
-                // a start would remove them too
+                // If this fails, the next startup removes the files.
                 let _ = self.disk.remove_file(&making_of(&self.dir, sequence));
                 let _ = self.disk.remove_file(&path_of(&self.dir, sequence));
                 JournalError::Full { path, cause }
@@ -478,7 +480,7 @@ impl Shared {
         }
     }
 
-    /// Makes durable what is written now, and answers those who wait for it.
+    /// Syncs everything written so far and runs the waiting callbacks.
     fn sync_once(&self) -> Result<(), JournalError> {
         let _one = lock(&self.syncing);
         let (dirty, upto) = {
@@ -506,7 +508,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Ends the journal: nothing is retried, everyone who waits hears it.
+    /// Marks the journal as failed for good and notifies all waiters.
     fn fail(&self, mut state: MutexGuard<'_, State>, action: &'static str, error: JournalError) -> JournalError {
         let cause = match error {
             JournalError::Io { cause, .. } => cause,
@@ -524,7 +526,7 @@ impl Shared {
         failed.into()
     }
 
-    /// Has the next file ready before the current one is full, so that no append waits for zeros.
+    /// Preallocates the next file before the current one is full, so that no append waits for it.
     fn prepare_spare(&self) {
         let (sequence, bytes) = {
             let mut state = self.lock();
@@ -542,13 +544,13 @@ impl Shared {
         }
     }
 
-    /// Frees the files that end before the checkpoint before last's replay start: to be written again under a new name, or removed.
+    /// Reuses or deletes the files that end before the replay start of the second-to-last checkpoint.
     fn recycle(&self, replay_from: Lsn) -> Result<(), JournalError> {
         let (freed, mut sequence) = {
             let mut state = self.lock();
             let bound = std::mem::replace(&mut state.before_last, replay_from);
             state.checkpointed = replay_from;
-            // file i holds what lies before the start of file i + 1
+            // File i ends where file i + 1 starts.
             let last = state.live.len().saturating_sub(1);
             let count = (0..last).take_while(|place| state.live[place + 1].1 <= bound).count();
             let freed: Vec<JournalFile> = state.live.drain(..count).map(|(file, _)| file).collect();
@@ -565,7 +567,7 @@ impl Shared {
                 at(&file.path, self.disk.remove_file(&file.path))?;
                 continue;
             }
-            // the old header must not claim a place in the stream under the new name
+            // Erase the old header, so that the renamed file does not claim a position in the stream.
             let blank = [IoSlice::new(&[0; FILE_HEADER_LEN as usize])];
             at(&file.path, unreadable::write(&file.file, file.len, &blank, 0))?;
             at(&file.path, file.file.sync_data())?;
@@ -574,7 +576,7 @@ impl Shared {
             renamed.push(JournalFile { sequence, path, ..file });
             sequence += 1;
         }
-        // none is used before its name is durable
+        // A file may be used only once its new name is durable.
         at(&self.dir, self.disk.sync_dir(&self.dir))?;
         self.lock().spare.append(&mut renamed);
         Ok(())

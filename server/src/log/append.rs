@@ -1,4 +1,4 @@
-//! Appending: the log gives a frame its offset and epoch, writes it, and notes what follows from it.
+//! Appends frames: assigns the offset and epoch, writes the bytes, and updates the derived state.
 
 use std::{io::IoSlice, sync::Arc};
 
@@ -33,17 +33,18 @@ pub struct Appended {
     pub prefix: [u8; PATCHED_LEN],
     /// CRC-32C of the whole frame as written.
     pub frame_crc: u32,
-    /// Where it starts in the active segment.
+    /// The frame's position in the active segment.
     pub position: u64,
-    /// Whether it is the first of its segment.
+    /// Whether the frame is the first of its segment.
     pub opens_segment: bool,
 }
 
 impl Log {
-    /// Judges a producer's batch, or the marker of its transaction, against the log's end. Other batches are fresh.
+    /// Checks a batch or transaction marker against the producer state. Batches without a producer id are always fresh.
     ///
     /// # Errors
-    /// A gap, an old epoch of the producer or of the coordinator, or a batch on the wrong side of a transaction.
+    /// Fails on a sequence gap, a stale producer or coordinator epoch, or a batch that does not match the transaction
+    /// state.
     pub fn check_producer(
         &self,
         batch: &[u8],
@@ -53,15 +54,15 @@ impl Log {
         self.producers.check(header, EndTransactionMarker::of(header, batch), terms)
     }
 
-    /// Whether a batch comes from a producer that this log does not know, and is not the first that it numbers.
+    /// Whether a batch comes from an unknown producer and has a base sequence above 0.
     pub fn is_unknown_past_first(&self, header: &BatchHeader) -> bool {
         self.producers.is_unknown_past_first(header)
     }
 
-    /// Appends one whole batch that was verified, at the log's end. Written, not synced.
+    /// Appends one complete, verified batch without syncing it.
     ///
     /// # Errors
-    /// The disk's: the log is finished, since how much was written is unknown.
+    /// After an I/O error the log is unusable, because it is unknown how much was written.
     pub fn append(
         &mut self,
         batch: &[u8],
@@ -73,10 +74,10 @@ impl Log {
         self.write(batch, header, self.next_offset, leader_epoch)
     }
 
-    /// Appends one whole batch at the offset it carries, if the log ends at `expected_end` and that offset is not below it.
+    /// Appends a batch at its own base offset, if the log ends at `expected_end` and that offset is not lower.
     ///
     /// # Errors
-    /// Another end, nothing written; or the disk's, as [`Self::append`].
+    /// Fails without writing if the log ends elsewhere, and otherwise like [`Self::append`].
     pub fn append_at(
         &mut self,
         batch: &[u8],
@@ -108,12 +109,12 @@ impl Log {
         self.write(&frame, &header, self.next_offset, leader_epoch)
     }
 
-    /// Appends whole, verified frames with their headers exactly as a leader stored them, the first of which has this Raft index.
-    /// Those that lie in one segment are written at once.
+    /// Appends verified frames exactly as the leader stored them, starting at Raft index `index`, with one write per
+    /// segment.
     ///
     /// # Errors
-    /// A frame that does not follow the one before, or this log's end: nothing was written; or the disk's, as [`Self::append`],
-    /// after any of them.
+    /// Fails without writing if the frames do not continue the log in order. An I/O error can occur after any frame, as
+    /// in [`Self::append`].
     pub fn append_stored(&mut self, index: u64, frames: &[(BatchHeader, &[u8])]) -> Result<Vec<Appended>, AppendError> {
         if index != self.next_index {
             return Err(AppendError::WrongIndex { index, next: self.next_index });
@@ -137,7 +138,7 @@ impl Log {
         Ok(appended)
     }
 
-    /// Whether each of these frames follows the one before, and the first this log's end.
+    /// Checks that the frames continue the log in order.
     fn check_order(&self, frames: &[(BatchHeader, &[u8])]) -> Result<(), AppendError> {
         let (mut end, mut epoch) = (self.next_offset, self.last_leader_epoch);
         for (header, _) in frames {
@@ -156,7 +157,7 @@ impl Log {
         Ok(())
     }
 
-    /// How many of these frames surely go into the active segment, as the first one does.
+    /// How many leading frames are certain to go into the active segment with the first one.
     fn count_together(&self, frames: &[(BatchHeader, &[u8])]) -> usize {
         let mut size = u64::from(self.active().size);
         let fits = |(place, (header, frame)): &(usize, &(BatchHeader, &[u8]))| {
@@ -174,16 +175,16 @@ impl Log {
         frame::internal(kind, payload, self.next_offset, leader_epoch)
     }
 
-    /// Writes a frame exactly as it was journaled. One that the log already has is skipped; one that stands in the place of
-    /// another takes that place, and what followed the other goes: it is of a process whose last writes were lost.
-    /// Segments begin where they began when it was journaled, whatever the settings are now.
+    /// Writes a frame exactly as it was journaled, with the original segment boundaries. A frame that the log already
+    /// has is skipped. A different frame at that index stems from a process whose last writes were lost, and is
+    /// truncated with all later ones.
     ///
     /// # Errors
-    /// A frame that is not the next one, or the disk's.
+    /// Fails if the frame is not the next one, or on an I/O error.
     pub fn replay(&mut self, index: u64, frame: &[u8], opens_segment: bool) -> Result<(), AppendError> {
         let header = tidemark_record::batch::verify(frame)?;
         if index < self.next_index {
-            // below the first segment: retention deleted it since
+            // If there is no frame at this index, retention has deleted it.
             if self.header_at(index)?.is_none_or(|found| found == header) {
                 return Ok(());
             }
@@ -213,14 +214,14 @@ impl Log {
         Ok(self.note_put(&placed)?)
     }
 
-    /// Writes frames behind the active segment's end. What a failed write leaves there, the next one writes over.
+    /// Writes frames at the end of the active segment. The next write overwrites the remains of a failed one.
     fn put(&mut self, frames: &[Placed<'_>]) -> Result<(), LogError> {
         let active = self.active();
         let file = active.file(&*self.disk, &self.dir)?;
         let parts = frames.iter().flat_map(|placed| [&placed.prefix[..], &placed.frame[PATCHED_LEN..]]);
         let parts: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
         let written = file.write_all_at(&parts, active.size.into());
-        // no path is made for a write that went well
+        // Build the path only on failure.
         written.map_err(|cause| LogError::Io { path: active.path(&self.dir), cause })?;
         if !self.dirty.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
             self.dirty.push(file);
@@ -228,7 +229,7 @@ impl Log {
         Ok(())
     }
 
-    /// The next frame of the active segment is in its file.
+    /// Updates the log's state for a frame that was written to the active segment.
     fn note_put(&mut self, placed: &Placed<'_>) -> Result<Appended, LogError> {
         let Placed { header, prefix, frame, crc } = *placed;
         let (index, interval) = (self.next_index, self.config.index_interval_bytes);
@@ -236,7 +237,7 @@ impl Log {
         let (position, opens_segment) = (active.size, !active.has_batches());
         if active.note_frame(&header, index, crc, interval) {
             let (disk, path) = (self.disk.clone(), self.active().index_path(&self.dir));
-            // the frame is written: rows that cannot be written now stay in memory until they can
+            // The frame is already written, so index rows that cannot be flushed now stay in memory.
             let index_file = unless_lacking(self.active_mut().index.flush(&*disk, &path))?.flatten();
             self.dirty.extend(index_file);
         }
@@ -253,9 +254,9 @@ impl Log {
         })
     }
 
-    /// What every written frame changes besides its segment.
+    /// Updates the epochs, the producer state and the log end for a written frame.
     pub(super) fn note(&mut self, stored: &BatchHeader, frame: &[u8]) -> Result<(), LogError> {
-        // the first frame of a group's leader is internal; the one that every log starts with begins no epoch
+        // A Raft leader's first frame is internal and starts an epoch. The initial frame of a log does not.
         let new_epoch = (!stored.is_internal() || stored.partition_leader_epoch > 0)
             && self.epochs.assign(stored.partition_leader_epoch, stored.base_offset, self.next_index);
         if new_epoch && unless_lacking(self.epochs.write(&*self.disk, &self.dir))?.is_none() {
@@ -278,7 +279,7 @@ impl Log {
         Ok(())
     }
 
-    /// Whether another segment may begin here: one that holds internal frames alone has the name that the next would get.
+    /// Whether a new segment may start here. If the active one has only internal frames, both would have the same name.
     pub(super) fn may_roll(&self) -> bool {
         self.active().has_batches() && self.active().base_offset < self.next_offset
     }
@@ -288,8 +289,8 @@ impl Log {
         if self.may_roll() && self.is_due(header, base_offset, size, now_ms) { self.roll() } else { Ok(()) }
     }
 
-    /// Kafka's `LogSegment.shouldRoll`: by the size that the active segment would have, by the age of the first record, by the reach
-    /// of a relative offset.
+    /// Whether to roll because of the segment's size, the age of its first record or the range of relative offsets
+    /// (Kafka's `LogSegment.shouldRoll`).
     fn is_due(&self, header: &BatchHeader, base_offset: i64, size: u64, now_ms: i64) -> bool {
         let active = self.active();
         let full = size > u64::from(self.config.segment_bytes);
@@ -300,12 +301,12 @@ impl Log {
     }
 }
 
-/// A frame with its place in the log.
+/// A frame with its assigned offset and epoch.
 #[derive(Debug)]
 struct Placed<'a> {
-    /// Its header there.
+    /// The header as stored.
     header: BatchHeader,
-    /// Its first bytes there; the rest is as it was given.
+    /// The first bytes as stored. The rest of the frame is unchanged.
     prefix: [u8; PATCHED_LEN],
     frame: &'a [u8],
     crc: u32,
@@ -320,7 +321,7 @@ impl<'a> Placed<'a> {
     }
 }
 
-/// `None` where only room or a descriptor was lacking.
+/// Turns a shortage of disk space or file descriptors into `Ok(None)`.
 pub(super) fn unless_lacking<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {
     match result {
         Err(LogError::Io { cause, .. }) if is_lack(&cause) => Ok(None),

@@ -1,5 +1,4 @@
-//! Frames by their Raft index: for replication, which wants whole frames, and for whoever only needs their headers. Not here:
-//! reads by offset, which never see an internal frame.
+//! Reads frames or their headers by Raft index. `read` handles reads by offset, which skip internal frames.
 
 use bytes::Bytes;
 use tidemark_record::BatchHeader;
@@ -19,68 +18,68 @@ pub struct IndexedFrame {
     pub index: u64,
     /// Its header.
     pub header: BatchHeader,
-    /// All of it; empty for a batch of which only the header was asked for.
+    /// The whole frame. Empty for a batch if only headers were requested.
     pub bytes: Bytes,
 }
 
 /// How much of the frames is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameBytes {
-    /// All, at most so many bytes; one frame comes even if it is larger.
+    /// Whole frames up to this total size. The first frame is returned even if it is larger.
     Whole(usize),
     /// Headers, and the whole of internal frames.
     Headers,
 }
 
 impl Log {
-    /// Raft index of the first frame that has one: behind those that were compacted.
+    /// The first Raft index in the log, which follows the compacted segments.
     ///
     /// # Errors
-    /// The disk's, or damage.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn first_index(&self) -> Result<u64, LogError> {
         let header = self.first_plain().read_header(&*self.disk, &self.dir)?;
         Ok(header.first_index)
     }
 
-    /// Offset where the first segment begins whose frames have Raft indexes.
+    /// The base offset of the first segment whose frames have Raft indexes.
     pub fn first_offset(&self) -> i64 {
         self.first_plain().base_offset
     }
 
-    /// How many segments are compacted: the first ones.
+    /// The number of compacted segments. They are always at the start of the log.
     pub(super) fn compacted_count(&self) -> usize {
         self.segments.partition_point(|segment| segment.compacted.is_some())
     }
 
     fn first_plain(&self) -> &Segment {
-        // the active one is never compacted
+        // The active segment is never compacted.
         &self.segments[self.compacted_count().min(self.segments.len() - 1)]
     }
 
-    /// Goes on at another place with an empty segment: all there is goes.
+    /// Deletes all records and restarts the empty log at this index and offset.
     ///
     /// # Errors
-    /// The disk's: the log is finished.
+    /// After an I/O error, the log must not be used any more.
     pub fn reset(&mut self, next_index: u64, next_offset: i64, leader_epoch: i32) -> Result<(), LogError> {
         let end = LogEnd { next_index, next_offset, last_leader_epoch: leader_epoch, ..LogEnd::default() };
         *self = Self::open_emptied(self.disk.clone(), &self.dir, self.identity, self.config, &end)?;
         Ok(())
     }
 
-    /// Index and epoch of the frame before the first one that has an index; `None` for a log that has all its frames.
+    /// The index and epoch of the frame that precedes the first Raft index, or `None` if the log has all its frames.
     ///
     /// # Errors
-    /// The disk's, or damage.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn before_first(&self) -> Result<Option<(u64, i32)>, LogError> {
         let header = self.first_plain().read_header(&*self.disk, &self.dir)?;
         Ok((header.first_index > 0 && header.previous_epoch >= 0)
             .then_some((header.previous_index, header.previous_epoch)))
     }
 
-    /// Frames from index `start` up to `end` (exclusive), as far as there are any.
+    /// The existing frames with indexes in `start..end`.
     ///
     /// # Errors
-    /// The disk's, or damage on the way.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn frames(&self, start: u64, end: u64, what: FrameBytes) -> Result<Vec<IndexedFrame>, LogError> {
         let (mut next, end) = (start.max(self.first_index()?), end.min(self.next_index()));
         let mut out = Vec::new();
@@ -100,20 +99,20 @@ impl Log {
         Ok(out)
     }
 
-    /// The header of the frame with this Raft index; `None` below the first and behind the last.
+    /// The header of the frame with this Raft index, or `None` if the index is outside the log.
     ///
     /// # Errors
-    /// The disk's, or damage on the way to the frame.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn header_at(&self, index: u64) -> Result<Option<BatchHeader>, LogError> {
         let found = self.frames(index, index.saturating_add(1), FrameBytes::Headers)?;
         Ok(found.first().filter(|frame| frame.index == index).map(|frame| frame.header))
     }
 
-    /// What `find` makes of the newest internal frame that tells it something, those in compacted segments too. Batches are not
-    /// looked at, and no file stays open.
+    /// Applies `find` to the internal frames, newest first and including compacted segments, and returns its first
+    /// result. This reads no batches and leaves no file open.
     ///
     /// # Errors
-    /// The disk's, or damage.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn find_internal<T>(&mut self, find: impl Fn(&[u8]) -> Option<T>) -> Result<Option<T>, LogError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         for segment in self.segments.iter_mut().rev() {

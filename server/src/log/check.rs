@@ -1,5 +1,4 @@
-//! Checks one segment with its index, frame by frame and row by row, and makes an index anew. For tools over a log that
-//! nobody has open. Not here: which of the findings an operator must act on.
+//! Verifies a segment and its index, and rebuilds indexes. Offline tools use this on logs that are not open.
 
 use std::path::Path;
 
@@ -15,50 +14,50 @@ use super::{
 };
 use crate::os::{checksum, disk::Disk};
 
-/// What a finding is about.
+/// The category of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FindingKind {
     /// The segment's header frame.
     Header,
-    /// Bytes with good frames behind them: something was lost in the middle.
+    /// Bad bytes followed by good frames, so data was lost in the middle.
     Damage,
-    /// Bytes behind the last good frame: a torn tail, or damage at the end.
+    /// Bad bytes after the last good frame: a torn tail or damage at the end.
     Tail,
     /// Good frames that do not follow each other.
     Order,
-    /// A row of the index, or the file. Made anew from the segment.
+    /// A problem in the index, which can be rebuilt from the segment.
     Index,
 }
 
-/// Something that is not as it must be.
+/// A problem found in a segment or its index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What it is about.
+    /// The category.
     pub kind: FindingKind,
-    /// Where in the segment.
+    /// The byte position in the segment.
     pub position: u64,
-    /// Raft index that the frame there has, where that can be told.
+    /// The Raft index of the frame at that position, if known.
     pub index: Option<u64>,
-    /// Offset behind the last good batch before it.
+    /// The offset that follows the last good batch before the problem.
     pub offset: i64,
-    /// In words.
+    /// A description for the operator.
     pub what: String,
 }
 
-/// What a segment holds.
+/// The result of checking a segment.
 #[derive(Debug, Clone)]
 pub struct SegmentCheck {
-    /// By its name.
+    /// The base offset in the file name.
     pub base_offset: i64,
     /// Bytes of the file.
     pub bytes: u64,
-    /// Its header frame, if that is whole.
+    /// The header frame, if intact.
     pub header: Option<SegmentHeader>,
-    /// What it stands for, if it was compacted and its last frame is whole.
+    /// The trailer of a compacted segment, if intact.
     pub compacted: Option<Compacted>,
     /// Good batches.
     pub batches: u64,
-    /// Records in them.
+    /// The records in the good batches.
     pub records: u64,
     /// Good internal frames, the header frame included.
     pub internal_frames: u64,
@@ -70,7 +69,7 @@ pub struct SegmentCheck {
     pub next_index: Option<u64>,
     /// Leader epoch of the last good frame.
     pub last_leader_epoch: i32,
-    /// All that is wrong, in the order of positions; rows of the index last.
+    /// All problems by position, followed by those of the index.
     pub findings: Vec<Finding>,
 }
 
@@ -86,10 +85,10 @@ pub fn segments_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, LogError> {
     Ok(bases)
 }
 
-/// Reads a whole segment and its index. `active`: it is the log's last, whose newest rows may not be in the file.
+/// Verifies a whole segment and its index. The index file of an `active` segment may lack its newest rows.
 ///
 /// # Errors
-/// The disk's; everything else is a finding.
+/// Fails only on an I/O error. Other problems are returned as findings.
 pub fn check_segment(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool) -> Result<SegmentCheck, LogError> {
     let path = dir.join(file_name(base_offset, "log"));
     let mut scan = FrameScan::open(disk, &path)?;
@@ -120,10 +119,10 @@ pub fn check_segment(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool
     Ok(check)
 }
 
-/// Makes a segment's index anew from its frames. False if a bad frame ends it early.
+/// Rebuilds a segment's index. Returns false if a bad frame ends it early.
 ///
 /// # Errors
-/// The disk's, or a header frame that cannot be read.
+/// Fails on an I/O error or an unreadable header frame.
 pub fn rebuild_index(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool) -> Result<bool, LogError> {
     let path = dir.join(file_name(base_offset, "log"));
     let mut scan = FrameScan::open(disk, &path)?;
@@ -234,7 +233,7 @@ impl Checker {
         }
     }
 
-    /// The checksum holds; a producer may have sent records that are none all the same.
+    /// Checks a batch's records, which a producer may have sent malformed despite a valid checksum.
     fn records(&mut self, position: u64, header: &BatchHeader, bytes: &[u8]) {
         let walked = builder::inflated(header, bytes, INFLATED_BYTES_MAX).map_err(|cause| cause.to_string()).and_then(
             |payload| {
@@ -296,13 +295,13 @@ impl Checker {
     }
 }
 
-/// The index file's rows, held against the frames as these are walked.
+/// Compares the rows of the index file with the frames during the scan.
 struct Rows {
     rows: Vec<Option<Row>>,
     base_offset: i64,
     next: usize,
     missing_file: bool,
-    /// Damage before: running checksums and Raft indexes can no longer be told.
+    /// After damage, running checksums and Raft indexes can no longer be verified.
     doubted: bool,
     findings: Vec<Finding>,
 }
@@ -316,7 +315,7 @@ impl Rows {
     }
 
     fn find(&mut self, position: u64, what: String) {
-        // one reason is enough to make the file anew
+        // One finding is enough to require a rebuild.
         if self.findings.is_empty() {
             self.findings.push(Finding {
                 kind: FindingKind::Index,
@@ -328,7 +327,8 @@ impl Rows {
         }
     }
 
-    /// Offsets and leader epochs lie outside a batch's own checksum; the index remembers one over all bytes.
+    /// Reports a mismatch of the running checksum, which also covers the offsets and leader epochs outside the batch
+    /// checksums.
     fn changed(&mut self, before: u32) {
         self.doubted = true;
         let what =

@@ -1,4 +1,4 @@
-//! What a log is told about its topic. Not here: names, defaults and parsing of topic configs.
+//! The settings and identity of a log. `metadata::topic_config` parses the topic settings.
 
 use uuid::Uuid;
 
@@ -7,13 +7,13 @@ use uuid::Uuid;
 pub struct LogConfig {
     /// A segment is closed before it would grow beyond this (`segment.bytes`).
     pub segment_bytes: u32,
-    /// … or when its first record is older than this many milliseconds (`segment.ms`).
+    /// A segment is closed when its first record is older than this (`segment.ms`).
     pub segment_ms: i64,
     /// Bytes between two rows of the index (`index.interval.bytes`).
     pub index_interval_bytes: u32,
-    /// Records older than this many milliseconds may go; -1 keeps them (`retention.ms`).
+    /// Records older than this may be deleted, unless it is -1 (`retention.ms`).
     pub retention_ms: i64,
-    /// Segments beyond this many bytes may go; -1 keeps them (`retention.bytes`).
+    /// Segments beyond this total size may be deleted, unless it is -1 (`retention.bytes`).
     pub retention_bytes: i64,
     /// A producer that was silent this long is forgotten (`producer.id.expiration.ms`).
     pub producer_id_expiration_ms: i64,

@@ -1,4 +1,4 @@
-//! A log on its way to another broker: which files, how far, and what makes a received one a log. Not here: the way.
+//! Selects the files for a Raft snapshot of a log, and opens received files as a log. `raft::consensus` transfers them.
 
 use std::path::{Path, PathBuf};
 
@@ -26,16 +26,16 @@ pub struct PinnedFile {
 }
 
 impl Log {
-    /// The files that hold this log's frames below Raft index `next_index`, and what is derived from frames that are gone.
+    /// Opens the files that hold the frames below `next_index`, and those with state derived from deleted frames.
     ///
     /// # Errors
-    /// The disk's, or damage.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn pin(&self, next_index: u64) -> Result<Vec<PinnedFile>, LogError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         let mut pinned = Vec::new();
         for (place, segment) in self.segments.iter().enumerate() {
             let header = segment.read_header(disk, dir)?;
-            // nothing is appended to a compacted segment: the one behind it comes too, though it holds no frame of the copy
+            // A compacted segment cannot be appended to, so include the next one even if it contributes no frame.
             let follows_compacted = place > 0 && place == self.compacted_count();
             if place > 0 && header.first_index >= next_index && !follows_compacted {
                 break;
@@ -54,7 +54,7 @@ impl Log {
         }
         let end = self.frames_end(next_index)?;
         let snapshot = self.newest_snapshot(end).map(|offset| file_name(offset, "snapshot"));
-        // what lies behind the snapshot in them is learned again from the frames
+        // Entries after the producer snapshot are rebuilt from the frames.
         let aborted = pinned
             .iter()
             .filter_map(|pinned| Some(format!("{}.{}", pinned.name.strip_suffix(".log")?, txn_index::SUFFIX)));
@@ -76,7 +76,7 @@ impl Log {
         Ok(last.map_or(self.first_offset(), |last| last.next_offset()))
     }
 
-    /// The newest producer snapshot that has nothing of what lies at or behind `end`.
+    /// The newest producer snapshot that includes nothing at or after offset `end`.
     fn newest_snapshot(&self, end: i64) -> Option<i64> {
         let bases = self.segments.iter().map(|segment| segment.base_offset);
         let known = bases.chain(self.checkpoint_snapshots.iter().copied()).filter(|offset| *offset <= end);
@@ -111,10 +111,10 @@ impl Log {
         name == leader_epoch::FILE || stem.is_some_and(|(stem, _)| digits(stem))
     }
 
-    /// Makes a log of files that came from another broker. Every frame is checked; all of it is synced when this returns. Slow.
+    /// Opens files from another broker as a log. This is slow, because it verifies and syncs every frame.
     ///
     /// # Errors
-    /// The disk's, or bytes that are no log of this partition.
+    /// Fails on an I/O error or if the files are not a valid log of this partition.
     pub fn open_received(
         disk: SharedDisk,
         dir: &Path,

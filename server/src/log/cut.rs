@@ -1,5 +1,5 @@
-//! Making a log end where a checkpoint says: what lies behind is cut off, and the active segment is readied to be appended to.
-//! Not here: walking what no checkpoint vouches for (`tail`).
+//! Truncates a log to its checkpointed end and prepares the active segment for appends. `tail` scans data after the
+//! checkpoint.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ use crate::os::{
 const CHUNK: usize = 1 << 20;
 
 impl Log {
-    /// Makes the log end where the checkpoint says; the place of the segment it ends in.
+    /// Truncates the log to the checkpointed end, and returns the position of that segment in the list.
     pub(super) fn cut(&mut self, end: &LogEnd, keep_tail: bool, report: &mut OpenReport) -> Result<usize, LogError> {
         let place = self.segments.iter().position(|segment| segment.base_offset == end.segment_base_offset);
         let place =
@@ -32,7 +32,7 @@ impl Log {
         let segment = &mut self.segments[place];
         segment.first_index = header.first_index;
         if header.first_index >= end.next_index && end.position > HEADER_FRAME_LEN as u64 {
-            // begun anew by a start that crashed before its checkpoint
+            // An earlier startup recreated the segment and crashed before its checkpoint.
             return Err(LogError::Missing { path: dir, segment: end.segment_base_offset });
         }
         if u64::from(segment.size) < end.position {
@@ -45,7 +45,7 @@ impl Log {
             report.truncated_bytes += u64::from(segment.size) - end.position;
             let file = segment.file(&*disk, &dir)?;
             at(&dir, file.set_len(end.position))?;
-            // or a power cut brings back what was cut off, behind an end that a later checkpoint names
+            // The truncation must be synced, or a power cut could restore the old bytes after a later checkpoint's end.
             self.dirty.push(file);
         }
         segment.size = end.position as u32;
@@ -67,7 +67,7 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the files of one segment; a snapshot that a checkpoint may need stays until that is over.
+    /// Removes the files of one segment, except for a producer snapshot that a checkpoint may still need.
     pub(super) fn remove_files(&mut self, base_offset: i64) -> Result<(), LogError> {
         let needed = self.checkpoint_snapshots.contains(&base_offset);
         for suffix in ["log", "index", super::txn_index::SUFFIX, "snapshot"] {
@@ -83,7 +83,8 @@ impl Log {
         Ok(())
     }
 
-    /// What the active segment needs to be appended to: from its last row on. A checksum that differs is damage.
+    /// Restores the active segment's state by reading from its last index row. A checksum mismatch is reported as
+    /// damage.
     fn restore_active(&mut self, place: usize, end: &LogEnd, report: &mut OpenReport) -> Result<(), LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let segment = &mut self.segments[place];
@@ -102,7 +103,7 @@ impl Log {
         report.unreadable = crc.as_ref().is_err_and(LogError::is_unreadable);
         let mut whole = is_right(crc)? && self.last_row_fits(place)?;
         if !whole && is_right(self.crc_of_all(place))? {
-            // a row of a history that was lost came back with the power: the segment itself is right
+            // The segment is intact. A power cut has restored a stale index row.
             report.rebuilt.push("index");
             self.rebuild_index(place)?;
             (whole, report.unreadable) = (true, false);
@@ -138,8 +139,8 @@ impl Log {
         Ok(())
     }
 
-    /// Whether the last index row tells of the frame that lies there: of one that was taken back it may not, though all before it
-    /// is the same.
+    /// Whether the last index row matches the frame at its position. The row of a truncated frame may not, even if all
+    /// earlier bytes match.
     fn last_row_fits(&self, place: usize) -> Result<bool, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         let Some(row) = segment.row_where(disk, dir, |_| true) else { return Ok(true) };
@@ -147,12 +148,12 @@ impl Log {
         Ok(match walk.next_frame() {
             Ok(Some(frame)) if frame.header.is_internal() => row.internal_len as usize == frame.header.size_in_bytes(),
             Ok(_) => row.internal_len == 0,
-            // damage, which is found elsewhere
+            // Other checks report the damage.
             Err(_) => true,
         })
     }
 
-    /// CRC-32C of a segment's bytes, from what its last index row says of those before it.
+    /// The CRC-32C of a segment, continued from the running checksum in its last index row.
     fn crc_behind_last_row(&self, place: usize) -> Result<u32, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         let (from, crc) = segment.row_where(disk, dir, |_| true).map_or((0, 0), |row| (row.position, row.running_crc));
@@ -166,8 +167,8 @@ impl Log {
     }
 }
 
-/// Rows behind the kept ones must not come back at the next start, which would take them for rows of the frames that are written
-/// in the places of those: the file is to be synced, if there were any.
+/// Removes dropped rows from the index file, so that a later startup does not match them with new frames. Returns the
+/// file if it must be synced.
 pub(super) fn trim_index(disk: &dyn Disk, segment: &Segment, dir: &Path) -> std::io::Result<Option<SharedFile>> {
     let path = segment.index_path(dir);
     if !disk.exists(&path) {
@@ -182,7 +183,7 @@ pub(super) fn trim_index(disk: &dyn Disk, segment: &Segment, dir: &Path) -> std:
     Ok(Some(file))
 }
 
-/// CRC-32C of a stretch of a file, going on from `crc`.
+/// Continues the CRC-32C `crc` over a range of a file.
 pub(super) fn checksum_of(file: &SharedFile, path: &Path, (from, to): (u64, u64), crc: u32) -> Result<u32, LogError> {
     let (mut crc, mut from) = (crc, from);
     let mut bytes = vec![0; CHUNK.min((to - from) as usize)];

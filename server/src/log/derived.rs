@@ -1,4 +1,4 @@
-//! What follows from the segments, learned again: the index of one, leader epochs, producers. Not here: what each of them is.
+//! Rebuilds the state that is derived from segments: indexes, leader epochs and producer state.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::{
 use crate::os::checksum;
 
 impl Log {
-    /// Makes the index of a segment anew from its frames; the Raft index behind the last.
+    /// Rebuilds a segment's index, and returns the Raft index that follows its last frame.
     pub(super) fn rebuild_index(&mut self, place: usize) -> Result<u64, LogError> {
         let (disk, dir, interval) = (self.disk.clone(), self.dir.clone(), self.config.index_interval_bytes);
         let first_index = self.segments[place].first_index;
@@ -19,7 +19,7 @@ impl Log {
         let old = &self.segments[place];
         let mut index = old.first_index;
         let mut walk = FrameWalk::new(old.file(&*disk, &dir)?, &old.path(&dir), 0, old.size.into());
-        // a bad frame ends the index; what lies behind it is found to be damaged when it is read
+        // A bad frame ends the index. Reads past it will report the damage.
         while let Ok(Some(frame)) = walk.next_frame() {
             let bytes = walk.read_frame(&frame)?;
             let full = fresh.note_frame(&frame.header, index, checksum::crc32c(&bytes), interval);
@@ -57,7 +57,8 @@ impl Log {
         Ok(())
     }
 
-    /// Learns the producers' state again, from a snapshot and the frames behind it: frames were taken away that no undo knows.
+    /// Rebuilds the producer state from a snapshot and the later frames, after a truncation that the undo history does
+    /// not cover.
     pub(super) fn reload_producers(&mut self) -> Result<(), LogError> {
         self.producers = ProducerStates::default();
         self.load_producers(&mut OpenReport::default())
@@ -65,7 +66,8 @@ impl Log {
 
     pub(super) fn load_producers(&mut self, report: &mut OpenReport) -> Result<(), LogError> {
         let mut from = i64::MIN;
-        // a segment's own, too: of a producer whose batches were all deleted nothing else tells
+        // Include the snapshots at segment starts, which are the only record of producers whose batches were all
+        // deleted.
         let bases = self.segments.iter().map(|segment| segment.base_offset);
         let known = bases.chain(self.checkpoint_snapshots.iter().copied());
         let usable: BTreeSet<i64> = known.filter(|offset| (1..=self.next_offset).contains(offset)).collect();
@@ -73,7 +75,7 @@ impl Log {
         if !whole {
             report.rebuilt.push("txnindex");
         }
-        // what a bad index of aborted transactions should say, only the frames tell
+        // A corrupt transaction index can only be rebuilt from the frames, so no snapshot is used then.
         for offset in usable.into_iter().rev().filter(|_| whole) {
             let path = self.dir.join(file_name(offset, "snapshot"));
             match ProducerStates::read(&*self.disk, &path) {
@@ -104,8 +106,8 @@ impl Log {
         self.restore_txn_indexes(ended)
     }
 
-    /// Every batch whose base offset is at or above `from`, what it says if it is a marker, and the place of its segment with
-    /// its Raft index counted within that. Stops at damage.
+    /// Visits each batch from offset `from` on, with its marker if it has one, its segment, and its Raft index counted
+    /// within that segment. Stops at damage.
     fn for_each_batch(
         &self,
         from: i64,
@@ -124,7 +126,8 @@ impl Log {
                     let bytes = if frame.header.is_control() { walk.read_frame(&frame)? } else { Vec::new() };
                     take(&frame.header, EndTransactionMarker::of(&frame.header, &bytes), (place, index));
                 }
-                // of a compacted one the first index will do: it is below all that can be asked for
+                // A compacted segment can use its first index throughout, because that is below any index that can be
+                // requested.
                 index += u64::from(frame.position > 0 && segment.compacted.is_none());
             }
         }

@@ -1,4 +1,4 @@
-//! What can go wrong with a log, one small enum per operation.
+//! Errors of the log, with one enum per kind of operation.
 
 use std::{io, path::PathBuf};
 
@@ -20,7 +20,7 @@ pub enum LogError {
     NewerVersion {
         /// The segment.
         path: PathBuf,
-        /// In its header.
+        /// The format version in the segment header.
         found: u16,
         /// Understood here.
         known: u16,
@@ -30,9 +30,9 @@ pub enum LogError {
     WrongTopic {
         /// The directory.
         path: PathBuf,
-        /// In the segment.
+        /// The topic id in the segment.
         found: uuid::Uuid,
-        /// By the metadata.
+        /// The topic id in the metadata.
         expected: uuid::Uuid,
     },
     /// The segment in which the log ended at its last checkpoint is gone.
@@ -43,7 +43,7 @@ pub enum LogError {
         /// The segment's base offset.
         segment: i64,
     },
-    /// A file that must be there is not, or is not what it must be.
+    /// A required file is missing or corrupt.
     #[error("{path} is damaged: {what}; the replica is set aside")]
     Damaged {
         /// The file.
@@ -54,45 +54,45 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Only room or a file descriptor was lacking.
+    /// Whether disk space or file descriptors ran out.
     pub fn is_lack(&self) -> bool {
         matches!(self, Self::Io { cause, .. } if is_lack(cause))
     }
 
-    /// Only a file descriptor was lacking: nothing happened to the file.
+    /// Whether file descriptors ran out, which leaves the file unchanged.
     pub fn lacks_descriptors(&self) -> bool {
         matches!(self, Self::Io { cause, .. } if lacks_descriptors(cause))
     }
 
-    /// The disk does not give the bytes back.
+    /// Whether the disk cannot read the data.
     pub fn is_unreadable(&self) -> bool {
         matches!(self, Self::Io { cause, .. } if is_unreadable(cause))
     }
 }
 
-/// A frame was not appended. After `Io` the log is finished: how much was written is unknown.
+/// Why a frame was not appended. After an I/O error the log is unusable, because it is unknown how much was written.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     /// The disk refused.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// Compare-and-append found another end.
+    /// Compare-and-append found a different log end offset.
     #[error("the log ends at offset {end}, not at {expected}")]
     WrongEnd {
-        /// Where it ends.
+        /// The actual log end offset.
         end: i64,
-        /// Where the caller thought it ends.
+        /// The log end offset that the caller expected.
         expected: i64,
     },
     /// Replay gave a frame that is not the next one.
     #[error("frame {index} is not the next one, {next}")]
     WrongIndex {
-        /// The frame's.
+        /// The index of the frame.
         index: u64,
-        /// The log's.
+        /// The index that the log expects.
         next: u64,
     },
-    /// The bytes are no frame.
+    /// The bytes are not a valid frame.
     #[error("not a frame: {0}")]
     Frame(#[from] tidemark_record::BatchError),
 }
@@ -103,12 +103,12 @@ pub enum ReadError {
     /// There is no such offset.
     #[error("offset is outside {log_start_offset}..={log_end_offset}")]
     OutOfRange {
-        /// First offset there is.
+        /// The first offset in the log.
         log_start_offset: i64,
         /// Offset after the last.
         log_end_offset: i64,
     },
-    /// The bytes that hold it are damaged; the rest of the log is served.
+    /// The offset is in a damaged range. The rest of the log is still served.
     #[error("offsets {from}..{to} are damaged")]
     Damaged {
         /// First damaged offset.
@@ -121,7 +121,7 @@ pub enum ReadError {
     Log(#[from] LogError),
 }
 
-/// A producer's batch, or a transaction's marker, does not follow what the log has of it (Kafka `ProducerAppendInfo`).
+/// A batch or transaction marker conflicts with the producer's state (Kafka's `ProducerAppendInfo`).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SequenceError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER (45).
@@ -133,7 +133,7 @@ pub enum SequenceError {
         producer_id: i64,
         /// Its batch's base sequence.
         sequence: i32,
-        /// The last sequence taken.
+        /// The last accepted sequence.
         last: i32,
     },
     /// INVALID_PRODUCER_EPOCH (47).
@@ -143,7 +143,7 @@ pub enum SequenceError {
         producer_id: i64,
         /// Its batch's epoch.
         epoch: i16,
-        /// The epoch known.
+        /// The producer's current epoch.
         current: i16,
     },
     /// TRANSACTION_COORDINATOR_FENCED (52).
@@ -151,12 +151,13 @@ pub enum SequenceError {
     CoordinatorFenced {
         /// The producer.
         producer_id: i64,
-        /// The marker's.
+        /// The coordinator epoch in the marker.
         coordinator_epoch: i32,
-        /// The one known.
+        /// The latest known coordinator epoch.
         current: i32,
     },
-    /// Nothing is known of the producer, and this is not its first batch: NOT_ENOUGH_REPLICAS (19), so that it comes again.
+    /// The producer is unknown and the batch does not start at sequence 0. NOT_ENOUGH_REPLICAS (19) makes the client
+    /// retry.
     #[error(
         "producer {producer_id} is not known here and begins at sequence {sequence}: it is taken if it comes again"
     )]

@@ -1,6 +1,8 @@
-//! What a walk over headers can be held against: no checksum of a batch covers its first 16 bytes, the offset, the length and
-//! the epoch. The last offset, by which a batch is found or passed over, has one, which is read only where the next batch begins
-//! further on than that. Not here: rot elsewhere, which a reader's own check finds, and the scrub.
+//! Plausibility checks for scans that read only batch headers.
+//!
+//! The batch checksum does not cover the base offset, length and epoch, so they are compared with the neighbouring
+//! frames and the index. It does cover the last offset, but is verified here only if a gap follows the batch. The
+//! client and the scrub detect other corruption.
 
 use tidemark_record::batch;
 
@@ -12,34 +14,34 @@ use super::{
     walk::{FrameWalk, WalkedFrame},
 };
 
-/// Judges the frames of one walk through a segment, in their order.
+/// Checks the frames of one segment scan in order.
 pub(super) struct Fit<'a> {
     log: &'a Log,
     /// The row that the walk starts from.
     row: Option<Row>,
-    /// No frame may begin below it.
+    /// The lowest valid base offset for the next frame.
     next_offset: i64,
     epoch: i32,
-    /// No frame may end behind it: here the next segment begins.
+    /// The base offset of the next segment, which no frame may pass.
     end: i64,
-    /// The last frame that fitted.
+    /// The last frame that passed the checks.
     last: Option<WalkedFrame>,
 }
 
 impl<'a> Fit<'a> {
-    /// For a walk from `row`, or from the segment's start.
+    /// Starts checking at `row`, or at the start of the segment.
     pub fn new(log: &'a Log, place: usize, row: Option<Row>) -> Self {
         let end = log.segments.get(place + 1).map_or(log.next_offset, |next| next.base_offset);
         let next_offset = row.map_or(log.segments[place].base_offset, |row| row.offset);
         Self { log, row, next_offset, epoch: -1, end, last: None }
     }
 
-    /// From the last frame that fitted to the segment's end.
+    /// The error for the range from the last plausible frame to the end of the segment.
     pub fn damaged(&self) -> ReadError {
         ReadError::Damaged { from: self.next_offset, to: self.end }
     }
 
-    /// Whether the frame can be one that was written there.
+    /// Whether the frame is plausible at this position.
     pub fn takes(&mut self, frame: &WalkedFrame) -> bool {
         let header = &frame.header;
         let epoch = header.partition_leader_epoch;
@@ -60,8 +62,8 @@ impl<'a> Fit<'a> {
         fits
     }
 
-    /// Whether the last frame ends where it says, if what follows begins at this offset. Compaction and mirrors leave gaps behind
-    /// frames; one of which the last offset is damaged seems to have one, too.
+    /// Whether the last frame's end is trustworthy if the next one starts at `offset`. Compaction and mirroring leave
+    /// real gaps, but a corrupt last offset also looks like one.
     fn is_followed_at(&self, offset: i64, walk: &FrameWalk) -> Result<bool, LogError> {
         match &self.last {
             Some(last) if self.next_offset < offset => Ok(batch::verify(&walk.read_frame(last)?).is_ok()),
@@ -71,8 +73,8 @@ impl<'a> Fit<'a> {
 }
 
 impl Log {
-    /// The first batch of a segment that ends behind `offset`. Every frame must fit from the index row before it up to the next
-    /// one, and that row must be met exactly.
+    /// Finds the first batch in a segment that ends after `offset`. All frames between the surrounding index rows must
+    /// be plausible and end exactly at the second row.
     pub(super) fn find_fitting(
         &self,
         place: usize,
@@ -83,7 +85,7 @@ impl Log {
         let (row, next_row) = segment.rows_around(disk, dir, offset).unwrap_or_default();
         let mut fit = Fit::new(self, place, row);
         let segment_end = fit.end;
-        // without an index the walk would be one through the whole segment
+        // Without an index, the check would have to scan the whole segment.
         let (stop, stretch_end) = match (row, next_row) {
             (_, Some(next)) => (next.position, next.offset),
             (Some(_), None) => (segment.size, segment_end),
@@ -109,7 +111,7 @@ impl Log {
                 found = Some(frame);
             }
             if found.is_some() && frame.end() >= stop.into() {
-                // behind the stretch there is no row that says where the next one begins
+                // Past this range, no index row gives the next frame's offset.
                 let next_offset = if before { stretch_end } else { i64::MAX };
                 return if fit.is_followed_at(next_offset, &walk)? { Ok(found) } else { Err(damaged()) };
             }

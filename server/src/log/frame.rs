@@ -1,7 +1,8 @@
-//! Internal frames: Raft's own entries and each segment's header, in the shape of a Kafka control batch that holds no
-//! record: count 0, last offset delta -1, then a payload under the checksum.
+//! Internal frames hold Raft's own entries and segment headers. Each is a Kafka control batch with no records (count 0,
+//! last offset delta -1), followed by a payload that the checksum covers.
 //!
-//! Their base offset is the log's end at that moment, so offsets never fall in a segment, and Kafka's dump tool reads on.
+//! The base offset is the log end offset at the time of writing, so offsets never decrease and Kafka's dump tool can
+//! read the segment.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use crate::os::disk::SharedFile;
 
 /// The format of a segment whose frames have consecutive Raft indexes.
 const PLAIN_FORMAT: u16 = 1;
-/// The format of a compacted segment: frames are missing, and its last one, a [`Compacted`], says what it stands for.
+/// The format of a compacted segment, which has gaps and ends with a [`Compacted`] trailer.
 const COMPACTED_FORMAT: u16 = 2;
 /// The newest segment format there is.
 pub(super) const SEGMENT_FORMAT: u16 = COMPACTED_FORMAT;
@@ -25,7 +26,7 @@ const CONTROL: i16 = 0x20;
 const HEADER_PAYLOAD_LEN: usize = 1 + 2 + 16 + 4 + 8 + 8 + 4;
 const COMPACTED_PAYLOAD_LEN: usize = 1 + 8 + 8 + 8 + 4 + 8 + 8;
 
-/// What an internal frame is for; its payload's first byte.
+/// The kind of an internal frame, stored in the first byte of its payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum InternalKind {
@@ -35,9 +36,9 @@ pub enum InternalKind {
     Membership = 2,
     /// A new leader's first entry.
     Blank = 3,
-    /// An entry that lost a check inside the leader's append.
+    /// The placeholder for a batch that the leader rejected while appending it.
     Void = 4,
-    /// A replicated order such as a new log start.
+    /// A replicated command, such as a new log start offset.
     Command = 5,
     /// Last frame of a compacted segment; takes no Raft index.
     Compacted = 6,
@@ -58,7 +59,7 @@ impl InternalKind {
     }
 }
 
-/// What the first frame of a segment says.
+/// The contents of a segment's first frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// Format of the frames behind it.
@@ -108,7 +109,7 @@ impl SegmentHeader {
         Self { format: COMPACTED_FORMAT, ..self }
     }
 
-    /// Whether the segment's last frame says what it stands for.
+    /// Whether the segment is compacted and so ends with a trailer.
     pub fn is_compacted(&self) -> bool {
         self.format >= COMPACTED_FORMAT
     }
@@ -125,7 +126,7 @@ impl SegmentHeader {
         internal(InternalKind::SegmentHeader, &payload, base_offset, self.previous_epoch)
     }
 
-    /// Reads the payload of a whole header frame; `None` if it is none.
+    /// Parses a complete header frame. Returns `None` for any other frame.
     pub fn parse(frame: &[u8]) -> Option<Self> {
         let payload = frame.get(HEADER_LEN..)?;
         let (kind, mut rest) = payload.split_first()?;
@@ -143,21 +144,21 @@ impl SegmentHeader {
     }
 }
 
-/// What a compacted segment stands for: all frames between its header and what is said here, of which most may be gone. Its last
-/// frame, so that a segment that lacks its end is noticed.
+/// The trailer of a compacted segment. It records the range of original frames that the segment covers. It is the last
+/// frame, so that a truncated segment is detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compacted {
-    /// Where the frame that says this begins; all before it belongs to the segment.
+    /// The byte position of the trailer itself.
     pub position: u64,
-    /// Raft index behind the last frame that was there.
+    /// The Raft index that follows the last original frame.
     pub next_index: u64,
-    /// Offset behind it, where the next segment begins.
+    /// The offset at which the next segment begins.
     pub next_offset: i64,
-    /// Its leader epoch.
+    /// The leader epoch of the last original frame.
     pub last_epoch: i32,
-    /// Of records below this offset, none has a newer one of its key that was compacted with it; up to `next_offset`.
+    /// Records below this offset have been deduplicated. It is at most `next_offset`.
     pub clean_offset: i64,
-    /// From this moment on, milliseconds since 1970, tombstones in it may go; i64::MAX if it has none.
+    /// When tombstones in the segment may be removed, in milliseconds since 1970. `i64::MAX` if it has none.
     pub horizon_ms: i64,
 }
 
@@ -186,7 +187,7 @@ impl Compacted {
         compacted.ok_or_else(|| damaged("the end of a compacted segment is missing"))
     }
 
-    /// Reads the payload of a whole frame; `None` if it is another.
+    /// Parses a complete trailer frame. Returns `None` for any other frame.
     pub fn parse(frame: &[u8]) -> Option<Self> {
         let payload = frame.get(HEADER_LEN..)?;
         let (kind, mut rest) = payload.split_first()?;

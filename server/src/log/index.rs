@@ -1,10 +1,11 @@
-//! The sparse index of one segment: fixed rows, a bounded tail in memory, the rest in the `.index` file.
+//! The sparse index of one segment. Its fixed-size rows are in the `.index` file, except for a bounded tail in memory.
 //!
 //! ```text
 //! 0 raft index u64   8 offset i64   16 largest timestamp before i64   24 position u32   28 running crc u32
 //! 32 frame length u32 (internal frames only, else 0)   36 crc of bytes 0..36 u32
 //! ```
-//! Every row checks itself, so a bad one is noticed when it is used; the caller then rebuilds the file from the segment.
+//!
+//! Each row has a checksum, so corruption is detected on use. The caller then rebuilds the file from the segment.
 
 use std::{io::IoSlice, path::Path, sync::OnceLock};
 
@@ -21,7 +22,7 @@ const TAIL_ROWS_MAX: usize = 256;
 /// Rows read at once in a scan.
 const SCAN_ROWS: usize = 1024;
 
-/// One row: what is known just before the frame at `position`.
+/// The state of the segment just before the frame at `position`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Row {
     /// Raft index of the frame (a header frame: of the frame behind it).
@@ -38,8 +39,8 @@ pub(super) struct Row {
     pub internal_len: u32,
 }
 
-/// Says in the last row that a segment is compacted: a start learns it without opening the segment, and a program that does not
-/// know it looks there, and refuses the format.
+/// Marks the last row of a compacted segment, so that a startup need not open the segment. Older versions that do not
+/// know the mark open the segment and reject its format.
 pub(super) const COMPACTED: u32 = u32::MAX;
 
 impl Row {
@@ -86,17 +87,17 @@ pub(super) struct SegmentIndex {
     tail: Vec<Row>,
 }
 
-/// Why a row cannot be had.
+/// Why a row cannot be read.
 #[derive(Debug, PartialEq)]
 pub(super) enum BadIndex {
-    /// It is not there, or does not check: the file must be rebuilt.
+    /// The row is missing or corrupt, so the file must be rebuilt.
     Damaged,
-    /// No descriptor for the file now.
+    /// No file descriptor is available at the moment.
     Closed,
 }
 
 impl SegmentIndex {
-    /// An index whose file already holds so many rows.
+    /// An index whose file already holds `flushed` rows.
     pub fn with_flushed(flushed: usize) -> Self {
         Self { flushed, ..Self::default() }
     }
@@ -111,7 +112,7 @@ impl SegmentIndex {
         self.tail.len() >= TAIL_ROWS_MAX
     }
 
-    /// Writes the tail to the file, which is made if need be. The file, if anything was written.
+    /// Writes the in-memory rows, creating the file if necessary. Returns the file if anything was written.
     pub fn flush(&mut self, disk: &dyn Disk, path: &Path) -> Result<Option<SharedFile>, LogError> {
         if self.tail.is_empty() {
             return Ok(None);
@@ -134,7 +135,7 @@ impl SegmentIndex {
         Ok(Some(file))
     }
 
-    /// The row at a place, from 0.
+    /// The row with the given zero-based number.
     pub fn row(&self, disk: &dyn Disk, path: &Path, place: usize) -> Result<Row, BadIndex> {
         if place >= self.flushed {
             return self.tail.get(place - self.flushed).copied().ok_or(BadIndex::Damaged);
@@ -155,7 +156,7 @@ impl SegmentIndex {
         Ok(self.last_place_where(disk, path, before)?.map(|(_, row)| row))
     }
 
-    /// As [`Self::last_where`], with the row's place.
+    /// Like [`Self::last_where`], and also returns the row's number.
     pub fn last_place_where(
         &self,
         disk: &dyn Disk,
@@ -221,7 +222,7 @@ impl SegmentIndex {
         Ok(())
     }
 
-    /// Every row of a file; `None` for one that does not check, or is cut short.
+    /// Reads all rows of a file. A corrupt or partial row is `None`.
     pub fn read_rows(disk: &dyn Disk, path: &Path) -> Result<Vec<Option<Row>>, LogError> {
         let file = at(path, disk.open(path, OpenMode::Read))?;
         let mut bytes = vec![0; at(path, file.size())? as usize];

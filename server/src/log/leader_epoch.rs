@@ -1,6 +1,6 @@
-//! Which leader epoch began at which offset (Kafka `LeaderEpochFileCache`): a short list, also kept as a text file.
+//! The start offset of each leader epoch (Kafka's `LeaderEpochFileCache`), also stored as a text file.
 //!
-//! Derived: the file is checked against the log's end when it is read, and rebuilt from the frames if it is bad.
+//! The file is checked against the log end when it is read, and rebuilt from the frames if it is invalid.
 
 use std::{fmt::Write, io::IoSlice, path::Path};
 
@@ -21,11 +21,11 @@ pub struct EpochEntry {
     pub first_index: u64,
 }
 
-/// The epochs of one log, both fields rising.
+/// The epochs of one log in ascending order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct EpochCache {
     entries: Vec<EpochEntry>,
-    /// The last epoch was begun and no frame of it was noted yet: the file does not have it.
+    /// The last epoch has no frame yet and is not in the file.
     unsaved: bool,
 }
 
@@ -35,7 +35,7 @@ impl EpochCache {
         if self.entries.last().is_some_and(|last| last.epoch >= epoch) {
             return;
         }
-        // an epoch that began here and took no offset is replaced by the one that does
+        // The new epoch replaces any that started at the same offset and wrote no records.
         self.entries.retain(|entry| entry.start_offset < start_offset);
         self.entries.push(EpochEntry { epoch, start_offset, first_index });
         self.unsaved = true;
@@ -79,12 +79,12 @@ impl EpochCache {
         self.entries.retain(|entry| entry.start_offset < end_offset && entry.first_index < end_index);
     }
 
-    /// Forgets epochs whose first frame a log with this end does not have. One that wrote no record yet begins at its end.
+    /// Drops the epochs whose first frame is past this log end. An epoch without records may start exactly at the end.
     pub fn cut_to(&mut self, end_offset: i64, end_index: u64) {
         self.entries.retain(|entry| entry.start_offset <= end_offset && entry.first_index < end_index);
     }
 
-    /// Forgets epochs that ended before a new start; the one that spans it starts there.
+    /// Drops the epochs that ended before the new log start offset, and moves the start of the one that contains it.
     pub fn truncate_from_start(&mut self, start_offset: i64) {
         let keep = self.entries.partition_point(|entry| entry.start_offset <= start_offset).saturating_sub(1);
         self.entries.drain(..keep);

@@ -1,4 +1,4 @@
-//! The log itself: its state, its positions, and what a checkpoint takes of it. Operations stand in files of their own.
+//! The state of a log and its capture for checkpoints. The other operations have their own files.
 
 use std::{
     collections::VecDeque,
@@ -18,10 +18,10 @@ use super::{
 };
 use crate::os::disk::{OpenMode, SharedDisk, SharedFile};
 
-/// What the first frame of a log with one replica says: so many voters, without names.
+/// The membership payload of a solo log: a voter count without node ids.
 pub const ALONE: [u8; 4] = 1_u32.to_be_bytes();
 
-/// Ends of the newest batches, to find a high watermark's position without reading.
+/// How many recent batch ends are cached, so that the position of the high watermark is found without a read.
 pub(super) const RECENT_MAX: usize = 64;
 
 /// One partition's log.
@@ -31,7 +31,7 @@ pub struct Log {
     pub(super) dir: PathBuf,
     pub(super) identity: LogIdentity,
     pub(super) config: LogConfig,
-    /// By base offset; the last is active. Never empty.
+    /// The segments by base offset. There is always at least one, and the last is active.
     pub(super) segments: VecDeque<Segment>,
     pub(super) log_start_offset: i64,
     pub(super) next_offset: i64,
@@ -41,32 +41,32 @@ pub struct Log {
     pub(super) epochs: EpochCache,
     /// (offset after a batch, position after it) in the active segment, newest last.
     pub(super) recent: VecDeque<(i64, u32)>,
-    /// Offset ranges whose bytes are bad or lost, apart from each other and rising.
+    /// The damaged or lost offset ranges, disjoint and in ascending order.
     pub(super) quarantined: Vec<(i64, i64)>,
-    /// Another one once frames were taken back: what was planned before is of no use then.
+    /// A token that is replaced on truncation, which invalidates compaction plans.
     pub(super) history: Arc<()>,
-    /// Written since the last capture.
+    /// The files written since the last capture.
     pub(super) dirty: Vec<SharedFile>,
     pub(super) dirty_dir: bool,
     pub(super) size_bytes: u64,
     /// Producer snapshots written for checkpoints, or found at the start, oldest first.
     pub(super) checkpoint_snapshots: VecDeque<i64>,
-    /// The last one that this process gave to a checkpoint to be synced; 0 if none.
+    /// The offset of the last producer snapshot that this process passed to a checkpoint, or 0.
     snapshot_written: i64,
-    /// The last one whose content is known to be right: written or read by this process; 0 if none.
+    /// The offset of the last producer snapshot that this process wrote or verified, or 0.
     pub(super) snapshot_good: i64,
-    /// Segments from this base offset on stay, wherever the log starts.
+    /// Segments from this base offset on are kept, regardless of the log start offset.
     pub(super) kept_from: i64,
 }
 
-/// What a checkpoint must sync before it may say `end`.
+/// The files that a checkpoint must sync before it may record `end`.
 #[derive(Debug)]
 pub struct Capture {
     /// The log's end at that moment.
     pub end: LogEnd,
     /// The log's start at that moment.
     pub log_start_offset: i64,
-    /// What could not be served at that moment.
+    /// The quarantined ranges at that moment.
     pub quarantined: Vec<(i64, i64)>,
     files: Vec<SharedFile>,
     dir: Option<(SharedDisk, PathBuf)>,
@@ -78,10 +78,10 @@ impl Capture {
         self.files.len() + usize::from(self.dir.is_some())
     }
 
-    /// Makes everything below `end` survive a power cut. Slow: to be called outside the log's lock.
+    /// Makes everything below `end` durable. This is slow, so call it without the log's lock.
     ///
     /// # Errors
-    /// The disk's; nothing may be retried.
+    /// A failed sync must not be retried.
     pub fn sync(&self) -> Result<(), LogError> {
         for file in &self.files {
             at(Path::new("segment"), file.sync_data())?;
@@ -103,11 +103,11 @@ impl Log {
         Self::create_with(disk, dir, identity, config, Some(&ALONE))
     }
 
-    /// Makes a new log whose first frame says who the members are; without it the log is empty, and its first frame comes
-    /// from a leader.
+    /// Creates a log whose first frame holds the given membership. Without one, the log is empty and gets its first
+    /// frame from a leader.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn create_with(
         disk: SharedDisk,
         dir: &Path,
@@ -168,7 +168,7 @@ impl Log {
         let mut segment = Segment::empty(self.next_offset, self.next_index);
         let stale = segment.txn_index_path(&self.dir);
         if self.disk.exists(&stale) {
-            // of a segment of that name which a crash took away
+            // The file belongs to an earlier segment of this name that was lost in a crash.
             at(&stale, self.disk.remove_file(&stale))?;
         }
         let file = segment.create_file(&*self.disk, &self.dir)?;
@@ -197,13 +197,13 @@ impl Log {
             self.dirty.extend(active.seal(&*self.disk, &self.dir, next_index, next_offset)?);
         }
         self.flush_txn_index()?;
-        // an empty one too: without it the next start would walk the whole log to learn that there is nothing to know
+        // Write the snapshot even if it is empty, or the next startup would scan the whole log for producers.
         self.snapshot_producers()?;
         self.start_segment()
     }
 
-    /// Has the producers' state at the log's end in a file. One that is right already is not written over: that would destroy
-    /// what a checkpoint counts on until the new bytes are synced.
+    /// Ensures that a producer snapshot exists for the log end. A valid one is not rewritten, because a checkpoint may
+    /// depend on it before the new bytes are synced.
     fn snapshot_producers(&mut self) -> Result<(), LogError> {
         let path = self.dir.join(file_name(self.next_offset, "snapshot"));
         let file = if self.snapshot_good == self.next_offset && self.disk.exists(&path) {
@@ -227,7 +227,7 @@ impl Log {
         &mut self.segments[last]
     }
 
-    /// First offset there is.
+    /// The first offset in the log.
     pub fn log_start_offset(&self) -> i64 {
         self.log_start_offset
     }
@@ -257,7 +257,7 @@ impl Log {
         self.segments.len()
     }
 
-    /// Which partition it is.
+    /// The partition that the log belongs to.
     pub fn identity(&self) -> LogIdentity {
         self.identity
     }
@@ -267,7 +267,7 @@ impl Log {
         &self.dir
     }
 
-    /// Offset ranges that cannot be served, as (first, first good behind).
+    /// The offset ranges that cannot be served, with exclusive ends.
     pub fn quarantined(&self) -> &[(i64, i64)] {
         &self.quarantined
     }
@@ -291,7 +291,7 @@ impl Log {
         self.config
     }
 
-    /// New settings; segments keep their shape, the next append and retention follow them.
+    /// Applies new settings to future appends and retention. Existing segments are unchanged.
     pub fn set_config(&mut self, config: LogConfig) {
         self.config = config;
     }
@@ -301,7 +301,7 @@ impl Log {
         self.epochs.entries()
     }
 
-    /// A leader starts in this epoch at the log's end.
+    /// Starts a leader epoch at the end of the log.
     pub fn begin_epoch(&mut self, epoch: i32) {
         self.epochs.begin(epoch, self.next_offset, self.next_index);
     }
@@ -311,7 +311,7 @@ impl Log {
         self.epochs.end_offset_for(epoch, self.next_offset)
     }
 
-    /// Leader epochs, rising, with where each begins; those that took no offset may be missing.
+    /// The leader epochs and their starts in ascending order. Epochs without records may be missing.
     pub fn epochs(&self) -> &[EpochEntry] {
         self.epochs.entries()
     }
@@ -337,7 +337,7 @@ impl Log {
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
     }
 
-    /// Tells that nothing below `offset` will be truncated any more: it is committed.
+    /// Records that everything below `offset` is committed and will never be truncated.
     pub fn settle(&mut self, offset: i64) {
         self.producers.settle(offset);
         self.producers.decide(offset);
@@ -361,11 +361,11 @@ impl Log {
         self.dirty_dir || !self.dirty.is_empty()
     }
 
-    /// The next capture syncs the log's end and its directory also if nothing was written: a process before this one may
-    /// have cut or removed what lay behind the end, and died before a sync, so that a power cut would bring it back.
+    /// Makes the next capture sync the active segment and the directory even if nothing was written. An earlier process
+    /// may have truncated the log and died before the sync, and a power cut would undo that.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn distrust_cache(&mut self) -> Result<(), LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let file = self.active_mut().file(&*disk, &dir)?;
@@ -374,11 +374,12 @@ impl Log {
         Ok(())
     }
 
-    /// Writes out what is kept in memory and says what to sync. The caller holds the log's lock; the syncs come later. Index
-    /// rows and producers that lack room or descriptors stay in memory: a start learns them from the segments.
+    /// Writes buffered state to files and returns what must be synced. The caller holds the log's lock and syncs later.
+    /// If disk space or file descriptors run out, index rows and producer state stay in memory, since recovery can
+    /// rebuild them.
     ///
     /// # Errors
-    /// The disk's: the log is finished.
+    /// After an I/O error, the log must not be used any more.
     pub fn capture(&mut self) -> Result<Capture, LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let active = self.active_mut();
@@ -386,7 +387,7 @@ impl Log {
         let index = unless_lacking(active.index.flush(&*disk, &index_path))?.flatten();
         self.dirty.extend(index);
         let aborted_saved = unless_lacking(self.flush_txn_index())?.is_some();
-        // one found at the start may be in the page cache only; none may be ahead of the aborted transactions
+        // A snapshot found at startup may be unsynced. A snapshot must never be ahead of the transaction index.
         if self.next_offset > 0
             && aborted_saved
             && self.snapshot_written != self.next_offset
@@ -409,13 +410,13 @@ impl Log {
         })
     }
 
-    /// Takes back what was captured and could not be synced, for want of descriptors alone: it is still to be synced.
+    /// Marks captured files as dirty again after their sync failed for lack of file descriptors.
     pub fn take_back(&mut self, capture: &Capture) {
         self.dirty.extend(capture.files.iter().cloned());
         self.dirty_dir |= capture.dir.is_some();
     }
 
-    /// The last two checkpoints may need theirs; a segment's own stays with the segment.
+    /// Deletes old producer snapshots, except those of the last two checkpoints and those at segment starts.
     fn drop_old_snapshots(&mut self) -> Result<(), LogError> {
         while self.checkpoint_snapshots.len() > 3 {
             let Some(offset) = self.checkpoint_snapshots.pop_front() else { break };
@@ -427,7 +428,8 @@ impl Log {
         Ok(())
     }
 
-    /// Removes snapshots above the log's end: of entries that were lost or taken back, and whose offsets others will have.
+    /// Deletes the producer snapshots past the log end. They describe lost or truncated entries whose offsets will be
+    /// reused.
     pub(super) fn drop_snapshots_beyond(&mut self, end_offset: i64) -> Result<(), LogError> {
         for known in [&mut self.snapshot_written, &mut self.snapshot_good] {
             *known = if *known > end_offset { 0 } else { *known };
@@ -442,7 +444,7 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the files of sealed segments, and with `all` the active one's too; the next touch opens them again.
+    /// Closes the files of sealed segments, and with `all` those of the active one too. They reopen on demand.
     pub fn close_files(&mut self, all: bool) {
         let count = self.segments.len() - usize::from(!all);
         self.segments.iter_mut().take(count).for_each(Segment::close_files);

@@ -1,5 +1,5 @@
-//! Opening a log that is there: cut to what a checkpoint says, or walked to where whole frames end. Not here: the cutting
-//! (`cut`), the walking (`tail`), what follows from the segments (`derived`).
+//! Opens an existing log. `cut` truncates it to a checkpoint, `tail` scans for the last complete frame, and `derived`
+//! restores the remaining state.
 
 use std::path::Path;
 
@@ -14,42 +14,42 @@ use super::{
 };
 use crate::os::disk::{DirEntry, SharedDisk};
 
-/// What opening found and did.
+/// The problems found and repairs made while opening a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OpenReport {
     /// Bytes behind the end that were cut off.
     pub truncated_bytes: u64,
-    /// Offsets of the last checked stretch whose bytes are bad.
+    /// The damaged offset range at the end of the log, if any.
     pub damaged: Option<(i64, i64)>,
-    /// The disk does not give back the end of the active segment, nor can it be written to: the log goes on in another one.
+    /// The end of the active segment can be neither read nor written, so the log continues in a new segment.
     pub unreadable: bool,
     /// Derived files that were made anew.
     pub rebuilt: Vec<&'static str>,
 }
 
-/// How far a log is taken to be good.
+/// How much of a log is trusted when it is opened.
 #[derive(Debug, Clone, Copy)]
 pub enum Extent<'a> {
-    /// To a checkpoint's end, where it is cut. Only the stretch behind the last index row is checked.
+    /// Truncates to a checkpointed end. Only the bytes after the last index row are verified.
     Checkpoint(&'a LogEnd),
-    /// To before the frame with this Raft index, where it is cut: a checkpoint knew more, which was taken back since.
+    /// Truncates before this Raft index, for a log that was truncated after its checkpoint.
     Before(u64),
-    /// From a checkpoint's end on over whole frames: for a log whose entries bypass the journal.
+    /// Keeps complete frames after a checkpointed end, for a log that bypasses the journal.
     Beyond(&'a LogEnd),
-    /// To the last whole frame of the last segment; the others are sealed.
+    /// Scans the last segment for complete frames and trusts the sealed ones.
     LastSegment,
-    /// The same of files that another broker sent: no other history was ever in their directory.
+    /// Like `LastSegment`, for a received snapshot, whose directory has no stale files.
     Received,
-    /// To the last whole frame of all: nothing of it was ever synced.
+    /// Scans all segments, for a log that was never synced.
     AllSegments,
 }
 
 impl Log {
-    /// Opens the log in `dir`, as far as `extent` says. Offsets that sealed segments have lost are set aside: reads of them
-    /// are refused, and the rest is served.
+    /// Opens the log in `dir` up to `extent`. Offsets missing from sealed segments are quarantined, and the rest is
+    /// served.
     ///
     /// # Errors
-    /// The disk's, a newer format, another topic's directory, or a segment that the checkpoint names and that is not there.
+    /// Fails on an I/O error, a newer format, another topic's directory, or if the checkpointed segment is missing.
     pub fn open(
         disk: SharedDisk,
         dir: &Path,
@@ -83,7 +83,7 @@ impl Log {
                 place
             }
             Extent::AllSegments => {
-                // compacted ones were synced, whole
+                // Compacted segments are always complete and synced.
                 let first = log.compacted_count();
                 log.begin_walk(first)?;
                 log.walk_tail(first, 0, &mut report)?;
@@ -92,7 +92,7 @@ impl Log {
             }
         };
         log.check_sealed(first_walked, &mut report)?;
-        // one behind the checkpoint may be of another history: removing it was not synced, and the power went
+        // A producer snapshot past the checkpoint may be stale, if a power cut undid its deletion.
         let vouched = match extent {
             Extent::Checkpoint(end) | Extent::Beyond(end) => end.next_offset,
             Extent::Before(_) | Extent::Received => log.next_offset,
@@ -106,11 +106,11 @@ impl Log {
         Ok((log, report))
     }
 
-    /// Goes on at `end` with an empty segment: what lay before it is below the log start and was deleted, what lies behind
-    /// it will be written again.
+    /// Opens the log with an empty segment at `end`. Retention has deleted the earlier records, and replay rewrites the
+    /// later ones.
     ///
     /// # Errors
-    /// The disk's, or another topic's directory: its files are left alone.
+    /// Fails on an I/O error or for another topic's directory, whose files are left untouched.
     pub fn open_emptied(
         disk: SharedDisk,
         dir: &Path,
@@ -136,18 +136,19 @@ impl Log {
         Ok(log)
     }
 
-    /// A deleted topic leaves its directory's name to the next topic of that name, and a power cut may take the record of it.
+    /// Checks the topic id of a segment. A recreated topic reuses the directory name, and a power cut may lose the
+    /// record of that.
     fn check_owner(&self, base_offset: i64) -> Result<(), LogError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         match Segment::found(disk, dir, base_offset, HEADER_FRAME_LEN as u64)?.read_header(disk, dir) {
             Ok(header) => self.check_topic(&header),
             Err(error) if error.lacks_descriptors() => Err(error),
-            // damage: it tells of nobody
+            // A damaged header does not identify any topic.
             Err(_) => Ok(()),
         }
     }
 
-    /// Whether a segment with this header is of this log's topic.
+    /// Checks that a segment header has this log's topic id.
     pub(super) fn check_topic(&self, header: &SegmentHeader) -> Result<(), LogError> {
         let (found, expected) = (header.topic_id, self.identity.topic_id);
         if found == expected {
@@ -156,7 +157,7 @@ impl Log {
         Err(LogError::WrongTopic { path: self.dir.clone(), found, expected })
     }
 
-    /// What follows from the segments.
+    /// Restores the state that is derived from the segments.
     fn restored(&mut self, report: &mut OpenReport) -> Result<(), LogError> {
         self.size_bytes = self.segments.iter().map(|segment| u64::from(segment.size)).sum();
         self.log_start_offset = self.segments.front().map_or(0, |first| first.base_offset);
@@ -175,8 +176,8 @@ impl Log {
         text.lines().find_map(|line| line.strip_prefix("topic_id: ")?.trim().parse().ok())
     }
 
-    /// Tells an opened log where it starts; the journal and its checkpoints keep that number. Offsets from there to the first
-    /// segment are lost.
+    /// Restores the log start offset from the journal or checkpoint. Offsets between it and the first segment count as
+    /// lost.
     pub fn restore_log_start(&mut self, offset: i64) {
         let first = self.segments.front().map_or(0, |first| first.base_offset);
         if offset < first && first <= self.log_start_offset {
@@ -216,7 +217,7 @@ impl Log {
         Ok(())
     }
 
-    /// Learns which segments are compacted: the first ones. Files that one of them took the place of go, if a crash left them.
+    /// Identifies the leading compacted segments, and deletes replaced segments that a crash left behind.
     fn find_compacted(&mut self) -> Result<(), LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         for place in 0.. {
@@ -238,7 +239,7 @@ impl Log {
         Err(self.damaged("nothing follows its compacted segments"))
     }
 
-    /// What a compacted segment stands for, as the next one tells: the frame that says so is damaged.
+    /// Reconstructs a damaged trailer from the header of the next segment.
     fn compacted_by_next(&self, place: usize) -> Result<Compacted, LogError> {
         let (segment, next) = (&self.segments[place], self.segments.get(place + 1));
         let next = next.ok_or_else(|| self.damaged("nothing follows its compacted segments"))?;

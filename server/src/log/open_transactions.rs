@@ -1,19 +1,19 @@
-//! Which transactions are open at a log's end, and which have ended where a new leader may still say otherwise: what the last
-//! stable offset follows from (Kafka `ProducerStateManager`'s ongoing and unreplicated transactions). Not here: producers.
+//! Tracks the transactions that determine the last stable offset: open ones, and those whose marker is not committed
+//! yet. Kafka's `ProducerStateManager` calls them ongoing and unreplicated.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The transactions of one log that hold readers back.
+/// The transactions of one log that hold back `read_committed` consumers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct OpenTransactions {
     /// Producer by the offset of its open transaction's first record.
     open: BTreeMap<i64, i64>,
-    /// (first offset, offset of the marker) by marker, of those whose marker may not be committed yet.
+    /// The first offset and marker offset of transactions whose marker may be uncommitted, in marker order.
     ended: VecDeque<(i64, i64)>,
 }
 
 impl OpenTransactions {
-    /// A producer's open transaction, or none, is another now.
+    /// Updates the first offset of a producer's open transaction. `None` means that it has none.
     pub fn change(&mut self, producer_id: i64, before: Option<i64>, after: Option<i64>) {
         if before == after {
             return;
@@ -31,12 +31,12 @@ impl OpenTransactions {
         self.ended.push_back((first_offset, marker_offset));
     }
 
-    /// Markers from this offset on were taken back.
+    /// Drops the markers that were truncated from `offset` on.
     pub fn truncate(&mut self, offset: i64) {
         while self.ended.pop_back_if(|(_, marker)| *marker >= offset).is_some() {}
     }
 
-    /// Markers below this offset are committed.
+    /// Drops the transactions whose marker is below the high watermark.
     pub fn decide(&mut self, high_watermark: i64) {
         while self.ended.pop_front_if(|(_, marker)| *marker < high_watermark).is_some() {}
     }
@@ -58,7 +58,7 @@ impl OpenTransactions {
         self.open.keys().next().copied()
     }
 
-    /// Those that have ended, for a snapshot.
+    /// The transactions whose marker may be uncommitted, for a producer snapshot.
     pub fn ended(&self) -> impl ExactSizeIterator<Item = (i64, i64)> {
         self.ended.iter().copied()
     }

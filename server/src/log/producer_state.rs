@@ -1,8 +1,8 @@
-//! What producers wrote last: enough to tell a repeat from a gap, and which transactions are open (Kafka
-//! `ProducerStateManager`, `ProducerAppendInfo`).
+//! The state of idempotent and transactional producers, which detects duplicates and gaps (Kafka's
+//! `ProducerStateManager` and `ProducerAppendInfo`).
 //!
-//! Follows the log's end. Each change above the settled offset can be undone, so that a truncation needs no rescan. Not here:
-//! the bytes of a snapshot (`snapshot`), what the last stable offset follows from (`open_transactions`).
+//! The state follows the log end. Changes above the settled offset can be undone, so a truncation needs no rescan.
+//! `snapshot` persists the state, and `open_transactions` derives the last stable offset.
 
 mod snapshot;
 
@@ -14,13 +14,13 @@ use super::{error::SequenceError, open_transactions::OpenTransactions, txn_index
 
 /// Batches remembered per producer (Kafka `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 const BATCHES_MAX: usize = 5;
-/// Changes that can be undone; older ones are settled without being told, since no log holds more unsettled batches.
+/// The length of the undo history. Older changes count as settled, because no log has more uncommitted batches.
 const UNDO_MAX: usize = 8192;
-/// Producers without an open transaction that are remembered. One takes 250 to 500 bytes: 1.5 MB for a log at worst, and about
-/// 100 MB where somebody floods 100 logs with fresh ids, which an edge box survives. The price: a repeat is taken for something new
-/// if nine tenths of so many others wrote between it and its original.
+/// The maximum number of remembered producers without an open transaction. Each takes 250 to 500 bytes, so a log needs
+/// at most 1.5 MB, and flooding 100 logs with new ids costs about 100 MB, which a small machine survives. In exchange,
+/// a duplicate goes undetected if 90% of this many other producers wrote since its original.
 const IDLE_MAX: usize = 3000;
-/// Forgotten at once: one look at all of them makes room for as many fresh ids.
+/// How many producers are evicted at once, so that one scan makes space for many new ids.
 const FORGOTTEN_AT_ONCE: usize = IDLE_MAX / 10;
 
 /// One batch of a producer.
@@ -39,7 +39,7 @@ struct Producer {
     epoch: i16,
     last_timestamp: i64,
     txn_start_offset: Option<i64>,
-    /// Of its last marker; -1 without one.
+    /// The coordinator epoch of the last marker, or -1.
     coordinator_epoch: i32,
     /// Offset of its last marker; -1 without one.
     last_marker_offset: i64,
@@ -63,42 +63,42 @@ pub struct ProducerInfo {
     pub current_txn_start_offset: i64,
 }
 
-/// What a batch is to the log.
+/// The result of checking a batch's sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SequenceCheck {
-    /// To be appended.
+    /// The batch is new and should be appended.
     Fresh,
-    /// Already there, at these offsets.
+    /// The batch is already in the log at these offsets.
     Duplicate {
         /// Offset of its first record.
         base_offset: i64,
-        /// Offset of its last.
+        /// The offset of the last record.
         last_offset: i64,
         /// Its max timestamp.
         timestamp: i64,
     },
 }
 
-/// What a producer's batch is held against besides its last one.
+/// Additional conditions for a producer's batch, besides its sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ProducerTerms {
-    /// The coordinator was asked whether this partition belongs to the producer's transaction, at this moment of the log: a
-    /// batch that begins one is refused if a marker came in between. `None`: nobody was asked, and nothing is refused.
+    /// The point at which the coordinator was asked whether this partition is in the transaction. A batch that starts a
+    /// transaction is rejected if a marker was appended since. `None` disables the check.
     pub verified: Option<VerifiedAt>,
-    /// It is of transaction version 2 (KIP-890), where each transaction has an epoch of its own. A marker's epoch is above that of the
-    /// transaction's batches, and these begin at sequence 0.
+    /// The producer uses transaction version 2 (KIP-890), where each transaction has its own epoch. Its batches start
+    /// at sequence 0, and its marker has a higher epoch.
     pub epoch_bumped: bool,
-    /// The producer sent others before, which are not acknowledged: where it is not known, they are not in the log, and this one is
-    /// not taken before them.
+    /// Earlier batches of the producer are unacknowledged. If the producer is unknown, they are not in the log, and
+    /// this batch must not overtake them.
     pub behind_unacknowledged: bool,
 }
 
-/// A moment in the life of a producer on one partition (Kafka `VerificationGuard`): until its next marker.
+/// A verification of a producer on one partition, valid until its next marker (Kafka's `VerificationGuard`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerifiedAt(i64);
 
 impl VerifiedAt {
-    /// Nobody was asked, because the producer's transaction was open: a batch that finds it closed is refused.
+    /// No verification was needed because the transaction was open. The batch is rejected if it has ended since.
     pub const WHILE_OPEN: Self = Self(i64::MIN);
 }
 
@@ -127,8 +127,9 @@ pub(super) struct ProducerStates {
 }
 
 impl ProducerStates {
-    /// Judges a batch, or the marker in it, by Kafka's `ProducerAppendInfo`. An unknown producer may start with any sequence
-    /// (KAFKA-5494's rule for expired state), unless it is known that something is missing, or that it has just begun.
+    /// Validates a batch or marker like Kafka's `ProducerAppendInfo`. An unknown producer may start at any sequence,
+    /// since its state may have expired (KAFKA-5494), unless earlier batches are known to be missing or its epoch has
+    /// just begun.
     pub fn check(
         &self,
         header: &BatchHeader,
@@ -161,7 +162,7 @@ impl ProducerStates {
         Ok(SequenceCheck::Fresh)
     }
 
-    /// Whether a batch comes from a producer without state and is not the first that it numbers.
+    /// Whether a batch comes from an unknown producer and has a base sequence above 0.
     pub fn is_unknown_past_first(&self, header: &BatchHeader) -> bool {
         header.has_producer_id() && header.base_sequence > 0 && !self.producers.contains_key(&header.producer_id)
     }
@@ -177,11 +178,12 @@ impl ProducerStates {
         }
     }
 
-    /// What a coordinator's word will hold for; `None` while the producer's transaction is open in this epoch, so that no word
-    /// is needed.
+    /// Returns the guard for verifying a transaction with its coordinator. `None` means that no verification is needed,
+    /// because the transaction is open in this epoch.
     ///
     /// # Errors
-    /// An old epoch, whatever the coordinator would say of the transaction (KAFKA-19690): a client goes on after that.
+    /// A stale epoch is reported before the coordinator is asked, because clients can recover from that error
+    /// (KAFKA-19690).
     pub fn verify(&self, producer_id: i64, producer_epoch: i16) -> Result<Option<VerifiedAt>, SequenceError> {
         let Some(known) = self.producers.get(&producer_id) else { return Ok(Some(VerifiedAt(-1))) };
         known.check_epoch(producer_id, producer_epoch)?;
@@ -189,7 +191,7 @@ impl ProducerStates {
         Ok((!is_open).then_some(VerifiedAt(known.last_marker_offset)))
     }
 
-    /// Notes a batch that was appended, with its final offsets in the header. The transaction that its marker ended.
+    /// Records an appended batch with its final offsets. For a marker, returns the transaction that it ended.
     pub fn update(
         &mut self,
         header: &BatchHeader,
@@ -229,14 +231,14 @@ impl ProducerStates {
         Some(EndedTransaction { result: marker.result, transaction })
     }
 
-    /// Forgets idle producers whose last batch lies furthest back, as if they had expired: the next one may have any sequence. By
-    /// offset, since timestamps are the clients': so replicas and restarts, which note the same frames, forget the same. Where they
-    /// differ all the same, after a truncation or an expiry, no follower refuses anything: only who leads judges batches.
+    /// Evicts the idle producers with the oldest last batch, as if they had expired. It orders them by offset, because
+    /// clients choose the timestamps, so replicas and restarts evict the same ones. Differences after a truncation or
+    /// expiry are harmless, since only the leader validates batches.
     fn forget_oldest(&mut self) {
         let idle = self.producers.iter().filter(|(_, producer)| producer.txn_start_offset.is_none());
         let mut idle: Vec<(i64, i64)> = idle.map(|(id, producer)| (producer.last_written(), *id)).collect();
         idle.sort_unstable();
-        // more than a tenth, if a snapshot of an older version had more
+        // This can exceed a tenth if a snapshot from an older version held more producers.
         let count = idle.len().saturating_sub(IDLE_MAX - FORGOTTEN_AT_ONCE);
         for (_, id) in idle.iter().take(count) {
             self.producers.remove(id);
@@ -251,7 +253,8 @@ impl ProducerStates {
         self.undoable_from = self.undoable_from.max(offset);
     }
 
-    /// Takes back what was noted at or above `offset`. False if that is more than it remembers: it must be learned again.
+    /// Undoes the changes at or above `offset`. Returns false if the undo history is too short and the state must be
+    /// rebuilt.
     #[must_use]
     pub fn truncate(&mut self, offset: i64) -> bool {
         while let Some(undo) = self.undo.pop_back_if(|undo| undo.base_offset >= offset) {
@@ -267,7 +270,7 @@ impl ProducerStates {
         offset >= self.undoable_from
     }
 
-    /// Markers below this offset are committed: what they ended holds no reader back.
+    /// Releases the transactions whose marker is below the high watermark.
     pub fn decide(&mut self, high_watermark: i64) {
         self.transactions.decide(high_watermark);
     }
@@ -284,7 +287,7 @@ impl ProducerStates {
         });
     }
 
-    /// The last offset of each producer's last batch; of its last marker, if no batch has a sequence that counts.
+    /// The last offset of each producer's last batch, or of its last marker if no batch is remembered.
     pub fn last_offsets(&self) -> HashMap<i64, i64> {
         let last = |producer: &Producer| {
             producer.batches.back().map_or(producer.last_marker_offset, |batch| batch.last_offset)
@@ -292,7 +295,7 @@ impl ProducerStates {
         self.producers.iter().map(|(id, producer)| (*id, last(producer))).collect()
     }
 
-    /// All, by id.
+    /// All producers, sorted by id.
     pub fn describe(&self) -> Vec<ProducerInfo> {
         let mut all: Vec<ProducerInfo> = self
             .producers
@@ -327,14 +330,14 @@ impl Producer {
         self.batches.back().map_or(-1, |batch| batch.last_sequence)
     }
 
-    /// Offset of what it wrote last, or of its last marker; -1 for neither.
+    /// The offset of the producer's last record or marker, or -1.
     fn last_written(&self) -> i64 {
         self.batches.back().map_or(-1, |batch| batch.last_offset).max(self.last_marker_offset)
     }
 
-    /// A batch that repeats one of a transaction that has ended is none: nobody waits for that one any more. librdkafka writes the
-    /// next transaction's first records under the same sequences if it gave up unanswered ones, which a broker had; Kafka says that
-    /// it has these, too, and they are lost.
+    /// Detects a duplicate, ignoring batches of finished transactions. After abandoning unanswered batches that the
+    /// broker did append, librdkafka reuses their sequences in the next transaction. Kafka acknowledges those new
+    /// records as duplicates and so loses them.
     fn duplicate(&self, header: &BatchHeader) -> Option<SequenceCheck> {
         if header.producer_epoch != self.epoch || header.base_sequence < 0 {
             return None;
@@ -356,7 +359,7 @@ impl Producer {
         let (producer_id, epoch, sequence) = (header.producer_id, header.producer_epoch, header.base_sequence);
         self.check_epoch(producer_id, epoch)?;
         let last = self.last_sequence();
-        // a new epoch starts at 0, as does one of which only a marker was seen; a coordinator's batches have no sequence
+        // A new epoch starts at sequence 0, even if a marker introduced it. A coordinator's batches have no sequence.
         let follows = match (epoch == self.epoch, sequence) {
             (_, ..0) => true,
             (true, sequence) => sequence == increment_sequence(last, 1),
@@ -378,7 +381,8 @@ impl Producer {
         terms: &ProducerTerms,
     ) -> Result<(), SequenceError> {
         let (producer_id, epoch, current) = (header.producer_id, header.producer_epoch, self.epoch);
-        // an equal one may repeat the marker that is there, and is one of another transaction while one is open
+        // A marker with the current epoch may be a retry. While a transaction is open, it must belong to an earlier
+        // one.
         let late = terms.epoch_bumped && epoch == current && self.txn_start_offset.is_some();
         if epoch < current || late {
             return Err(SequenceError::InvalidEpoch { producer_id, epoch, current });

@@ -1,4 +1,4 @@
-//! Reading: an offset becomes file ranges between internal frames, to be sent from the page cache.
+//! Reads by offset. The result is a list of file ranges that skip internal frames and can be sent from the page cache.
 
 use super::{error::ReadError, log::Log, segment::Segment};
 use crate::os::disk::SharedFile;
@@ -10,22 +10,23 @@ pub struct FileSlice {
     pub file: SharedFile,
     /// First byte.
     pub position: u64,
-    /// Bytes.
+    /// The length in bytes.
     pub len: usize,
 }
 
-/// What a read found. Begins with the batch that holds the offset asked for; the last batch may be cut.
+/// The result of a read. It starts with the batch that contains the requested offset, and its last batch may be
+/// partial.
 #[derive(Debug, Clone, Default)]
 pub struct ReadSlices {
-    /// One behind the other on the wire.
+    /// The ranges in the order in which they are sent.
     pub slices: Vec<FileSlice>,
-    /// Bytes of all.
+    /// The total size of the ranges.
     pub bytes: usize,
     /// Where the last slice ends: base offset of its segment, and position there.
     pub(super) end: Option<(i64, u32)>,
 }
 
-/// What a read is about, from `offset` up to `upper`.
+/// The parameters of a read from `offset` up to `upper`.
 struct Wanted {
     offset: i64,
     max_bytes: usize,
@@ -34,12 +35,11 @@ struct Wanted {
 }
 
 impl Log {
-    /// Reads from `offset` up to `upper_offset` (exclusive: the high watermark, or the last stable offset), at most `max_bytes`; with
-    /// `min_one` the first batch comes whole even if it is larger. Goes on
-    /// from segment to segment.
+    /// Reads at most `max_bytes` from `offset` up to the exclusive `upper_offset` (the high watermark or last stable
+    /// offset), across segments. With `min_one`, the first batch is returned whole even if it is larger.
     ///
     /// # Errors
-    /// An offset that does not exist, or damage at it.
+    /// Fails if the offset is out of range or damaged.
     pub fn read(
         &self,
         offset: i64,
@@ -71,7 +71,8 @@ impl Log {
                 break;
             }
             if out.bytes > 0 {
-                // on into the next segment, or a reader near the end of an old one would wait for bytes that are there
+                // Continue into the next segment, or a fetch near a segment's end would wait for data that already
+                // exists.
                 let max_bytes = max_bytes.saturating_sub(out.bytes);
                 let rest = Wanted { offset: segment.base_offset, max_bytes, min_one: false, upper };
                 match self.read_segment(place, segment, &rest) {
@@ -80,7 +81,7 @@ impl Log {
                         out.slices.extend(more.slices);
                         out.end = more.end;
                     }
-                    // what is wrong there is told to whoever starts there
+                    // A read that starts at that offset will report the error.
                     _ => break,
                 }
             } else if let Some(slices) = self.read_segment(place, segment, &wanted)? {
@@ -103,7 +104,7 @@ impl Log {
         let start = first.position as u32;
         let end = self.position_of(place, segment, upper)?;
         if !min_one && max_bytes < first.header.size_in_bytes() {
-            // a piece of a batch alone is of no use to anybody (Kafka `LogReadInfo.firstEntryIncomplete`)
+            // A partial first batch is useless to the client (Kafka's `LogReadInfo.firstEntryIncomplete`).
             return Ok(Some(ReadSlices::default()));
         }
         let want = max_bytes.max(first.header.size_in_bytes());
@@ -139,14 +140,14 @@ impl Log {
         {
             return Ok(*position);
         }
-        // a row knows the place better than the frames, one of which may be what is wrong
+        // Prefer an index row, because a frame on the way may be damaged.
         let row = segment.row_where(&*self.disk, &self.dir, |row| row.offset <= upper);
         if let Some(row) = row.filter(|row| row.offset == upper) {
             return Ok(row.position);
         }
         match (self.find_fitting(place, segment, upper), row) {
             (Ok(found), _) => Ok(found.map_or(segment.size, |frame| frame.position as u32)),
-            // what lies before the bad stretch is good
+            // The data before the damaged range is still good.
             (Err(ReadError::Damaged { .. }), Some(row)) => Ok(row.position),
             (Err(error), _) => Err(error),
         }

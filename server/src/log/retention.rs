@@ -1,4 +1,5 @@
-//! What retention would like to drop, and dropping it. The owner decides: the new log start is journaled before files go.
+//! Computes the log start offset that retention calls for, and deletes old segments. The caller must journal the new
+//! offset before deleting.
 
 use super::{
     append::unless_lacking,
@@ -7,11 +8,11 @@ use super::{
 };
 
 impl Log {
-    /// The log start that `retention.ms` and `retention.bytes` ask for at `now_ms`, if it is above the present one. Whole
-    /// segments only; the active one once all of it has expired, or nothing may stay (`retention.bytes=0`).
+    /// The new log start offset under `retention.ms` and `retention.bytes`, if it advances. Only whole segments expire.
+    /// The active one does once all its records have expired, or with `retention.bytes=0`.
     ///
     /// # Errors
-    /// A segment's largest timestamp cannot be read.
+    /// Fails if a segment's largest timestamp cannot be read.
     pub fn expired_log_start(&self, now_ms: i64) -> Result<Option<i64>, ReadError> {
         if !self.config.deletes {
             return Ok(None);
@@ -26,12 +27,12 @@ impl Log {
             }
             let mut timestamp = self.max_timestamp_of(place)?;
             if timestamp < 0 && segment.compacted.is_some() {
-                // no record of it is left: it goes with the next one
+                // A segment without records is deleted together with the next one.
                 bytes_left -= i64::from(segment.size);
                 continue;
             }
             if timestamp < 0 && self.config.retention_ms >= 0 {
-                // its producers told no time (`LogSegment.largestTimestamp`)
+                // The records have no timestamps, so use the file's modification time (`LogSegment.largestTimestamp`).
                 let file = segment.file(&*self.disk, &self.dir)?;
                 timestamp = at(&segment.path(&self.dir), file.modified_ms())?.unwrap_or(-1);
             }
@@ -63,7 +64,7 @@ impl Log {
         offset.max(self.log_start_offset)
     }
 
-    /// The largest timestamp of the log's newest segment: what a clock is held against before it may expire anything.
+    /// The largest timestamp in the newest segment. The clock is checked against it before anything expires.
     pub fn newest_timestamp(&self) -> i64 {
         self.active().max_timestamp
     }
@@ -76,8 +77,8 @@ impl Log {
         self.log_start_offset
     }
 
-    /// Keeps segments from this base offset on, wherever the log starts: the next start has them from nowhere else, and learns from
-    /// them what the producers wrote last. `i64::MAX`: no segment is needed for that.
+    /// Keeps the segments from this base offset on, regardless of the log start offset, because recovery needs them to
+    /// rebuild the producer state. `i64::MAX` keeps none.
     pub fn keep_from(&mut self, base_offset: i64) {
         self.kept_from = base_offset;
     }
@@ -89,16 +90,15 @@ impl Log {
             .is_some_and(|next| (self.kept_from.saturating_add(1)..=self.log_start_offset).contains(&next.base_offset))
     }
 
-    /// A segment below this offset may go if the next one begins there, or before.
+    /// A segment may be deleted if the next one starts at or below this offset.
     fn deletable_below(&self) -> i64 {
         self.log_start_offset.min(self.kept_from)
     }
 
-    /// Removes the files of segments that lie wholly below the log start. Readers that hold a range of them go on reading. Returns how many
-    /// segments went.
+    /// Deletes the segments entirely below the log start offset and returns their number. Reads in progress can finish.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn delete_old_segments(&mut self) -> Result<usize, LogError> {
         self.roll_expired()?;
         let mut deleted = 0;
@@ -109,10 +109,11 @@ impl Log {
         Ok(deleted)
     }
 
-    /// The same, but keeps every frame whose Raft index is above `upto`: another member may still need it.
+    /// Like [`Self::delete_old_segments`], but keeps frames above Raft index `upto`, which another member may still
+    /// need.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn delete_purged_segments(&mut self, upto: u64) -> Result<(), LogError> {
         while self.has_purged_segments(upto)? {
             self.delete_first()?;
@@ -146,7 +147,8 @@ impl Log {
     fn roll_expired(&mut self) -> Result<(), LogError> {
         let all = self.log_start_offset == self.next_offset && self.next_offset > self.active().base_offset;
         if all && self.active().has_batches() {
-            // without room or descriptors the others go, and this one at the next round
+            // If disk space or file descriptors have run out, the other segments are deleted now and this one in the
+            // next round.
             unless_lacking(self.roll())?;
         }
         Ok(())

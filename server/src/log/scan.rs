@@ -1,5 +1,5 @@
-//! A walk over a segment's frames that checks every byte and goes on behind damage. For tools; the broker itself stops at
-//! the first bad frame. Not here: what frames mean to each other.
+//! A segment scan for offline tools that verifies every byte and continues past damage. The broker itself stops at the
+//! first bad frame.
 
 use std::path::{Path, PathBuf};
 
@@ -12,25 +12,25 @@ use crate::os::disk::{Disk, OpenMode, SharedFile};
 /// Bytes read at once in search of the next good frame.
 const WINDOW: usize = 1 << 20;
 
-/// What stands at one place of a segment.
+/// A frame or a damaged range in a segment.
 #[derive(Debug, Clone)]
 pub enum Scanned {
-    /// A whole frame whose checksum holds.
+    /// A complete frame with a valid checksum.
     Frame {
         /// Where it starts.
         position: u64,
         /// Its header.
         header: BatchHeader,
-        /// All of it.
+        /// The whole frame.
         bytes: Bytes,
     },
-    /// Bytes that are no good frame.
+    /// Bytes that are not a valid frame.
     Bad {
-        /// The first of them.
+        /// The first bad byte.
         from: u64,
         /// The first byte of the next good frame; `None` if there is none.
         to: Option<u64>,
-        /// Why the first is bad.
+        /// Why no frame could be read at `from`.
         cause: BatchError,
     },
 }
@@ -60,10 +60,10 @@ impl FrameScan {
         self.end
     }
 
-    /// What stands next; `None` at the end.
+    /// The next frame or damaged range, or `None` at the end.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn next_scanned(&mut self) -> Result<Option<Scanned>, LogError> {
         if self.position >= self.end {
             return Ok(None);
@@ -99,7 +99,7 @@ impl FrameScan {
         Ok(batch::verify(&bytes).map(|header| (header, bytes.into())))
     }
 
-    /// Tries every byte behind `from`; a checksum decides.
+    /// Tries every position after `from` until a frame has a valid checksum.
     fn next_good_behind(&self, from: u64) -> Result<Option<u64>, LogError> {
         let mut start = from + 1;
         let mut window = Vec::new();

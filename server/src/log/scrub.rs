@@ -1,6 +1,8 @@
-//! Looking for rot in sealed segments: every byte is read and held against the running checksums of the index, which also
-//! cover what a batch's own does not. What lies between two rows and has changed is set aside, and so is what a reader stumbled
-//! upon. Not here: when, and how fast (`raft::storage::scrub`).
+//! Detects corruption in sealed segments by verifying every byte against the running checksums in the index, which also
+//! cover the fields outside the batch checksums.
+//!
+//! A corrupt range between two index rows is quarantined, whether the scrub or a reader found it.
+//! `raft::storage::scrub` schedules the work.
 
 use std::path::PathBuf;
 
@@ -16,12 +18,12 @@ use crate::os::disk::{OpenMode, SharedFile};
 /// Rows read at once.
 const ROWS: usize = 256;
 
-/// A stretch of a sealed segment, from one index row to another, whose bytes are not those that were written.
+/// A corrupt range of a sealed segment between two index rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BadStretch {
     /// Base offset of the segment.
     pub segment: i64,
-    /// Offsets in it: first, first good behind. Empty if only internal frames lie there.
+    /// The offsets in the range, with an exclusive end. Empty if it holds only internal frames.
     pub offsets: (i64, i64),
     positions: (u32, u32),
 }
@@ -29,23 +31,23 @@ pub struct BadStretch {
 /// Where a reader found something wrong.
 #[derive(Debug, Clone, Copy)]
 pub enum Suspect<'a> {
-    /// At a byte of a segment, which has this file open.
+    /// A byte position in an open segment file.
     Byte(&'a SharedFile, u64),
     /// At a record, by its offset.
     Offset(i64),
 }
 
-/// How far a sealed segment was read through.
+/// The scrub's progress through a sealed segment.
 #[derive(Debug, Clone, Copy)]
 pub struct ScrubMark {
     segment: i64,
     next_row: usize,
-    /// Up to here all is checked.
+    /// The row up to which the segment has been verified.
     last: Row,
 }
 
-/// One sealed segment that is being read through. It has its own files, so that nobody waits for it; a deleted segment keeps
-/// its room on the disk meanwhile, so it is not to be held for long.
+/// The scrub of one sealed segment. It has its own file handles, so it blocks no other operation. Drop it soon, because
+/// the handles keep a deleted segment's disk space in use.
 #[derive(Debug)]
 pub struct SegmentScrub {
     file: SharedFile,
@@ -56,12 +58,12 @@ pub struct SegmentScrub {
     mark: ScrubMark,
 }
 
-/// What was read at once.
+/// The result of one scrub step.
 #[derive(Debug, Default)]
 pub struct Scrubbed {
     /// Bytes read.
     pub bytes: u64,
-    /// What has changed.
+    /// The corrupt ranges.
     pub bad: Vec<BadStretch>,
     /// Where to go on; `None` at the segment's end.
     pub rest: Option<ScrubMark>,
@@ -82,11 +84,11 @@ impl Log {
         self.segments.iter().take(sealed).map(|segment| (segment.base_offset, segment.size))
     }
 
-    /// Opens a sealed segment to be read through; `None` if it is gone, or has no index to be held against (the next start
-    /// makes one).
+    /// Opens a sealed segment for scrubbing. Returns `None` if it is gone or has no index, which the next startup
+    /// rebuilds.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn scrub(&self, mark: ScrubMark) -> Result<Option<SegmentScrub>, LogError> {
         let Some(segment) = self.sealed_segment(mark.segment) else { return Ok(None) };
         let (path, index_path) = (segment.path(&self.dir), segment.index_path(&self.dir));
@@ -99,7 +101,8 @@ impl Log {
         Ok(Some(SegmentScrub { file, index, path, size: segment.size, rows, mark }))
     }
 
-    /// Sets a bad stretch aside, if it is still there and still bad: the segment may be another by now. True if that is news.
+    /// Quarantines a range after verifying that it is still corrupt, since the segment may have been replaced. Returns
+    /// true if the damage is new.
     pub fn set_aside(&mut self, bad: &BadStretch) -> bool {
         let Some(segment) = self.sealed_segment(bad.segment) else { return false };
         let row_at = |position: u32| {
@@ -111,7 +114,7 @@ impl Log {
         self.set_aside_between(place, &start, &end).is_some()
     }
 
-    /// Sets the stretch aside that holds a suspect place, if its bytes are not those that were written. Its offsets, if that is news.
+    /// Quarantines the range around a suspect location if it is corrupt. Returns its offsets if the damage is new.
     pub fn set_aside_at(&mut self, suspect: Suspect<'_>) -> Option<(i64, i64)> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         let (place, start) = match suspect {
@@ -169,10 +172,10 @@ impl Log {
 }
 
 impl SegmentScrub {
-    /// Reads on, about `bytes_max` bytes.
+    /// Verifies about `bytes_max` more bytes.
     ///
     /// # Errors
-    /// The index cannot be read: the rest of the segment is not checked.
+    /// Fails if the index cannot be read, which leaves the rest of the segment unchecked.
     pub fn read_on(mut self, bytes_max: u64) -> Result<Scrubbed, LogError> {
         let mut scrubbed = Scrubbed::default();
         while self.mark.next_row < self.rows {
@@ -185,7 +188,7 @@ impl SegmentScrub {
                     return Ok(scrubbed);
                 }
                 self.mark.next_row += 1;
-                // a row that rotted is done without: the next one covers its bytes too
+                // Skip a corrupt row, because the next one covers its bytes too.
                 if let Some(row) = Row::decode(row) {
                     self.compare(&row, &mut scrubbed);
                 }
@@ -202,7 +205,7 @@ impl SegmentScrub {
         self.mark.last = *row;
         scrubbed.bytes += u64::from(row.position - last.position);
         let range = (u64::from(last.position), u64::from(row.position));
-        // bytes that the disk does not give are as bad as wrong ones
+        // Unreadable bytes count as corrupt.
         if !checksum_of(&self.file, &self.path, range, last.running_crc).is_ok_and(|crc| crc == row.running_crc) {
             let (offsets, positions) = ((last.offset, row.offset), (last.position, row.position));
             scrubbed.bad.push(BadStretch { segment: self.mark.segment, offsets, positions });

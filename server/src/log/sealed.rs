@@ -1,9 +1,9 @@
-//! What sealed segments still hold when a log is opened: a segment that went missing or was cut short leaves a hole in the
-//! offsets, which is set aside. Bytes behind the next segment's beginning are of a history that was lost: a start cut them
-//! off, was killed before that was synced, and the power brought them back.
+//! Checks the ends of sealed segments when a log is opened.
 //!
-//! Cheap: one index row a segment; the frames are walked only where that row does not fit. Not here: rot inside a sealed
-//! segment (`scrub`), the active segment (`cut`).
+//! A missing or short segment leaves a gap in the offsets, which is quarantined. Frames past the start of the next
+//! segment are stale: they were truncated, but a power cut undid the unsynced truncation. The check reads one index row
+//! per segment, and scans frames only if that row does not match. `scrub` finds corruption inside sealed segments, and
+//! `cut` handles the active one.
 
 use super::{
     error::{LogError, at},
@@ -15,7 +15,7 @@ use super::{
 };
 
 impl Log {
-    /// Looks at the ends of the first `count` segments, each of which another follows.
+    /// Checks the ends of the first `count` segments, each of which has a successor.
     pub(super) fn check_sealed(&mut self, count: usize, report: &mut OpenReport) -> Result<(), LogError> {
         for place in 0..count {
             let next_base = self.segments[place + 1].base_offset;
@@ -34,8 +34,8 @@ impl Log {
         Ok(())
     }
 
-    /// Where a segment ends, and the offset there, as its last index row tells: if that row speaks of all its bytes, or of all
-    /// before the next segment.
+    /// The end position and offset in a segment's last index row, if that row covers the whole file or reaches the next
+    /// segment.
     fn recorded_end(&self, segment: &Segment, next_base: i64) -> Option<(u32, i64)> {
         let last = segment.index.len().checked_sub(1)?;
         let row = segment.index.row(&*self.disk, &segment.index_path(&self.dir), last).ok()?;
@@ -44,7 +44,7 @@ impl Log {
         (all && row.internal_len == marked).then_some((row.position, row.offset))
     }
 
-    /// Takes away what lies behind the end of a sealed segment.
+    /// Truncates stale bytes at the end of a sealed segment.
     fn cut_sealed(&mut self, place: usize, position: u32, report: &mut OpenReport) -> Result<(), LogError> {
         let segment = &mut self.segments[place];
         if position < segment.size {
@@ -57,8 +57,8 @@ impl Log {
         Ok(())
     }
 
-    /// The offset behind the last frame that can be reached. Where that is the whole segment, its index is made anew; what
-    /// lies behind a frame that is none is not counted any more.
+    /// Scans a segment and returns the offset after its last readable frame. If all frames are readable, the index is
+    /// rebuilt. Bytes after an invalid frame are ignored.
     fn walk_to_end(&mut self, place: usize, next_base: i64, report: &mut OpenReport) -> Result<i64, LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let next_index = self.segments[place + 1].read_header(&*disk, &dir).map(|header| header.first_index);

@@ -1,4 +1,4 @@
-//! One segment: its file, its index, and what is known of it. Files are opened when they are first touched.
+//! One segment with its file, indexes and cached state. Files are opened on first use.
 
 use std::{
     path::{Path, PathBuf},
@@ -22,13 +22,13 @@ use crate::os::{
     disk::{Disk, OpenMode, SharedFile},
 };
 
-/// Files of one segment, by its base offset.
+/// The name of a segment's file with the given suffix.
 pub(super) fn file_name(base_offset: i64, suffix: &str) -> String {
     format!("{base_offset:020}.{suffix}")
 }
 
-/// The largest timestamp of a frame's records; -1 if it has none: a batch that lost them to compaction tells of a producer, not of
-/// a time.
+/// The largest record timestamp in a frame, or -1 if it has no records. A batch emptied by compaction only preserves
+/// producer state.
 pub(super) fn records_timestamp(header: &BatchHeader) -> i64 {
     if header.is_internal() || header.records_count == 0 { -1 } else { header.max_timestamp }
 }
@@ -46,7 +46,7 @@ pub(super) struct Segment {
     pub max_timestamp: i64,
     pub running_crc: u32,
     pub bytes_since_row: u32,
-    /// What it stands for, if it was compacted: then its frames have no Raft index any more.
+    /// The trailer of a compacted segment, whose frames no longer have Raft indexes.
     pub compacted: Option<Compacted>,
     pub index: SegmentIndex,
     pub txn_index: TxnIndex,
@@ -76,7 +76,7 @@ impl Segment {
         }
     }
 
-    /// The same one with nothing known of its frames; it takes along what is not learned from them one by one.
+    /// A copy for rescanning, which takes over only the state that a scan does not rebuild.
     pub fn unwalked(&mut self, first_index: u64) -> Self {
         let (txn_index, compacted) = (std::mem::take(&mut self.txn_index), self.compacted);
         Self { txn_index, compacted, ..Self::empty(self.base_offset, first_index) }
@@ -135,7 +135,7 @@ impl Segment {
         self.txn_index.close_file();
     }
 
-    /// Whether so many bytes more leave it as large as a segment may be.
+    /// Whether `len` more bytes fit within the maximum segment size.
     pub fn holds(&self, len: usize) -> bool {
         self.size as usize + len <= i32::MAX as usize
     }
@@ -144,7 +144,7 @@ impl Segment {
         self.size as usize > HEADER_FRAME_LEN
     }
 
-    /// What to note about a frame that was written at `position`, before the sizes move.
+    /// Updates the size, checksum and index for an appended frame. Returns whether the index should be flushed.
     pub fn note_frame(&mut self, header: &BatchHeader, index: u64, frame_crc: u32, interval: u32) -> bool {
         let len = header.size_in_bytes() as u32;
         let internal = header.is_internal();
@@ -182,7 +182,7 @@ impl Segment {
         Row { index: next_index, offset: next_offset, timestamp, position, running_crc, internal_len }
     }
 
-    /// The last row, the one that tells a sealed segment's largest timestamp. Once, though an earlier try failed behind it.
+    /// Writes the final index row, which holds the segment's largest timestamp. A retry does not add it twice.
     pub fn seal(
         &mut self,
         disk: &dyn Disk,
@@ -212,7 +212,7 @@ impl Segment {
         }
     }
 
-    /// A walk takes the index's place; for good, if it is damaged.
+    /// Handles an index error. Reads fall back to scanning, and keep doing so if the index is damaged.
     fn index_failed(&self, error: &BadIndex) {
         if *error == BadIndex::Damaged {
             self.index_bad.store(true, Ordering::Relaxed);
@@ -301,7 +301,7 @@ impl Segment {
         Ok(self.internals.get_or_init(|| frames))
     }
 
-    /// What `find` makes of the last internal frame that tells it something.
+    /// Applies `find` to the internal frames, newest first, and returns its first result.
     pub fn find_internal<T>(
         &self,
         disk: &dyn Disk,
@@ -345,7 +345,7 @@ impl Segment {
         Ok(largest)
     }
 
-    /// Whether it was compacted: its index says so, or where there is none, its header.
+    /// Whether the segment is compacted, according to its index or else its header.
     pub fn is_marked_compacted(&self, disk: &dyn Disk, dir: &Path) -> Result<bool, LogError> {
         let last = self.index.last(disk, &self.index_path(dir));
         match last.filter(|row| row.position == self.size) {
@@ -354,7 +354,7 @@ impl Segment {
                 Ok(header) => Ok(header.is_compacted()),
                 Err(error @ LogError::NewerVersion { .. }) => Err(error),
                 Err(error) if error.lacks_descriptors() => Err(error),
-                // damage, which is found elsewhere
+                // Other checks report the damage.
                 Err(_) => Ok(false),
             },
         }

@@ -1,5 +1,5 @@
-//! Walking the end of a log for which no checkpoint vouches: over whole, checked frames that follow each other; the first bad
-//! one ends the log. Not here: a log that a checkpoint cuts (`cut`).
+//! Scans the part of a log that no checkpoint covers. The log ends before the first frame that is incomplete, corrupt
+//! or out of order.
 
 use std::io::IoSlice;
 
@@ -26,7 +26,7 @@ impl Log {
     ) -> Result<(), LogError> {
         loop {
             let whole = self.walk_segment(place, from, report)?;
-            // a file of the same name may be of a process whose last writes were lost
+            // A file with the right name may be left over from a process whose last writes were lost.
             let follows = self.segments.get(place + 1).is_some_and(|next| {
                 let header = next.read_header(&*self.disk, &self.dir);
                 let fits = header.is_ok_and(|header| {
@@ -47,10 +47,10 @@ impl Log {
         self.remove_segments_behind(place, report)
     }
 
-    /// Has the next capture sync segments from this base offset on, whose bytes only the page cache may have.
+    /// Makes the next capture sync the segments from this base offset on, because they may be only in the page cache.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn distrust_from(&mut self, base_offset: i64) -> Result<(), LogError> {
         let place = self.segments.partition_point(|segment| segment.base_offset < base_offset);
         for segment in self.segments.iter().skip(place) {
@@ -59,8 +59,8 @@ impl Log {
         self.write_again(place, 0)
     }
 
-    /// Writes again what a walk has found, from a position in a segment on. If a sync of it has failed, the kernel takes the pages
-    /// for clean, and the next checkpoint's sync would leave them out.
+    /// Rewrites the scanned bytes. If an earlier sync failed, the kernel considers their pages clean, and the next
+    /// checkpoint would skip them.
     pub(super) fn write_again(&self, place: usize, mut from: u64) -> Result<(), LogError> {
         for segment in self.segments.iter().skip(place) {
             let (file, path) = (segment.file(&*self.disk, &self.dir)?, segment.path(&self.dir));
@@ -77,7 +77,7 @@ impl Log {
         Ok(())
     }
 
-    /// The last segment whose header frame is whole; those behind it were being made when the process ended.
+    /// The last segment with an intact header. Later ones were still being created when the process ended.
     pub(super) fn last_headed_segment(&mut self, report: &mut OpenReport) -> Result<usize, LogError> {
         for place in (self.compacted_count()..self.segments.len()).rev() {
             match self.begin_walk(place) {
@@ -92,7 +92,7 @@ impl Log {
         Err(self.damaged("it holds no whole segment"))
     }
 
-    /// Takes the log to end where a segment begins.
+    /// Sets the log end to the start of a segment.
     pub(super) fn begin_walk(&mut self, place: usize) -> Result<(), LogError> {
         let header = self.segments[place].read_header(&*self.disk, &self.dir)?;
         self.check_topic(&header)?;
@@ -103,7 +103,8 @@ impl Log {
         Ok(())
     }
 
-    /// Walks one segment from a position. True if it is whole to its end; else it is cut behind the last good frame.
+    /// Scans one segment from a position. Returns true if it is intact, and otherwise truncates it after the last good
+    /// frame.
     fn walk_segment(&mut self, place: usize, from: u64, report: &mut OpenReport) -> Result<bool, LogError> {
         let (disk, dir, interval) = (self.disk.clone(), self.dir.clone(), self.config.index_interval_bytes);
         let found = at(&dir, self.segments[place].file(&*disk, &dir)?.size())?;
@@ -139,11 +140,12 @@ impl Log {
             good_end = frame.end();
         }
         self.last_leader_epoch = epoch;
-        // written by a process that may have been killed before it synced: the next checkpoint must not take it for synced
+        // The previous process may have died before syncing this file, so the next checkpoint must sync it.
         self.dirty.push(file.clone());
         self.dirty_dir = true;
         if good_end == 0 {
-            // its checksum is right, and does not cover base offset and epoch: never cut away what opens a segment
+            // The header's checksum is valid but does not cover its base offset and epoch. Never truncate a segment
+            // header.
             return Err(self.damaged("a header frame does not fit its segment"));
         }
         if good_end < found {

@@ -27,7 +27,7 @@ fn config() -> LogConfig {
 fn records_of(count: usize, start_ms: i64, codec: Compression) -> Vec<u8> {
     let mut builder = BatchBuilder::new().compression(codec, None);
     for i in 0..count {
-        // not in order inside a batch: lookups must look at each record
+        // Timestamps within the batch are unordered, so lookups must examine each record.
         builder.append_plain(start_ms + [0, 40, 20][i % 3], Some(b"key"), Some(&[b'v'; 30]));
     }
     builder.build().unwrap().to_vec()
@@ -157,7 +157,7 @@ fn reopen(disk: &SharedDisk, end: Option<&LogEnd>, start: i64) -> Log {
     log
 }
 
-/// What another broker makes of a log below a Raft index, on a disk of its own.
+/// Copies a log up to a Raft index onto a new disk, as a snapshot transfer would.
 pub(super) fn copied(log: &Log, upto: u64, config: LogConfig) -> (SharedDisk, Log) {
     let target: SharedDisk = Arc::new(MemoryDisk::new());
     target.create_dir_all(Path::new(DIR)).unwrap();
@@ -355,7 +355,7 @@ fn a_rotten_header_lets_no_batch_be_read_before_it_may_be() {
     let config = LogConfig { segment_bytes: 1 << 20, index_interval_bytes: 1000, ..config() };
     let mut log = Log::create(Arc::new(disk.clone()), Path::new(DIR), identity(), config).unwrap();
     let batch = records_of(2, 0, Compression::None);
-    // more than the log knows the ends of without a look
+    // Append more batches than the cache of recent ends holds.
     let places: Vec<u64> = (0..100).map(|_| append(&mut log, &batch, 1).position).collect();
     let path = Path::new(DIR).join("00000000000000000000.log");
     let mut read = 0;
@@ -363,7 +363,7 @@ fn a_rotten_header_lets_no_batch_be_read_before_it_may_be() {
         for byte in place..place + BEHIND_LAST_OFFSET_DELTA {
             for bit in 0..8 {
                 disk.corrupt(&path, byte as usize, 1 << bit);
-                // up to it, and where its last offset is rotten up to its end, too
+                // Reads work up to the batch, and up to its end if only its last offset is corrupt.
                 let upper_max = if byte < place + LAST_OFFSET_DELTA { batch } else { batch + 1 };
                 for upper in batch..=upper_max {
                     let last = log.read(0, usize::MAX, true, 2 * upper as i64).unwrap().slices.pop().unwrap();
@@ -378,7 +378,7 @@ fn a_rotten_header_lets_no_batch_be_read_before_it_may_be() {
     assert!(read > 0);
 }
 
-/// A batch that seems to end sooner hides its last records, and one that seems to have none is none for readers.
+/// A lower last offset would hide the batch's last records, or make it look like an internal frame.
 #[test]
 fn a_rotten_last_offset_hides_no_record() {
     let disk = SimDisk::new();
@@ -612,7 +612,7 @@ fn internal_frames_alone_never_make_way_for_a_segment_of_the_same_name() {
     }
 }
 
-/// A frame that was taken back left an index row: of an internal frame, which would be cut out of the batch in its place.
+/// A stale index row of a truncated internal frame would make reads skip part of the batch that replaced it.
 #[test]
 fn the_index_does_not_tell_of_a_frame_that_was_taken_back() {
     for power_cut in [false, true] {

@@ -46,7 +46,7 @@ impl Log {
             }
             let begins_below = self.segments[place].base_offset < self.log_start_offset;
             largest = if begins_below && self.search_segment(place, in_segment, upper_offset)?.is_none() {
-                // whoever had it is deleted
+                // The record with the segment's largest timestamp may be below the log start offset.
                 let row = self.row_at(place, self.log_start_offset);
                 largest.max(self.walk_timestamps(place, row, upper_offset)?)
             } else {
@@ -56,8 +56,8 @@ impl Log {
         if largest < 0 { Ok(None) } else { self.offset_for_timestamp(largest, upper_offset) }
     }
 
-    /// The largest timestamp of a segment's batches that end at or below an offset, deleted ones too. Its rows know it, but for a
-    /// few batches.
+    /// The largest timestamp of a segment's batches up to an offset, including deleted ones. The index covers all but
+    /// the last few batches.
     fn max_timestamp_below(&self, place: usize, upper_offset: i64) -> Result<i64, ReadError> {
         let end = self.segments.get(place + 1).map_or(self.next_offset, |next| next.base_offset);
         if end <= upper_offset {
@@ -104,7 +104,7 @@ impl Log {
         target: i64,
         upper_offset: i64,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        // a row knows the largest timestamp before it: nothing before the last row below the target can match
+        // A row holds the largest timestamp before it, so the scan can start at the last row below the target.
         let row = self.segments[place].row_where(&*self.disk, &self.dir, |row| row.timestamp < target);
         let mut walk = self.walk(place, row.map_or(0, |row| row.position))?;
         let mut fit = Fit::new(self, place, row);
@@ -123,7 +123,7 @@ impl Log {
             let bytes = walk.read_frame(&frame)?;
             tidemark_record::batch::verify(&bytes)
                 .map_err(|_| ReadError::Damaged { from: header.base_offset, to: header.next_offset() })?;
-            // a checksum that holds over records that do not: a producer compressed nonsense, and where it lies is an answer
+            // If a producer sent malformed records with a valid checksum, answer with the position of the batch.
             let found = first_at_or_after(&header, &bytes, target, self.log_start_offset)
                 .unwrap_or(Some((header.base_offset.max(self.log_start_offset), header.max_timestamp)));
             if let Some((offset, timestamp)) = found.filter(|(offset, _)| *offset < upper_offset) {

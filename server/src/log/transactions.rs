@@ -1,5 +1,7 @@
-//! Transactions of one log: how far readers of committed records may read, which of what they read was aborted, and keeping the
-//! index of that in step with the log's end. Not here: the index's bytes (`txn_index`), producers (`producer_state`).
+//! Computes the last stable offset and the aborted transactions of a read, and keeps the transaction indexes up to
+//! date.
+//!
+//! `txn_index` defines the file, and `producer_state` tracks the producers.
 
 use std::sync::Arc;
 
@@ -15,8 +17,8 @@ use super::{
 };
 
 impl Log {
-    /// The last stable offset, where the high watermark is this: below it no transaction is open. It follows from the frames
-    /// below the high watermark alone, whatever the log holds behind.
+    /// The last stable offset for a high watermark. No transaction is open below it. Frames above the high watermark do
+    /// not affect it.
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
         #[cfg(test)]
         if crate::os::planted::Bug::StableEndIgnored.is_planted() {
@@ -26,11 +28,11 @@ impl Log {
         first.map_or(high_watermark, |first| first.max(self.log_start_offset).min(high_watermark))
     }
 
-    /// What a coordinator's word that a producer's transaction has this partition holds for: see
-    /// [`super::ProducerTerms::verified`]. `None` while that transaction is open here, so that no word is needed.
+    /// Returns the guard for verifying a transaction with its coordinator (see [`super::ProducerTerms::verified`]).
+    /// `None` means that the transaction is open here and no verification is needed.
     ///
     /// # Errors
-    /// [`SequenceError::InvalidEpoch`]: another has the producer's id since.
+    /// Returns [`SequenceError::InvalidEpoch`] if the producer has been fenced.
     pub fn verify_transaction(
         &self,
         producer_id: i64,
@@ -39,10 +41,10 @@ impl Log {
         self.producers.verify(producer_id, producer_epoch)
     }
 
-    /// The aborted transactions that whoever read these slices from `from` must know, and perhaps a few behind them.
+    /// The aborted transactions that overlap these slices from offset `from` on, and possibly a few later ones.
     ///
     /// # Errors
-    /// The disk's, or a damaged index: without it the records must not be given to readers of committed ones.
+    /// Fails on an I/O error or a damaged index. The records must then not be sent to a `read_committed` consumer.
     pub fn aborted_in(&self, from: i64, slices: &ReadSlices) -> Result<Vec<AbortedTransaction>, ReadError> {
         let mut aborted = Vec::new();
         let Some(end) = slices.end else { return Ok(aborted) };
@@ -53,10 +55,10 @@ impl Log {
         Ok(aborted)
     }
 
-    /// The aborted transactions that have records in the offsets `from..to`, by their markers.
+    /// The aborted transactions with records in `from..to`, in marker order.
     ///
     /// # Errors
-    /// The disk's, or a damaged index.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn aborted_between(&self, from: i64, to: i64) -> Result<Vec<AbortedTransaction>, ReadError> {
         let mut aborted = Vec::new();
         self.collect_aborted(from, to, &mut aborted)?;
@@ -74,7 +76,7 @@ impl Log {
         Ok(())
     }
 
-    /// An offset at or behind that of the frame which begins at this position: as Kafka does, no frame is read to find it.
+    /// An upper bound for the offset of the frame at this position. As in Kafka, it comes from the index alone.
     fn offset_behind(&self, (base_offset, position): (i64, u32)) -> i64 {
         let Ok(place) = self.segments.binary_search_by_key(&base_offset, |segment| segment.base_offset) else {
             return self.next_offset;
@@ -84,7 +86,7 @@ impl Log {
         row.map_or(next_base, |row| row.offset.min(next_base))
     }
 
-    /// Notes what a marker has ended. An entry that cannot be written now stays in memory until it can.
+    /// Adds an aborted transaction to the index. An entry that cannot be written now stays in memory.
     pub(super) fn note_ended(&mut self, ended: &EndedTransaction) -> Result<(), LogError> {
         if ended.result == TransactionResult::Abort {
             self.active_mut().txn_index.push(ended.transaction);
@@ -93,7 +95,7 @@ impl Log {
         Ok(())
     }
 
-    /// Has the active segment's aborted transactions in their file.
+    /// Writes the active segment's pending aborted transactions to its index file.
     pub(super) fn flush_txn_index(&mut self) -> Result<(), LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let active = self.active_mut();
@@ -101,7 +103,7 @@ impl Log {
         if let Some(file) = active.txn_index.flush(&*disk, &path)? {
             self.dirty_dir = true;
             if !self.dirty.iter().any(|dirty| Arc::ptr_eq(dirty, &file)) {
-                // not behind the segment, which an append looks for there
+                // Insert at the front, because an append expects the segment to be the last dirty file.
                 self.dirty.insert(0, file);
             }
         }
@@ -121,7 +123,7 @@ impl Log {
         Ok(())
     }
 
-    /// Notes again what the frames say that were looked at, by the places of their segments.
+    /// Adds the transactions found by a rescan to the indexes of their segments.
     pub(super) fn restore_txn_indexes(&mut self, ended: Vec<(usize, EndedTransaction)>) -> Result<(), LogError> {
         for (place, ended) in ended.into_iter().filter(|(_, ended)| ended.result == TransactionResult::Abort) {
             self.segments[place].txn_index.push(ended.transaction);
@@ -136,7 +138,7 @@ impl Log {
         Ok(())
     }
 
-    /// Whether every index of aborted transactions holds what one can hold: all of each is read.
+    /// Reads all transaction indexes and returns whether their entries are plausible.
     pub(super) fn txn_indexes_are_whole(&self) -> Result<bool, LogError> {
         for (place, segment) in self.segments.iter().enumerate() {
             let next_base = self.segments.get(place + 1).map_or(i64::MAX, |next| next.base_offset);

@@ -1,5 +1,5 @@
-//! Taking back the end of a log: frames that a new leader does not have. Only above the high watermark, where no
-//! reader holds a range.
+//! Truncates frames that a new leader does not have. This happens only above the high watermark, so no read is
+//! affected.
 
 use std::sync::Arc;
 
@@ -39,11 +39,11 @@ impl Log {
         }
         self.recent.clear();
         self.quarantined.retain(|(from, _)| *from < self.next_offset);
-        // offsets below the log start were given out once: a gap before it does not bring them back
+        // Offsets below the log start offset were already assigned, and must not be reused even if a gap precedes it.
         self.next_offset = self.next_offset.max(self.log_start_offset);
         self.size_bytes = self.segments.iter().map(|segment| u64::from(segment.size)).sum();
         self.drop_snapshots_beyond(self.next_offset)?;
-        // frames that a start found and that no majority had: no undo knows them
+        // The undo history does not cover uncommitted frames that were recovered at startup.
         if undone { Ok(()) } else { self.reload_producers() }
     }
 
@@ -55,7 +55,7 @@ impl Log {
         Ok(header.first_index)
     }
 
-    /// Makes the active segment end before the frame with this index, as if what lay behind had never been written.
+    /// Truncates the active segment before this index and restores its earlier state.
     fn cut_active(&mut self, next_index: u64) -> Result<(), LogError> {
         self.active_first_index()?;
         let last = self.segments.len() - 1;
@@ -79,11 +79,11 @@ impl Log {
         Ok(())
     }
 
-    /// Where the log ended before it had the frame with this index. What lies at or behind that frame is not looked at: it may be
-    /// of another history, or torn.
+    /// The log end before the frame with this index was appended. That frame and later ones are not read, because they
+    /// may be stale or torn.
     ///
     /// # Errors
-    /// The disk's, damage on the way to the frame, or frames before it that are gone.
+    /// Fails on an I/O error, or if earlier frames are damaged or missing.
     pub fn end_before(&self, next_index: u64) -> Result<LogEnd, LogError> {
         let (disk, dir, first) = (&*self.disk, &*self.dir, self.compacted_count());
         let begins_before = |place: &usize| {
@@ -98,7 +98,7 @@ impl Log {
         Err(LogError::Missing { path: self.dir.clone(), segment: end.segment_base_offset })
     }
 
-    /// What a segment was before it had the frame with this index.
+    /// The state of a segment before the frame with this index was appended.
     fn before(&self, place: usize, next_index: u64) -> Result<Before, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         let (file, path) = (segment.file(disk, dir)?, segment.path(dir));
@@ -125,7 +125,7 @@ impl Log {
     }
 }
 
-/// What a segment was before it had a certain frame.
+/// The state of a segment before a given frame was appended.
 struct Before {
     end: LogEnd,
     max_timestamp: i64,

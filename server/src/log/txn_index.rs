@@ -1,6 +1,7 @@
-//! The aborted transactions of one segment: those whose marker lies in it, in the order of the markers. The file has Kafka's
-//! bytes (`TransactionIndex`, `AbortedTxn`). Derived: entries behind a producer snapshot are learned again from the frames.
-//! Not here: which transactions are open (`open_transactions`).
+//! The index of the aborted transactions whose markers are in one segment, in marker order.
+//!
+//! The file has Kafka's format (`TransactionIndex`, `AbortedTxn`). Entries after a producer snapshot are rebuilt from
+//! the frames.
 //!
 //! ```text
 //! version i16 = 0, producer id i64, first offset i64, last offset i64, last stable offset i64      34 bytes, big-endian
@@ -18,7 +19,7 @@ use crate::os::disk::{Disk, OpenMode, SharedFile};
 
 /// Bytes of an entry.
 pub(super) const ENTRY_LEN: usize = 34;
-/// The end of a file's name.
+/// The file extension.
 pub(super) const SUFFIX: &str = "txnindex";
 const VERSION: i16 = 0;
 /// Entries read at once.
@@ -27,13 +28,13 @@ const PIECE: usize = 128;
 /// A transaction that was aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Whose.
+    /// The producer.
     pub producer_id: i64,
     /// Offset of its first record.
     pub first_offset: i64,
     /// Offset of its marker.
     pub last_offset: i64,
-    /// Below it nothing was open once the marker was there: transactions that end later begin there or behind.
+    /// The last stable offset after the marker. Transactions that end later start at or after it.
     pub last_stable_offset: i64,
 }
 
@@ -48,7 +49,7 @@ impl AbortedTransaction {
         out
     }
 
-    /// `None` for bytes that no such index holds.
+    /// Decodes an entry. Returns `None` if it is invalid.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk()?;
         let mut fields = rest.chunks_exact(8).map(|field| i64::from_be_bytes(field.try_into().unwrap_or_default()));
@@ -65,15 +66,15 @@ impl AbortedTransaction {
 /// The index of one segment.
 #[derive(Debug, Default)]
 pub(super) struct TxnIndex {
-    /// Entries in the file; it is made with the first.
+    /// The number of entries in the file, which is created with the first entry.
     saved: usize,
-    /// Behind them, still to be written.
+    /// Later entries that are not written yet.
     unsaved: Vec<AbortedTransaction>,
     file: OnceLock<SharedFile>,
 }
 
 impl TxnIndex {
-    /// Of a file with so many bytes.
+    /// The index for an existing file of `len` bytes.
     pub fn found(len: u64) -> Self {
         Self { saved: len as usize / ENTRY_LEN, ..Self::default() }
     }
@@ -99,7 +100,7 @@ impl TxnIndex {
         Ok(Some(file))
     }
 
-    /// Forgets the transactions whose marker lies at `offset` or behind; the file is to be synced, if it became shorter.
+    /// Drops the transactions whose marker is at or after `offset`. Returns the file if it shrank and must be synced.
     pub fn truncate(&mut self, disk: &dyn Disk, path: &Path, offset: i64) -> Result<Option<SharedFile>, LogError> {
         self.unsaved.retain(|aborted| aborted.last_offset < offset);
         if self.saved == 0 {
@@ -108,7 +109,7 @@ impl TxnIndex {
         let file = self.file(disk, path)?;
         let kept = if offset == i64::MIN { 0 } else { self.saved_before(&file, path, offset)? };
         let len = (kept * ENTRY_LEN) as u64;
-        // a torn entry goes too
+        // Also remove a partial entry.
         let shorter = kept < self.saved || at(path, file.size())? > len;
         self.saved = kept;
         if !shorter {
@@ -118,8 +119,7 @@ impl TxnIndex {
         Ok(Some(file))
     }
 
-    /// Adds the transactions that a reader of the offsets `from..upper` must know. False: those that end in later segments may
-    /// be among them, too.
+    /// Adds the transactions that overlap `from..upper`. Returns false if later segments must be searched too.
     pub fn collect(
         &self,
         (disk, path): (&dyn Disk, &Path),
@@ -143,7 +143,7 @@ impl TxnIndex {
         Ok(self.unsaved.iter().any(|aborted| take(*aborted, (from, upper), out)))
     }
 
-    /// Whether the file holds what such a file can hold, where its markers lie in these offsets.
+    /// Whether all entries are valid and have their markers in the given range.
     pub fn is_whole(&self, (disk, path): (&dyn Disk, &Path), markers: Range<i64>) -> Result<bool, LogError> {
         if self.saved == 0 {
             return Ok(true);
@@ -203,7 +203,7 @@ impl TxnIndex {
     }
 }
 
-/// Notes a transaction if a reader must know it. Whether no later one matters.
+/// Adds a transaction if it overlaps the range. Returns true if no later one can.
 fn take(aborted: AbortedTransaction, (from, upper): (i64, i64), out: &mut Vec<AbortedTransaction>) -> bool {
     if aborted.last_offset >= from && aborted.first_offset < upper {
         out.push(aborted);

@@ -1,4 +1,4 @@
-//! A walk over the frames of a segment, header by header. Not here: what the frames mean.
+//! Iterates over the frames of a segment by reading their headers.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use crate::os::disk::SharedFile;
 
 /// Bytes read ahead: a few headers of small batches, not a large batch's payload.
 const WINDOW: usize = 16 * 1024;
-/// The same for the first look: as much as lies between two index rows.
+/// The size of the first read, which is the usual distance between two index rows.
 const FIRST_WINDOW: usize = 4 * 1024;
 
 /// One frame found.
@@ -56,10 +56,10 @@ impl FrameWalk {
         self.position
     }
 
-    /// The next frame; `None` at the end. Only the header is read, not the checksum.
+    /// The next frame, or `None` at the end. This reads only the header and does not verify the checksum.
     ///
     /// # Errors
-    /// The disk's, or `Damaged` where no whole frame stands before the end.
+    /// Fails on an I/O error, or with `Damaged` if the remaining bytes are not a complete frame.
     pub fn next_frame(&mut self) -> Result<Option<WalkedFrame>, LogError> {
         if self.position >= self.end {
             return Ok(None);

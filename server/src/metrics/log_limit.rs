@@ -1,4 +1,4 @@
-//! One log line a second at most for what a hostile peer can cause at will. Not here: the lines.
+//! Limits log messages that a hostile peer can trigger to one per second.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Counts what is not said.
+/// A rate limiter that counts the suppressed messages.
 #[derive(Debug, Default)]
 pub struct LogLimit(Mutex<State>);
 

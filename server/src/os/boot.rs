@@ -1,11 +1,11 @@
-//! Which run of the machine this is. What only the page cache held is gone once it is another.
+//! The machine's boot id. If it has changed, data that was only in the page cache is lost.
 
 use std::{fs, io};
 
-/// A random number that the kernel draws at each boot, as text.
+/// The random id that the kernel generates at each boot.
 ///
 /// # Errors
-/// The machine does not tell.
+/// Fails if the kernel does not provide one.
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())

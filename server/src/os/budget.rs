@@ -1,5 +1,7 @@
-//! The memory that frames may take: all connections together, and those of one address at most a part of it, so that slow
-//! peers at one place hold up nobody elsewhere. A connection that finds none waits and reads nothing.
+//! The memory budget for request frames.
+//!
+//! All connections share it, and each peer address may use only a fraction, so that slow peers cannot block others. A
+//! connection stops reading while it waits for memory.
 
 use std::sync::Arc;
 
@@ -8,38 +10,39 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Bytes of one permit, so that any frame fits the semaphore's counters.
 const UNIT_BYTES: usize = 1024;
 
-/// One address may take this part of the whole.
+/// One address may use the total budget divided by this.
 const PART_OF_ONE: u32 = 4;
 
-/// What is left of the budget; clones share it.
+/// A memory budget. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Budget {
     free: Arc<Semaphore>,
     units: u32,
-    /// What this one is a part of.
+    /// The total budget, if this is the share of one address.
     whole: Option<Arc<Budget>>,
 }
 
-/// Memory taken; given back when dropped.
+/// Reserved memory, released on drop.
 #[derive(Debug)]
 pub struct Charge(#[allow(dead_code, reason = "held for its drop")] [Option<OwnedSemaphorePermit>; 2]);
 
 impl Budget {
-    /// A budget of so many bytes, at least 1 KiB.
+    /// Creates a budget of `bytes_max`, and of at least 1 KiB.
     pub fn new(bytes_max: usize) -> Self {
         let units = u32::try_from(bytes_max / UNIT_BYTES).unwrap_or(u32::MAX).max(1);
         Self { free: Arc::new(Semaphore::new(units as usize)), units, whole: None }
     }
 
-    /// What one address may take of this.
+    /// Creates the share of this budget for one address.
     pub fn part_of_one(&self) -> Self {
         let units = (self.units / PART_OF_ONE).max(1);
         Self { free: Arc::new(Semaphore::new(units as usize)), units, whole: Some(Arc::new(self.clone())) }
     }
 
-    /// Takes memory for a frame, first come first served. A frame above the whole budget takes all of it.
+    /// Reserves memory for a frame in FIFO order. A frame larger than the budget reserves all of it.
     ///
-    /// Waiting for the whole while holding of the part blocks nobody for ever: who has of the whole waits for nothing.
+    /// Waiting for the total budget while holding the address's share cannot deadlock, because holders of the total
+    /// wait for nothing else.
     pub async fn charge(&self, bytes: usize) -> Charge {
         let own = self.acquire(bytes).await;
         let whole = match &self.whole {
@@ -51,17 +54,17 @@ impl Budget {
 
     async fn acquire(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX).min(self.units);
-        // it fails only for a closed semaphore, and nobody closes it
+        // This fails only if the semaphore is closed, which never happens.
         self.free.clone().acquire_many_owned(units).await.ok()
     }
 
-    /// Whether memory may lie around to be used again.
+    /// Whether enough of the budget is free to keep idle buffers for reuse.
     pub fn is_calm(&self) -> bool {
         let calm = |budget: &Self| budget.free.available_permits() > budget.units as usize / 2;
         calm(self) && self.whole.as_deref().is_none_or(calm)
     }
 
-    /// What nobody has taken.
+    /// The unreserved bytes.
     pub fn free_bytes(&self) -> usize {
         self.free.available_permits() * UNIT_BYTES
     }

@@ -2,17 +2,17 @@
 
 use std::io::IoSlice;
 
-/// Of one piece of bytes.
+/// The checksum of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }
 
-/// Goes on from `crc` over more bytes.
+/// Continues the checksum `crc` over more bytes.
 pub fn append(crc: u32, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, bytes)
 }
 
-/// Of several pieces as if they were one.
+/// The checksum of the concatenated parts.
 pub fn of_parts(parts: &[IoSlice<'_>]) -> u32 {
     parts.iter().fold(0, |crc, part| append(crc, part))
 }
@@ -48,7 +48,7 @@ static BYTE_POWERS: [u32; usize::BITS as usize] = {
 const fn product(a: u32, b: u32) -> u32 {
     let (mut sum, mut term, mut bit) = (0, b, 0);
     while bit < 32 {
-        // without branches: the bits of a checksum cannot be predicted
+        // Avoid branches, because the bits of a checksum are unpredictable.
         sum ^= term & ((a << bit) as i32 >> 31) as u32;
         term = (term >> 1) ^ (POLYNOMIAL & (term & 1).wrapping_neg());
         bit += 1;

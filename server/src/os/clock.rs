@@ -1,4 +1,4 @@
-//! Wall time through one door, so that a test can move it. Durations and timeouts come from tokio's clock.
+//! The wall clock, which tests can replace. Durations and timeouts use tokio's clock.
 
 use std::{
     sync::{
@@ -29,7 +29,7 @@ impl Clock {
         Self(Kind::Manual(Arc::new(AtomicI64::new(now_ms))))
     }
 
-    /// Milliseconds since 1970. May jump either way: nothing that must only grow is built on it.
+    /// Milliseconds since 1970. The value can jump in either direction, so do not use it where time must be monotonic.
     #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     pub fn wall_ms(&self) -> i64 {
         match &self.0 {

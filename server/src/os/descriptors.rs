@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 pub fn raise_limit() -> Option<u64> {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // refused only where the hard limit is above the kernel's; the old soft limit then stays
+    // This fails only if the hard limit exceeds the kernel's, and the old soft limit then stays.
     let _ = setrlimit(Resource::Nofile, limit);
     getrlimit(Resource::Nofile).current
 }

@@ -1,11 +1,11 @@
-//! How much memory there is: the machine's, or less where a control group bounds this process. Read once, at start.
+//! Determines the available memory at startup from the machine's size and any cgroup limit.
 
 use std::path::Path;
 
-/// Where control groups are.
+/// The mount point of the cgroup file system.
 const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// Bytes that this process can hope for.
+/// The memory available to this process.
 pub fn total_bytes() -> u64 {
     let info = rustix::system::sysinfo();
     let machine = (info.totalram as u64).saturating_mul(u64::from(info.mem_unit));
@@ -18,7 +18,7 @@ fn limits(own: &str, cgroups: &Path) -> impl Iterator<Item = u64> {
     let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
     let groups = Path::new(group).ancestors().map(|group| cgroups.join(group).join("memory.max"));
     let container = cgroups.join("memory/memory.limit_in_bytes");
-    // `max`, and version 1's page-rounded largest number, are no limits, and no smaller than the machine
+    // Without a limit, the file holds `max`, which does not parse, or in version 1 a number above the machine's memory.
     groups.chain([container]).filter_map(|file| read(&file)?.trim().parse().ok()).collect::<Vec<u64>>().into_iter()
 }
 

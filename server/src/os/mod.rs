@@ -1,6 +1,6 @@
-//! What we ask of the operating system: the seams that a simulation or a test takes over.
+//! Interfaces to the operating system, which tests and simulations can replace.
 //!
-//! Not here: Kafka, Raft, any policy. This is the only room with `unsafe`.
+//! The module knows nothing about Kafka or Raft. It is the only one with `unsafe` code.
 
 pub mod boot;
 pub mod budget;

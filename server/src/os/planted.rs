@@ -1,5 +1,7 @@
-//! Bugs that a run of the tests plants, to see that they find them. In builds for tests only: whoever asks stands behind `cfg(test)`,
-//! and `tests/architecture` holds that. Not here: which tests find which bug (`raft::consensus::tests::planted`).
+//! Bugs that mutation tests can enable to prove that the test suite detects them.
+//!
+//! Every use must be behind `cfg(test)`, which `tests/architecture` enforces. `raft::consensus::tests::planted` maps
+//! each bug to its test.
 
 use std::sync::OnceLock;
 
@@ -15,35 +17,35 @@ pub enum Bug {
     VoteBeforeSync,
     /// Names of new directories are not synced.
     DirectoryNotSynced,
-    /// What a truncation took away comes back at the next start.
+    /// Truncated frames reappear after a restart.
     TruncationNotJournaled,
     /// Damage in the middle of the journal is taken for its end.
     DamageTakenForTheEnd,
-    /// A torn tail is taken for what was never acknowledged.
+    /// A torn tail is assumed to hold nothing that was acknowledged.
     TornTailTrusted,
-    /// A member that may have lost its promises goes on under its name.
+    /// A member that may have lost votes or entries rejoins under its old id.
     OldIncarnationRejoins,
     /// A leader goes on in its term after a restart.
     LeaderRestored,
-    /// A follower that lost entries is taken to have them.
+    /// The leader does not resend entries that a follower has lost.
     LostEntriesNotMended,
     /// A snapshot takes the log's place before its bytes are synced.
     SnapshotNotSynced,
     /// A batch that is there already is appended once more.
     DuplicateAppended,
-    /// A start knows nothing of producers.
+    /// The producer state is lost on restart.
     ProducersForgotten,
-    /// Rows of an index are taken as they lie.
+    /// Index rows are used without verification.
     IndexNotChecked,
     /// Records are read that no majority has.
     ReadPastHighWatermark,
-    /// The end is told by a leader that does not know yet what is committed.
+    /// A new leader reports the end offset before it knows the commit index.
     StaleEnd,
     /// A client's leader epoch is not looked at.
     EpochNotChecked,
     /// Records of open transactions are taken for committed ones.
     StableEndIgnored,
-    /// A group's offset is answered for before a majority has it.
+    /// An offset commit is acknowledged before a majority has it.
     OffsetNotCommitted,
 }
 
@@ -70,7 +72,7 @@ impl Bug {
         Self::OffsetNotCommitted,
     ];
 
-    /// Whether this process has it.
+    /// Whether the bug is enabled in this process.
     pub fn is_planted(self) -> bool {
         static PLANTED: OnceLock<Option<Bug>> = OnceLock::new();
         let named = || {

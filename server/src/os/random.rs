@@ -1,4 +1,4 @@
-//! Randomness through one door: from the kernel, or from a seed in tests and simulations.
+//! Random numbers from the kernel, or from a seed in tests and simulations.
 
 use std::sync::{
     Arc,

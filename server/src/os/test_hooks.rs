@@ -1,8 +1,9 @@
-//! What the fault rig changes of the machine under a whole broker, told by the environment. Only builds for tests have these doors.
+//! Environment variables through which the fault rig manipulates a broker's disk and clock. Only test builds have these
+//! hooks.
 //!
-//! - `TIDEMARK_TEST_DISK=cut`: kill -9 is a power cut (`disk::CutDisk`);
-//! - `TIDEMARK_TEST_LIES=FILE`: while the file says `bytes` or `names`, that disk does not sync these, and says it did;
-//! - `TIDEMARK_TEST_CLOCK=FILE`: the file holds how many milliseconds the wall clock is off, as text, from now on.
+//! - `TIDEMARK_TEST_DISK=cut` makes `kill -9` act like a power cut (`disk::CutDisk`).
+//! - `TIDEMARK_TEST_LIES=FILE` makes that disk skip file or directory syncs while the file contains `bytes` or `names`.
+//! - `TIDEMARK_TEST_CLOCK=FILE` shifts the wall clock by the number of milliseconds in the file.
 
 use std::{fs, os::unix::fs::FileExt, path::Path, sync::OnceLock};
 

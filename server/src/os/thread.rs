@@ -1,14 +1,14 @@
-//! Threads start here and carry a name. Few do: the journal's sync thread is the main one.
+//! Starts named threads. The broker has only a few, chiefly the journal's sync thread.
 
 use std::{io, thread};
 
-/// How much later than others a thread that stepped back gets its turn, as `nice` counts.
+/// The `nice` value of background threads.
 const BACK: i32 = 10;
 
 /// Starts a named thread.
 ///
 /// # Errors
-/// The machine has no room for another thread.
+/// Fails if the operating system cannot create another thread.
 pub fn spawn<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
@@ -16,8 +16,8 @@ pub fn spawn<T: Send + 'static>(
     thread::Builder::new().name(name.to_owned()).spawn(run)
 }
 
-/// Lets all other threads go first, this one for as long as it lives.
+/// Lowers the priority of the calling thread permanently.
 pub fn step_back() {
-    // of the calling thread alone, as Linux takes it; without the right to it, all are equal
+    // On Linux this affects only the calling thread. If it is not permitted, the priority stays unchanged.
     let _ = rustix::process::setpriority_process(None, BACK);
 }

@@ -1,23 +1,25 @@
-//! How a replica tells its partition that entries were committed, and what it is. Not here: who waits.
+//! The callbacks through which a replica reports commits and role changes to its partition.
 
 use super::role::Role;
 
-/// What a commit brings to readers.
+/// The data that a commit makes visible to consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Visible {
-    /// Of batches.
+    /// The total size of the committed batches.
     pub bytes: usize,
-    /// A marker is among them: readers of committed records may see what was there before.
+    /// The commit includes a transaction marker, so `read_committed` consumers may now see earlier records.
     pub ends_transaction: bool,
 }
 
-/// Called back by a replica, in order; often from the journal's sync thread, so it must be short and must not block.
+/// Receives a replica's events in order. The journal's sync thread makes many of the calls, so they must be short and
+/// must not block.
 pub trait CommitListener: Send + Sync + std::fmt::Debug {
-    /// So much more, up to `high_watermark`, is committed and may be seen.
+    /// The high watermark has advanced to `high_watermark`.
     fn on_commit(&self, high_watermark: i64, visible: Visible);
-    /// The journal or the log failed: nothing that is not committed yet will be.
+    /// The journal or the log has failed. Entries that are still uncommitted will never be committed here.
     fn on_failure(&self);
-    /// The replica became this. Called before any entry of another leader is taken, so what waits for the commit of an
-    /// entry that a lost leadership appended must end now: the high watermark may pass its offset with another's records.
+    /// The replica's role has changed. This is called before any entry of another leader is appended. Requests that
+    /// wait for an entry of the lost leadership must fail now, because the high watermark may pass their offsets with
+    /// the new leader's records.
     fn on_role_change(&self, role: Role);
 }

@@ -1,15 +1,16 @@
-//! What a log must be like for a batch to be appended, judged where the batch's order is final. Not here: the judging.
+//! The preconditions of an append. They are checked once the batch's position in the log is final.
 
 use crate::log::ProducerTerms;
 
-/// On what condition a batch is appended.
+/// The condition under which a batch is appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
-    /// It follows what its producer wrote last, if one wrote it.
+    /// If the batch has a producer id, it must follow that producer's last batch.
     Follows(ProducerTerms),
-    /// The same, and no other leadership began since: a coordinator or the controller decided on it by what the log held.
+    /// Like `Follows`, and the leader epoch must not have changed, because a coordinator or the controller based the
+    /// batch on the contents of the log.
     Decided(ProducerTerms),
-    /// The log ends at this offset, and the batch keeps the one it carries (compare-and-append).
+    /// Compare-and-append: the log must end at this offset, and the batch keeps its own base offset.
     EndsAt(i64),
 }
 

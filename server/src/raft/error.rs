@@ -1,4 +1,4 @@
-//! What can go wrong with the data directory, and with one replica.
+//! Errors of the data directory and of a single replica.
 
 use std::{io, path::PathBuf, sync::Arc};
 
@@ -12,7 +12,7 @@ use crate::{
 /// The data directory cannot be used. The text tells the operator what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// Another process holds its lock.
+    /// Another process has locked the directory.
     #[error(
         "data directory {path} is in use by another process; stop that one, or give this broker its own with --data"
     )]
@@ -20,20 +20,20 @@ pub enum StorageError {
         /// The directory.
         path: PathBuf,
     },
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error("data directory {path}: {cause}; check that it exists, can be written and has room")]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
-    /// The disk has no room for a small file; what it would have replaced is as it was.
+    /// The disk is too full to write a small file. The previous version of the file is intact.
     #[error("{path}: {cause}; make room on the disk")]
     Full {
         /// The file.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// Written by a newer Tidemark.
@@ -41,9 +41,9 @@ pub enum StorageError {
     NewerFormat {
         /// The file.
         path: PathBuf,
-        /// In it.
+        /// The format version in the file.
         found: u32,
-        /// Understood here.
+        /// The format version that this program supports.
         known: u32,
     },
     /// Written by a Tidemark from before the first release.
@@ -53,24 +53,24 @@ pub enum StorageError {
     OlderFormat {
         /// The file.
         path: PathBuf,
-        /// In it.
+        /// The format version in the file.
         found: u32,
-        /// Understood here.
+        /// The format version that this program supports.
         known: u32,
     },
-    /// It belongs to another broker.
+    /// The directory belongs to another broker.
     #[error(
         "{path} belongs to node {found}, and this broker is node {expected}; give it its own --data or the right --node-id"
     )]
     OtherNode {
         /// The file.
         path: PathBuf,
-        /// In it.
+        /// The node id in the file.
         found: i32,
-        /// This broker's.
+        /// The node id of this broker.
         expected: i32,
     },
-    /// `meta.properties` cannot be read as such.
+    /// `meta.properties` is invalid.
     #[error("{path} is damaged: {what}; restore it from a copy: the logs beside it are untouched")]
     Properties {
         /// The file.
@@ -86,17 +86,17 @@ pub enum StorageError {
         /// The file.
         path: PathBuf,
     },
-    /// The machine has no room or no file descriptor left for a log.
+    /// A log cannot be opened because disk space or file descriptors have run out.
     #[error(
         "{path}: {cause}; nothing is lost: make room on the disk, or raise the limit of open files, then start again"
     )]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
-    /// A write or a sync has failed before, and the broker ends: nothing may be retried.
+    /// An earlier write or sync failed. The broker is stopping, and nothing may be retried.
     #[error("{reason}")]
     Failed {
         /// What failed.
@@ -111,7 +111,7 @@ pub enum StorageError {
 }
 
 impl StorageError {
-    /// Only a file descriptor was lacking: what was asked for can be tried again.
+    /// Whether file descriptors ran out, in which case the operation can be retried.
     pub(super) fn lacks_descriptors(&self) -> bool {
         match self {
             Self::Io { cause, .. } => lacks_descriptors(cause),
@@ -121,7 +121,7 @@ impl StorageError {
         }
     }
 
-    /// There was no room or no descriptor for what would have been written; all goes on as it was.
+    /// Whether disk space or file descriptors ran out. Nothing has changed, and the operation can be postponed.
     pub(super) fn is_put_off(&self) -> bool {
         matches!(self, Self::Journal(JournalError::Full { .. }) | Self::Full { .. }) || self.lacks_descriptors()
     }
@@ -131,30 +131,30 @@ impl StorageError {
     }
 }
 
-/// A replica refused. Nothing was written.
+/// Why a replica rejected a write.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
     /// The producer's batch does not follow its last one.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
-    /// Compare-and-append found another end.
+    /// Compare-and-append found a different log end offset.
     #[error("the log ends at offset {end}, not at {expected}")]
     WrongEnd {
-        /// Where it ends.
+        /// The actual log end offset.
         end: i64,
-        /// Where the caller thought it ends.
+        /// The log end offset that the caller expected.
         expected: i64,
     },
-    /// The replica does not lead its partition, or lost that while the batch was on its way: whether the batch is committed
-    /// is then unknown.
+    /// The replica is not the leader. If it lost the leadership while the batch was in flight, the batch may still be
+    /// committed.
     #[error("this replica does not lead in epoch {epoch}")]
     NotLeader {
-        /// Who leads, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
         /// The newest epoch known.
         epoch: i32,
     },
-    /// More is on its way already than may be at once.
+    /// Too many proposals are pending.
     #[error("too much waits for the group's members already")]
     Busy,
     /// The replica was deleted.

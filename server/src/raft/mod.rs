@@ -1,19 +1,22 @@
-//! Replicas: the only room that writes log plus journal, and the data directory as a whole.
+//! Replicas and the data directory. This is the only module that writes to both a log and the journal.
 //!
 //! ```text
-//! <data>/.lock  meta.properties      who owns the directory, and which format it has
-//! <data>/boot.properties             whether what was not synced may be lost
-//! <data>/journal/                    one stream for all replicas
-//! <data>/<topic>-<partition>/        one log each; `…-stray`: not in the metadata; `…-delete`: on its way out
+//! <data>/.lock, meta.properties    the owner and format of the directory
+//! <data>/boot.properties           shows whether unsynced data may have been lost
+//! <data>/journal/                  one write-ahead journal for all replicas
+//! <data>/<topic>-<partition>/      one log each (`…-stray`: unknown to the metadata; `…-delete`: being deleted)
 //! ```
-//! A partition with one replica is *solo*: no Raft machinery, commit = synced here, the epoch rises at every start. One with
-//! more is a *group*: openraft decides, over the same log and journal (`group`). An
-//! append writes the log and the journal under the replica's lock, in that order; the journal's sync thread then moves the
-//! high watermark and calls the [`CommitListener`]. One thread, `checkpoint`, syncs segments behind the appends and
-//! looks for rot in those that are sealed.
 //!
-//! Locks, in the order they may nest: a replica's log or the list of replicas, then the journal's. Not here: Kafka's rules for
-//! batches, topics, APIs.
+//! `storage` opens, recovers and checkpoints the directory. `consensus` runs a Raft group for each partition with
+//! several replicas. A partition with one replica is *solo*: it uses no Raft, a batch is committed once it is synced
+//! locally, and the leader epoch increases at every startup.
+//!
+//! An append writes the log and then the journal under the replica's lock. The journal's sync thread then advances the
+//! high watermark and calls the [`CommitListener`]. The `checkpoint` thread syncs segments in the background and scans
+//! sealed segments for corruption.
+//!
+//! Lock order: a replica's log or the list of replicas first, then the journal. `partition` enforces Kafka's rules for
+//! batches.
 
 mod commit;
 mod condition;

@@ -1,16 +1,16 @@
-//! What a member of a Raft group is called: the broker, and how often the replica was made anew there. Not here: addresses.
+//! The id of a Raft member, which consists of a broker id and an incarnation.
 
 use std::fmt;
 
 use crate::metadata::Replica;
 
-/// One member of a group. A replica that lost what it had acknowledged comes back under a new incarnation: it is another
-/// member, which has promised nothing yet.
+/// Identifies a member of a Raft group. A replica that has lost acknowledged data returns with a new incarnation, as a
+/// new member without earlier votes or acknowledgements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct NodeId(u64);
 
 impl NodeId {
-    /// Of a member that does not know any more what it is called. No broker has such an id.
+    /// The placeholder for a member whose id was lost. No broker has this id.
     pub const UNKNOWN: Self = Self(u64::MAX);
 
     /// The replica's `incarnation` on `broker`.
@@ -18,17 +18,17 @@ impl NodeId {
         Self((broker as u32 as u64) << 32 | incarnation as u64)
     }
 
-    /// The broker that holds it.
+    /// The broker that hosts the member.
     pub fn broker(self) -> i32 {
         (self.0 >> 32) as i32
     }
 
-    /// Which of the replicas that the broker has had.
+    /// Distinguishes the successive replicas of a partition on one broker.
     pub fn incarnation(self) -> u32 {
         self.0 as u32
     }
 
-    /// As one number.
+    /// The id packed into one integer.
     pub fn as_u64(self) -> u64 {
         self.0
     }

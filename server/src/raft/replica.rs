@@ -1,10 +1,11 @@
-//! A replica: one log of this broker. Alone, what it appends is committed once it is synced here. Appends, reads, moves of the
-//! log start.
+//! A replica is one partition's log on this broker. This file handles reads, changes of the log start offset and the
+//! appends of a solo replica, which are committed once they are synced locally.
 //!
 //! ```text
 //! log start ≤ committed ≤ log end         committed = log end at once, where entries bypass the journal
 //! ```
-//! Not here: which batches are good, who waits, files; what a member of a group does instead (`group`).
+//!
+//! `consensus` handles the appends of a Raft member, and `partition` validates batches.
 
 use std::{
     io::IoSlice,
@@ -32,28 +33,28 @@ use crate::{
     os::disk::is_lack,
 };
 
-/// What an acknowledged entry survives.
+/// The failures that an acknowledged entry survives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Durability {
-    /// A power cut: entries go through the journal.
+    /// Entries go through the journal and survive a power cut.
     Journaled = 0,
-    /// kill -9, not a power cut: entries are in the page cache (`write.caching`).
+    /// Entries are in the page cache (`write.caching`). They survive `kill -9` but not a power cut.
     WriteCaching = 1,
-    /// Nothing: the log is in memory (`tidemark.storage=volatile`).
+    /// The log is in memory (`tidemark.storage=volatile`) and is lost when the process ends.
     Volatile = 2,
 }
 
-/// A batch that the log has.
+/// The position of a batch in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appending {
-    /// Offset of its first record.
+    /// The offset of the first record.
     pub base_offset: i64,
-    /// Offset of its last.
+    /// The offset of the last record.
     pub last_offset: i64,
-    /// The log's start at that moment.
+    /// The log start offset at the time of the append.
     pub log_start_offset: i64,
-    /// Max timestamp of the batch that was there before, if this one repeats it.
+    /// For a duplicate, the max timestamp of the original batch.
     pub duplicate_of: Option<i64>,
 }
 
@@ -63,29 +64,30 @@ pub struct Replica {
     pub(super) shared: Arc<Shared>,
     held: RwLock<Held>,
     role: ArcSwap<Role>,
-    /// The running group; none for a replica that is alone, or whose group was not started.
+    /// The running Raft group, or `None` if the replica is solo or the group has not started.
     pub(super) group: ArcSwapOption<RaftGroup>,
     pub(super) durability: AtomicU8,
     pub(super) announced: AtomicBool,
-    /// Below it nothing is truncated any more.
+    /// The high watermark. Nothing below it is ever truncated.
     pub(super) committed: AtomicI64,
     listener: OnceLock<Arc<dyn CommitListener>>,
-    /// What a member is called whose log could not be read at the start.
+    /// The node id of a member whose log could not be read at startup.
     unreadable: OnceLock<NodeId>,
-    /// Held from a capture to the end of its sync: what one has taken to sync, another must not take for synced.
+    /// Held from a capture until its sync ends, so that no other caller assumes that the captured files are already
+    /// synced.
     pub(super) syncing: Mutex<()>,
-    /// Position in the journal from which on a start needs the records of this log, if the last capture of it became a checkpoint.
+    /// The journal position from which recovery needs this log's records, if the last capture becomes a checkpoint.
     pub(super) captured: AtomicU64,
     pub(super) flush_messages: AtomicI64,
     pub(super) flush_ms: AtomicI64,
-    /// Records that no sync covers yet, under `write.caching`.
+    /// The number of unsynced records under `write.caching`.
     pub(super) unflushed: AtomicI64,
 }
 
-/// What the replica's lock guards.
+/// The state that the replica's lock guards.
 pub(super) struct Held {
     pub state: State,
-    /// Of a member of a group.
+    /// The Raft state, unless the replica is solo.
     pub member: Option<Box<RaftMember>>,
 }
 
@@ -93,7 +95,7 @@ pub(super) struct Held {
 #[allow(clippy::large_enum_variant, reason = "one per replica, and nearly always open")]
 pub(super) enum State {
     Open(Log),
-    /// Damaged beyond serving, or its disk failed.
+    /// The log is too damaged to serve, or its disk has failed.
     Failed(Arc<str>),
     Deleted,
 }
@@ -123,7 +125,8 @@ impl State {
 }
 
 impl Replica {
-    /// Over a log that was opened or made. Alone, its frames are committed; those of a `member` as far as it says.
+    /// Wraps an opened or new log. All frames of a solo replica are committed. Otherwise `member` has the commit
+    /// position.
     pub(super) fn new(
         id: ReplicaId,
         boot_epoch: i32,
@@ -141,7 +144,7 @@ impl Replica {
             log.settle(committed);
         }
         if let Some(member) = &member {
-            // who led last is who most likely leads: it is heard from soon, or another is
+            // Assume that the last known leader still leads. The actual leader will make contact soon.
             role = Role::Follower { leader: member.voted_leader(), epoch: member.epoch() };
         }
         Arc::new(Self {
@@ -163,51 +166,51 @@ impl Replica {
         })
     }
 
-    /// Its id, never used again.
+    /// The replica's id, which is never reused.
     pub fn id(&self) -> ReplicaId {
         self.id
     }
 
-    /// What it is in its partition. Without a lock.
+    /// The current role. This takes no lock.
     pub fn role(&self) -> Role {
         **self.role.load()
     }
 
-    /// Its leader epoch.
+    /// The current leader epoch.
     pub fn leader_epoch(&self) -> i32 {
         self.role().epoch()
     }
 
-    /// What it is called in its group, also where its log cannot be read; none for one that is alone.
+    /// The Raft node id, even if the log is unreadable. `None` for a solo replica.
     pub fn node(&self) -> Option<NodeId> {
         let held = self.read();
         let unreadable = || matches!(held.state, State::Failed(_)).then(|| self.unreadable.get().copied()).flatten();
         held.member.as_ref().map(|member| member.node).or_else(unreadable)
     }
 
-    /// It was this member, and its log cannot be read: it promises nothing more, and another takes its place.
+    /// Records the node id of a member whose log is unreadable. The member no longer votes and will be replaced.
     pub fn set_unreadable_member(&self, node: NodeId) {
-        // once, at start
+        // This is set only once, at startup.
         let _first_wins = self.unreadable.set(node);
     }
 
-    /// Whether it was a member of a group, and what it was called is lost with its journal: whatever the metadata says.
+    /// Whether the replica was a Raft member whose node id was lost with the journal. It then stands for whichever
+    /// member the metadata expects.
     pub fn is_nameless(&self) -> bool {
         self.has_failed() && matches!(self.role(), Role::Follower { .. }) && self.node().is_none()
     }
 
-    /// Whether its group runs.
+    /// Whether the replica's Raft group is running.
     pub fn has_group(&self) -> bool {
         self.group.load().is_some()
     }
 
-    /// Whether its log cannot be used: it is damaged, or its disk failed.
+    /// Whether the log is unusable because of damage or a disk failure.
     pub fn has_failed(&self) -> bool {
         matches!(self.read().state, State::Failed(_))
     }
 
-    /// Whether another must take its place: its log cannot be used, or it is a member of a group and lost a part of its log, which
-    /// the others have.
+    /// Whether the replica must be replaced: its log is unusable, or it has lost records that other members still have.
     pub fn is_damaged(&self) -> bool {
         let held = self.read();
         match &held.state {
@@ -220,7 +223,7 @@ impl Replica {
         }
     }
 
-    /// Becomes something else, and says so.
+    /// Changes the role and notifies the listener.
     pub(super) fn set_role(&self, role: Role) {
         if self.role() != role {
             self.role.store(Arc::new(role));
@@ -230,8 +233,8 @@ impl Replica {
         }
     }
 
-    /// Alone: leads in an epoch above this one from now on. A log that was made anew on an emptied disk knows of no epoch that
-    /// clients have seen.
+    /// Raises a solo replica's leader epoch above `epoch`. A log that was recreated on an empty disk does not know
+    /// which epochs clients have seen.
     pub fn lead_above(&self, epoch: i32) {
         let mut held = self.write();
         let Role::Solo { epoch: own } = self.role() else { return };
@@ -246,24 +249,24 @@ impl Replica {
         self.set_role(Role::Solo { epoch: above });
     }
 
-    /// Who leads, as an error for those who took this replica for the leader.
+    /// Builds the error that redirects a caller to the current leader.
     pub(super) fn not_leader(&self) -> ReplicaError {
         let role = self.role();
         let leader = if let Role::Follower { leader, .. } = role { leader } else { None };
         ReplicaError::NotLeader { leader, epoch: role.epoch() }
     }
 
-    /// Offset behind the last committed record.
+    /// The offset that follows the last committed record.
     pub fn high_watermark(&self) -> i64 {
         self.committed.load(Ordering::Acquire)
     }
 
-    /// Tells who is called back. Once, before the first append.
+    /// Sets the listener. Call this once, before the first append.
     pub fn listen(&self, listener: Arc<dyn CommitListener>) {
         let _first_wins = self.listener.set(listener);
     }
 
-    /// What an acknowledged entry survives.
+    /// The current durability of acknowledged entries.
     pub fn durability(&self) -> Durability {
         match self.durability.load(Ordering::Acquire) {
             0 => Durability::Journaled,
@@ -272,7 +275,7 @@ impl Replica {
         }
     }
 
-    /// New settings of the log; `flush_messages` and `flush_ms` bound what is unsynced under `write.caching`.
+    /// Applies new settings. `flush_messages` and `flush_ms` limit the unsynced data under `write.caching`.
     pub fn configure(self: &Arc<Self>, config: LogConfig, flush_messages: i64, flush_ms: i64) {
         self.flush_messages.store(flush_messages, Ordering::Relaxed);
         let before = self.flush_ms.swap(flush_ms, Ordering::Relaxed);
@@ -284,11 +287,11 @@ impl Replica {
         }
     }
 
-    /// Whether a client may write so many bytes more. What the broker itself has to write may use the reserve, and does not
-    /// ask.
+    /// Checks that the disk has space for `bytes` from a client. The broker's own writes skip this check and may use
+    /// the reserve.
     ///
     /// # Errors
-    /// The disk is nearly full.
+    /// Fails if the disk is nearly full.
     pub fn check_room(&self, bytes: usize) -> Result<(), ReplicaError> {
         match self.durability() {
             Durability::Volatile => Ok(()),
@@ -296,20 +299,20 @@ impl Replica {
         }
     }
 
-    /// Looks into the log. Others may look at the same time; nobody appends meanwhile.
+    /// Runs a closure on the log under the read lock, which blocks appends.
     ///
     /// # Errors
-    /// There is no log any more.
+    /// Fails if the log has failed or was deleted.
     pub fn look<T>(&self, look: impl FnOnce(&Log) -> T) -> Result<T, ReplicaError> {
         self.read().state.log().map(look)
     }
 
-    /// Of a replica that is alone: appends a whole, verified batch at the log's end, or says where it already is. It is in the
-    /// page cache when this returns; the [`CommitListener`] hears when it is committed.
+    /// Appends a complete, verified batch to a solo replica, or returns the original position of a duplicate. The batch
+    /// is in the page cache when this returns, and the [`CommitListener`] is called when it is committed.
     ///
     /// # Errors
-    /// A producer's gap, a batch on the wrong side of a transaction, a replica that is in a group, or the disk's: nothing was
-    /// written.
+    /// Fails without writing if the sequence or transaction state is wrong, the replica is a Raft member, or the disk
+    /// fails.
     pub fn append_under(
         self: &Arc<Self>,
         batch: &[u8],
@@ -330,10 +333,10 @@ impl Replica {
         self.finish(held, appended, before, batch, header)
     }
 
-    /// Compare-and-append: the batch keeps the offset it carries, if the log ends at `expected_end`.
+    /// Compare-and-append: appends the batch at its own base offset if the log ends at `expected_end`.
     ///
     /// # Errors
-    /// Another end, a replica that is in a group, or the disk's: nothing was written.
+    /// Fails without writing if the log ends elsewhere, the replica is a Raft member, or the disk fails.
     pub fn append_at(
         self: &Arc<Self>,
         batch: &[u8],
@@ -395,7 +398,7 @@ impl Replica {
         Ok(done)
     }
 
-    /// The journal's record of a frame that the log took, whose bytes are these.
+    /// Builds the journal record for an appended frame.
     pub(super) fn record_of<'a>(&self, appended: &Appended, frame: &'a [IoSlice<'a>]) -> Record<'a> {
         Record::Entry {
             replica: self.id,
@@ -408,12 +411,13 @@ impl Replica {
         }
     }
 
-    /// A volatile log is bounded at each roll, not at the next round of retention: it is memory.
+    /// Applies retention to a volatile log at each segment roll, because its memory use cannot wait for the periodic
+    /// check.
     fn drop_expired(&self, log: &mut Log) {
         if let Ok(Some(start)) = log.expired_log_start(i64::MIN) {
-            // what was just appended is to be seen first
+            // Keep the batch that was just appended until it is visible.
             log.set_log_start(start.min(self.high_watermark()));
-            // a disk in memory has nothing to refuse
+            // Deleting from the in-memory disk cannot fail.
             let _ = log.delete_old_segments();
         }
     }
@@ -428,8 +432,8 @@ impl Replica {
         }
     }
 
-    /// The journal had no room for another file, and lacks the entries from this index on, or some of them: the log takes them back.
-    /// Anything else ends the broker.
+    /// Handles a failed journal write of the entries from `first` on. If the disk was full, they are removed from the
+    /// log again. Any other error stops the broker.
     pub(super) fn journal_refused(&self, state: &mut State, error: &JournalError, first: u64) -> ReplicaError {
         match error {
             JournalError::Full { .. } => self.undo_from(state, first, ReplicaError::Storage(error.to_string())),
@@ -437,7 +441,8 @@ impl Replica {
         }
     }
 
-    /// Takes back the entries from this index on, which the journal lacks: the log must not say that it has them. `refused` is why.
+    /// Truncates the entries from `first` on, because the log must not hold entries that the journal lacks. `refused`
+    /// is the cause.
     pub(super) fn undo_from(&self, state: &mut State, first: u64, refused: ReplicaError) -> ReplicaError {
         let State::Open(log) = state else { return refused };
         match log.truncate(first) {
@@ -446,7 +451,7 @@ impl Replica {
         }
     }
 
-    /// Nothing is retried after a failed write or sync: the replica is finished, and the broker ends.
+    /// Marks the replica as failed and stops the broker. A failed write or sync is never retried.
     pub(super) fn fail(&self, state: &mut State, reason: &str) -> ReplicaError {
         if matches!(state, State::Open(_)) {
             *state = State::Failed(reason.into());
@@ -458,7 +463,7 @@ impl Replica {
         ReplicaError::Storage(reason.to_owned())
     }
 
-    /// On the journal's sync thread.
+    /// Handles the result of a sync. Runs on the journal's sync thread.
     fn synced(&self, result: Result<(), JournalFailed>, end: i64, visible: Visible) {
         match result {
             Ok(()) => self.commit(end, visible),
@@ -466,7 +471,7 @@ impl Replica {
         }
     }
 
-    /// Nothing that was not synced yet will be.
+    /// Reports that the unsynced entries will never become durable.
     pub(super) fn sync_failed(&self, failed: &JournalFailed) {
         self.shared.fail(&failed.to_string());
         if let Some(listener) = self.listener.get() {
@@ -481,12 +486,12 @@ impl Replica {
         }
     }
 
-    /// Moves the log start up to `offset`; it never goes back. In a group every member moves it, once that is committed. The
-    /// receiver hears when the move survives a crash here; files of records below may be deleted from then on
-    /// ([`Self::delete_old_segments`]).
+    /// Advances the log start offset to `offset`. It never decreases. In a Raft group, every member applies the change
+    /// once it is committed. The receiver is notified when the change is durable here, after which
+    /// [`Self::delete_old_segments`] may run.
     ///
     /// # Errors
-    /// There is no log, another member leads, or the journal failed.
+    /// Fails if there is no log, this replica is not the leader, or the journal has failed.
     pub fn move_log_start(&self, offset: i64) -> Result<(i64, oneshot::Receiver<()>), ReplicaError> {
         if !matches!(self.role(), Role::Solo { .. }) {
             return self.propose_log_start(offset);
@@ -498,7 +503,7 @@ impl Replica {
         let start = before.max(offset.min(log.log_end_offset()));
         if self.durability() == Durability::Volatile || start == before {
             log.set_log_start(start);
-            // whoever waits may have gone: there is nobody to tell
+            // The receiver may have been dropped.
             let _ = sender.send(());
             return Ok((start, receiver));
         }
@@ -513,17 +518,18 @@ impl Replica {
                 log.set_log_start(start);
                 Ok((start, receiver))
             }
-            // nothing was written, and nothing moved
+            // Nothing was written, and the offset is unchanged.
             Err(error @ JournalError::Full { .. }) => Err(ReplicaError::Storage(error.to_string())),
             Err(error) => Err(self.fail(&mut held.state, &error.to_string())),
         }
     }
 
-    /// Removes the files of segments below the log start, which is durable already; under `write.caching` those that a checkpoint
-    /// covers, and asks for one if there are more. A group's are removed once no member needs their frames.
+    /// Deletes the segments below the log start offset, which must already be durable. Under `write.caching`, it
+    /// deletes only segments that a checkpoint covers and requests a checkpoint for the rest. A Raft member's segments
+    /// are deleted by the purge instead, once no member needs them.
     ///
     /// # Errors
-    /// There is no log, or the disk failed.
+    /// Fails if there is no log or the disk fails.
     pub fn delete_old_segments(&self) -> Result<usize, ReplicaError> {
         let mut held = self.write();
         if held.member.is_some() {
@@ -541,7 +547,7 @@ impl Replica {
         }
     }
 
-    /// Sets aside what a scrub has found to be bad. True if that is news.
+    /// Quarantines a range that the scrub found corrupt. Returns true if the damage was not known before.
     pub(super) fn set_aside(&self, bad: &BadStretch) -> bool {
         match &mut self.write().state {
             State::Open(log) => log.set_aside(bad),
@@ -549,21 +555,21 @@ impl Replica {
         }
     }
 
-    /// Forgets producers that were silent too long.
+    /// Removes the state of producers that have been idle for too long.
     pub fn expire_producers(&self, now_ms: i64) {
         if let State::Open(log) = &mut self.write().state {
             log.expire_producers(now_ms);
         }
     }
 
-    /// Takes the log away: nothing is appended or read any more.
+    /// Removes the log from the replica. Later appends and reads fail.
     pub(super) fn take(&self) -> State {
         self.replace(State::Deleted)
     }
 
-    /// Puts another log in the place of what there is, which is given back.
+    /// Replaces the log and returns the previous one.
     pub(super) fn replace(&self, state: State) -> State {
-        // a sync under way would miss its files
+        // Wait for a running sync, which still needs the files.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut self.write().state, state)
     }
@@ -576,14 +582,14 @@ impl Replica {
         self.held.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The lock of a replica that decides for itself what its log holds.
+    /// Takes the write lock of a solo replica. Fails for a Raft member.
     fn write_alone(&self) -> Result<RwLockWriteGuard<'_, Held>, ReplicaError> {
         let held = self.write();
         if held.member.is_some() { Err(self.not_leader()) } else { Ok(held) }
     }
 }
 
-/// The epoch in which a replica that is alone goes on behind what its log has.
+/// Starts and returns a solo replica's new leader epoch, which follows those in its log.
 fn begin_solo_epoch(log: &mut Log, boot_epoch: i32) -> i32 {
     let epoch = boot_epoch.max(log.last_leader_epoch().saturating_add(i32::from(log.next_index() > 1)));
     log.begin_epoch(epoch);

@@ -1,38 +1,38 @@
-//! What a replica is in its partition. Not here: who decides that (openraft, behind `group`).
+//! The role of a replica in its partition. For a Raft member, openraft determines it.
 
 use super::node_id::NodeId;
 
-/// What a replica is, and in which leader epoch.
+/// A replica's role and leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It is alone, and leads.
+    /// The only replica, which is always the leader.
     Solo {
-        /// The epoch of what it appends.
+        /// The leader epoch of new batches.
         epoch: i32,
     },
-    /// It leads its group.
+    /// The leader of a Raft group.
     Leader {
-        /// The epoch of what it appends: the Raft term.
+        /// The leader epoch of new batches, which is the Raft term.
         epoch: i32,
     },
-    /// It follows, or looks for a leader.
+    /// A follower, or a member that is waiting for an election.
     Follower {
-        /// Who leads, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
-        /// The newest epoch it knows of.
+        /// The latest known epoch.
         epoch: i32,
     },
 }
 
 impl Role {
-    /// Its leader epoch.
+    /// The leader epoch.
     pub fn epoch(self) -> i32 {
         match self {
             Self::Solo { epoch } | Self::Leader { epoch } | Self::Follower { epoch, .. } => epoch,
         }
     }
 
-    /// Whether it takes writes.
+    /// Whether the replica accepts writes.
     pub fn leads(self) -> bool {
         matches!(self, Self::Solo { .. } | Self::Leader { .. })
     }

@@ -1,8 +1,8 @@
-//! The journal over a disk that loses what it was given, takes no more, or gives nothing back.
+//! Tests the journal on a disk that loses writes, is full, or fails reads.
 
 use super::*;
 
-/// After a failed sync the page cache shows what the disk has lost, to this start and to the next.
+/// After a failed sync, later processes still see data in the page cache that is not on disk.
 #[test]
 fn what_a_start_finds_after_a_failed_sync_outlives_the_power() {
     let mut failures = 0;
@@ -41,7 +41,7 @@ fn what_was_written_before_the_room_ended_holds_up_no_checkpoint() {
     journal.sync_blocking(journal.written()).unwrap();
     let before = journal.written();
     disk.limit_free_space(Some(0));
-    // more than the file has room for
+    // Write more than fits into the file.
     let records = vec![Record::BootEpoch { epoch: 2, torn: None, nonce: 0 }; 100];
     assert!(matches!(journal.append_all(&records, None), Err(JournalError::Full { .. })));
     assert!(journal.written() > before, "the first ones are in the stream");
@@ -55,7 +55,7 @@ fn what_was_written_before_the_room_ended_holds_up_no_checkpoint() {
     assert_eq!(ended.recv_timeout(std::time::Duration::from_secs(30)), Ok((true, true)));
 }
 
-/// The place of each sector is mended by a write of all of it, and by nothing less.
+/// An unreadable sector is repaired only by overwriting all of it.
 #[test]
 fn a_sector_that_cannot_be_read_is_damage_and_not_the_end() {
     let config = |files: u64| JournalConfig { initial_file_bytes: files, file_bytes_max: 2 * files, inline_sync: true };

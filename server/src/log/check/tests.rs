@@ -1,4 +1,4 @@
-//! Whole logs have no findings; every kind of damage is found where it was done.
+//! Intact logs have no findings, and every kind of damage is reported at its position.
 
 use std::{io::IoSlice, sync::Arc};
 
@@ -74,7 +74,7 @@ fn damage_is_found_where_it_is_and_frames_behind_it_are_still_counted() {
     while let Some(Scanned::Frame { position, .. }) = scan.next_scanned().unwrap() {
         positions.push(position);
     }
-    // a payload byte, and the length field
+    // Corrupt a payload byte and the length field.
     for place in [80, 9] {
         overwrite(&disk, base, "log", positions[2] + place);
         let check = check_segment(&*disk, Path::new(DIR), base, false).unwrap();
@@ -97,7 +97,7 @@ fn damage_is_found_where_it_is_and_frames_behind_it_are_still_counted() {
 fn bytes_outside_the_batches_own_checksum_are_held_against_the_index() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let base = a_log(&disk)[0];
-    // the leader epoch of the header frame: no checksum of its own covers it, and epochs stay in order
+    // Change the header frame's leader epoch. The frame checksum does not cover it, and the epochs stay in order.
     overwrite(&disk, base, "log", 15);
     assert_eq!(findings(&disk, base, false), [(FindingKind::Damage, 0)]);
 }
@@ -118,7 +118,7 @@ fn a_bad_index_is_found_and_made_anew() {
     assert_eq!(findings(&disk, base, false)[0].0, FindingKind::Index);
     assert!(rebuild_index(&*disk, dir, base, false).unwrap());
     assert_eq!(findings(&disk, base, false), []);
-    // rows that check, of another segment
+    // Use valid rows from another segment.
     let other = SegmentIndex::read_rows(&*disk, &dir.join(file_name(bases[1], "index"))).unwrap();
     assert!(other.iter().all(Option::is_some));
     disk.remove_file(&index).unwrap();

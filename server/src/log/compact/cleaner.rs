@@ -1,5 +1,6 @@
-//! One pass: the dirty part into the offset map, then segment after segment written anew. Works on files alone, without the log.
-//! Not here: what of a batch stays (`retain`), putting the outcome in its place (`swap`).
+//! One compaction pass: reads the dirty records into the offset map, and then rewrites the segments.
+//!
+//! The pass works only on files, without the log. `retain` filters batches, and `swap` installs the result.
 
 use bytes::Bytes;
 use tidemark_record::{BatchHeader, HEADER_LEN, Records, builder, inflate::INFLATED_BYTES_MAX};
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::os::random::Random;
 
-/// What passes have done.
+/// Statistics of compaction passes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CompactionStats {
     /// Bytes of segments that were read, those read for the map included.
@@ -52,8 +53,8 @@ pub struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    /// Reads the dirty records' keys, as many as `map_bytes` hold. `pace` is told of bytes read or written, and says whether to go
-    /// on. Slow.
+    /// Reads as many dirty keys as fit into `map_bytes`, which is slow. `pace` receives the number of bytes processed
+    /// and returns whether to continue.
     ///
     /// # Errors
     /// See [`CompactionError`].
@@ -72,18 +73,18 @@ impl<'a> Pass<'a> {
         Ok(pass)
     }
 
-    /// Whether all that the plan is about is compacted once the pass has ended.
+    /// Whether this pass covers the whole plan.
     pub fn is_complete(&self) -> bool {
         !self.plan.maps || self.covered >= self.plan.end_offset()
     }
 
-    /// What was done so far.
+    /// The statistics so far.
     pub fn stats(&self) -> CompactionStats {
         self.stats
     }
 
-    /// The next segment that is another now, whole and synced; to be put in its place before this is called again. `None` at the
-    /// end. Slow.
+    /// Writes and syncs the next cleaned segment, which is slow. The caller must swap it in before calling again.
+    /// Returns `None` at the end.
     ///
     /// # Errors
     /// See [`CompactionError`].
@@ -98,7 +99,7 @@ impl<'a> Pass<'a> {
                 }
                 Ok(None) => Cleaned::discard_written(self.plan, group[0].base_offset)?,
                 Err(error) => {
-                    // what stays is of no use, and goes at the next start
+                    // The next startup removes anything that is left.
                     let _ = Cleaned::discard_written(self.plan, group[0].base_offset);
                     return Err(error);
                 }
@@ -112,7 +113,7 @@ impl<'a> Pass<'a> {
         for source in self.plan.sources.iter().filter(|source| source.next_offset > from) {
             let mut reader = source.open(&self.plan.disk)?;
             let mut full = None;
-            // to its end though the map is full: only there it is known to be what was written
+            // Read to the end even if the map is full, because the segment's checksum is verified only there.
             while let Some((header, frame)) = reader.next_frame(pace)? {
                 self.stats.bytes_read += frame.len() as u64;
                 let counts = holds_keys(&header) && !self.transactions.is_aborted(&header);
@@ -128,7 +129,7 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    /// Neighbours that together are no larger than a segment may be.
+    /// The next run of adjacent segments that together fit into one segment.
     fn next_group(&mut self) -> Option<&'a [Source]> {
         let rest = self.plan.sources.get(self.next_source..)?;
         let first = rest.first().filter(|first| first.base_offset < self.covered)?;
@@ -145,7 +146,7 @@ impl<'a> Pass<'a> {
         Some(&rest[..count])
     }
 
-    /// `None` if nothing would change.
+    /// Rewrites a group of segments into one. Returns `None` if nothing would change.
     fn clean(&mut self, group: &[Source], pace: Pace<'_>) -> Result<Option<Cleaned>, CompactionError> {
         let [first, ..] = group else { return Ok(None) };
         let last = &group[group.len() - 1];
@@ -168,12 +169,12 @@ impl<'a> Pass<'a> {
             let mut reader = source.open(&plan.disk)?;
             while let Some((header, frame)) = reader.next_frame(pace)? {
                 self.stats.bytes_read += frame.len() as u64;
-                // others order nothing any more; those of a compacted segment itself are made anew
+                // Other internal frames have no effect any more, and the header and trailer are written afresh.
                 if header.is_internal() && !is_membership(frame) {
                     continue;
                 }
                 let judged = match header.attributes.is_control() && !header.is_internal() {
-                    // one whose records were not all looked at may still be needed
+                    // Keep a marker unless all records of its transaction have been examined.
                     true if !self.plan.maps || self.transactions.is_needed(&header) => Judged::whole(),
                     true => rules.judge_marker(&header, frame),
                     false if self.transactions.is_aborted(&header) => rules.judge_aborted(&header),
@@ -201,15 +202,15 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Who was a member stays known: where the journal is lost, it tells that the log was a group's.
+/// Membership frames are kept, because they identify a Raft log if the journal is lost.
 fn is_membership(frame: &[u8]) -> bool {
     frame.get(HEADER_LEN).copied().and_then(InternalKind::from_byte) == Some(InternalKind::Membership)
 }
 
-/// Notes a batch's keys; the first offset that found no room. Records that cannot be read have none.
+/// Adds a batch's keys to the map and returns the first offset that did not fit. Unreadable batches are skipped.
 fn put_keys(map: &mut OffsetMap, header: &BatchHeader, frame: &[u8], from: i64) -> Option<i64> {
     let payload = builder::inflated(header, frame, INFLATED_BYTES_MAX).ok()?;
-    // a batch is judged as a whole: what stays of one that ends in nonsense is all of it
+    // A batch with a malformed record is kept whole, so none of its keys count.
     let well_formed = |records: Records<'_>| {
         let mut records = records;
         records.by_ref().all(|record| record.is_ok()) && records.finish().is_ok()

@@ -1,11 +1,11 @@
-//! What compaction is told. Not here: names, defaults and parsing of topic configs.
+//! The inputs of compaction. `metadata::topic_config` parses the topic settings.
 
-/// Of a topic.
+/// The compaction settings of a topic.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CompactionConfig {
     /// A segment with a record younger than this many milliseconds stays as it is (`min.compaction.lag.ms`).
     pub min_lag_ms: i64,
-    /// A record older than this makes the log due, however little is dirty (`max.compaction.lag.ms`).
+    /// A dirty record older than this triggers compaction regardless of the dirty ratio (`max.compaction.lag.ms`).
     pub max_lag_ms: i64,
     /// Share of the log that must be dirty (`min.cleanable.dirty.ratio`).
     pub min_dirty_ratio: f64,
@@ -13,11 +13,11 @@ pub struct CompactionConfig {
     pub delete_retention_ms: i64,
 }
 
-/// Below these nothing is taken back any more, and nobody needs a frame by its Raft index.
+/// The position below which the log is never truncated and no frame is needed by its Raft index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settled {
     /// The high watermark.
     pub offset: i64,
-    /// The Raft index behind the last frame of which that is true.
+    /// The Raft index that follows the last settled frame.
     pub next_index: u64,
 }

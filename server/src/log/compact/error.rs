@@ -1,29 +1,29 @@
-//! Why a log is not compacted now.
+//! Errors of compaction.
 
 use super::super::error::LogError;
 
-/// A pass that came to no end. The log is what it was, or compacted in part; either is good.
+/// Why a pass did not finish. The log is unchanged or partly compacted, and valid in both cases.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactionError {
-    /// What was read is not what was written: nothing is made of it.
+    /// A source segment is corrupt, so the output is discarded.
     #[error("segment {segment} is damaged")]
     Damaged {
         /// Base offset of the segment.
         segment: i64,
     },
-    /// Nothing to hold a segment against: its index is missing or bad, and the next start makes another.
+    /// A segment cannot be verified because its index is missing or corrupt. The next startup rebuilds it.
     #[error("segment {segment} has no index that it could be checked with")]
     Unchecked {
         /// Base offset of the segment.
         segment: i64,
     },
-    /// A compacted segment would be larger than one may be.
+    /// A compacted segment would exceed the maximum segment size.
     #[error("segment {segment} would become larger than a segment may be")]
     TooLarge {
         /// Base offset of the segment.
         segment: i64,
     },
-    /// It was told to stop, or the log is another one by now.
+    /// The pass was cancelled, or the log has been replaced.
     #[error("the pass was given up")]
     Abandoned,
     /// The disk refused.

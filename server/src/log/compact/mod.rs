@@ -1,25 +1,28 @@
-//! Compaction: of each key the last record stays (`cleanup.policy=compact`), offsets never change.
+//! Log compaction (`cleanup.policy=compact`) keeps the last record of each key and never changes offsets.
 //!
 //! ```text
-//! | compacted, one behind the other | plain segments that may be compacted | settled later, or the active one |
-//!   last record of each key           dirty: read into the offset map        untouched
-//!                                   ^ first dirty offset                    ^ cleanable end
+//! | compacted segments        | cleanable segments              | unsettled or active segments |
+//!   last record of each key     dirty: read into the offset map   untouched
+//!                             ^ first dirty offset              ^ cleanable end
 //! ```
-//! A pass reads the dirty part into a map (key → last offset), then writes every segment below the cleanable end anew without
-//! the records that a newer one replaces, oldest first, small neighbours into one. So no older record outlives the tombstone
-//! that replaced it, wherever a pass ends. A compacted segment says itself what it stands for ([`super::Compacted`]): how far
-//! it reaches, and up to where it is clean; a restart needs no other memory of it.
 //!
-//! Of an aborted transaction no record stays, of a committed one the same as of other records. A marker stays as long as something
-//! of its transaction does, and then for `delete.retention.ms`, as a tombstone: who reads may wait for it.
+//! A pass reads the dirty records into a map from key to last offset. It then rewrites each segment below the cleanable
+//! end without the superseded records, merging small neighbours. It works from the oldest segment on, so an old value
+//! never outlives its tombstone, even if the pass is interrupted. Each compacted segment ends with a trailer
+//! ([`super::Compacted`]) that records the range it covers and how far it is clean, so no other state is persisted.
+//!
+//! Records of aborted transactions are removed, and those of committed ones are compacted normally. A marker stays
+//! while any record of its transaction does, and then for `delete.retention.ms`, because a consumer may be waiting for
+//! it.
 //!
 //! ```text
-//! N.log.cleaned   being written: of no use after a crash
-//! N.log.swap      whole and synced: takes the place of N.log and of all segments up to its end, also after a crash
+//! N.log.cleaned   being written; deleted after a crash
+//! N.log.swap      complete and synced; replaces N.log and all segments that it covers, even after a crash
 //! ```
-//! Every source is read against the checksum that its index has of it: damage is never copied. The log's lock is held for
-//! a look before a pass and for the renames behind it. Its caller sees to it that no checkpoint and no journal that a start
-//! may use speaks of what is replaced (`raft::storage::compaction`). Not here: when, which log, how fast.
+//!
+//! Every source segment is verified against the checksum in its index, so damage is never copied. The log's lock is
+//! held only for planning and for the final renames. `raft::storage::compaction` throttles the pass and ensures that
+//! recovery never refers to a replaced segment.
 
 mod cleaner;
 mod config;

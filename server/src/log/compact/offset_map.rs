@@ -1,7 +1,8 @@
-//! The last offset of each key, in bounded memory: keys are kept as 128-bit hashes (Kafka `SkimpyOffsetMap`).
+//! Maps each key to its last offset in bounded memory, by storing 128-bit hashes of the keys (Kafka's
+//! `SkimpyOffsetMap`).
 //!
-//! Two keys with one hash would cost the older one its record. Both halves are SipHash behind a secret that each pass draws, so that
-//! nobody who writes records can look for such a pair; by chance, among five million keys, it comes once in 10^25 passes.
+//! A collision would delete the older key's record. Both halves of the hash are SipHash with a new secret for each
+//! pass, so producers cannot construct a collision. With five million keys, one occurs by chance once in 10^25 passes.
 
 use std::hash::{DefaultHasher, Hasher};
 
@@ -9,9 +10,9 @@ use crate::os::random::Random;
 
 /// Bytes of a slot.
 const SLOT_BYTES: usize = size_of::<Slot>();
-/// The smallest table; a budget that does not hold it is taken for one that does.
+/// The minimum table size, used even if the budget is smaller.
 const SLOTS_MIN: usize = 16;
-/// The table that grows and the one it grows into are both in memory for a moment: one and a half times the larger.
+/// While the table grows, the old and new tables together need 1.5 times the memory of the new one.
 const PEAK: (usize, usize) = (3, 2);
 
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +30,7 @@ pub(super) struct OffsetMap {
     slots: Vec<Slot>,
     len: usize,
     slots_max: usize,
-    /// Hashers that have taken in their secrets.
+    /// The two hashers, already seeded with their secrets.
     halves: (DefaultHasher, DefaultHasher),
 }
 
@@ -41,12 +42,11 @@ impl OffsetMap {
         while first / 2 >= SLOTS_MIN {
             first /= 2;
         }
-        // grown by doubling, the last table has about the largest size
+        // Start at a size from which doubling ends close to the maximum.
         Self { slots: vec![EMPTY; first], len: 0, slots_max, halves: (keyed(random), keyed(random)) }
     }
 
-    /// Notes that `key` was written at `offset`, which is above all that were noted before. False if there is no room for
-    /// another key.
+    /// Records that `key` was written at `offset`. Offsets must increase. Returns false if the map is full.
     pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = self.hash(key);
         let mut place = self.place(hash);
@@ -86,7 +86,7 @@ impl OffsetMap {
     /// The slot of a hash, or the empty one that it would get.
     fn place(&self, hash: (u64, u64)) -> usize {
         let len = self.slots.len();
-        // the hash as a fraction of all there are
+        // Scale the hash to the table size.
         let mut place = ((u128::from(hash.0) * len as u128) >> 64) as usize;
         while self.slots[place].offset >= 0 && self.slots[place].hash != hash {
             place = if place + 1 == len { 0 } else { place + 1 };
@@ -104,7 +104,7 @@ impl OffsetMap {
     }
 }
 
-/// A hasher behind 128 secret bits.
+/// A hasher seeded with 128 secret bits.
 fn keyed(random: &Random) -> DefaultHasher {
     let mut hasher = DefaultHasher::new();
     hasher.write_u64(random.u64());

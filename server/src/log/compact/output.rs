@@ -1,4 +1,4 @@
-//! Writing a compacted segment and its index, beside what they will replace. Not here: which frames.
+//! Writes a compacted segment and its index next to the files that they will replace.
 
 use std::{
     io::IoSlice,
@@ -36,12 +36,12 @@ pub(super) struct Output {
     interval: u32,
     unwritten: Vec<u8>,
     written: u64,
-    /// The first moment at which a tombstone in it may go.
+    /// The earliest time at which a tombstone in the segment may be removed.
     horizon_ms: i64,
 }
 
 impl Output {
-    /// Begins the segment that takes the place of `first` and of what follows it.
+    /// Creates the segment that replaces `first` and the rest of its group.
     pub fn create(disk: &SharedDisk, dir: &Path, first: &Source, interval: u32) -> Result<Self, LogError> {
         let path = |suffix: &str| dir.join(file_name(first.base_offset, suffix) + CLEANED);
         let (log_path, index_path) = (path("log"), path("index"));
@@ -63,7 +63,7 @@ impl Output {
         Ok(output)
     }
 
-    /// Adds a whole frame of ours.
+    /// Adds a frame that compaction has built itself.
     fn push(&mut self, frame: &[u8]) -> Result<(), LogError> {
         let damaged = |cause: tidemark_record::BatchError| LogError::Damaged {
             path: self.log_path.clone(),
@@ -82,7 +82,7 @@ impl Output {
         if self.unwritten.len() >= PIECE { self.write() } else { Ok(()) }
     }
 
-    /// Adds a frame that stays, or what is left of it.
+    /// Adds a retained frame, which may have been filtered.
     pub fn take(
         &mut self,
         header: &BatchHeader,
@@ -98,7 +98,7 @@ impl Output {
         if pace(frame.len() as u64) { Ok(()) } else { Err(CompactionError::Abandoned) }
     }
 
-    /// Ends it behind `last`, whole and synced. Slow.
+    /// Writes the trailer for the range up to `last` and syncs the segment, which is slow.
     pub fn finish(
         mut self,
         plan: &CompactionPlan,
@@ -131,7 +131,7 @@ impl Output {
 }
 
 impl Source {
-    /// What a segment that ends where this one does stands for.
+    /// The trailer for a compacted segment that ends where this source ends.
     fn reach(&self, clean_offset: i64, horizon_ms: i64) -> Compacted {
         let (next_index, next_offset, last_epoch) = (self.next_index, self.next_offset, self.last_epoch);
         Compacted { position: 0, next_index, next_offset, last_epoch, clean_offset, horizon_ms }

@@ -1,4 +1,4 @@
-//! What a pass needs of a log, taken in one look. Not here: the pass, which goes on without the log's lock.
+//! Collects everything that a compaction pass needs, so that the pass can run without the log's lock.
 
 use std::{collections::HashMap, path::PathBuf, sync::Arc};
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::os::disk::SharedDisk;
 
-/// One pass over a log. Of use as long as nothing of the log is taken back.
+/// The plan for one pass. A truncation of the log invalidates it.
 #[derive(Debug)]
 pub struct CompactionPlan {
     pub(super) history: Arc<()>,
@@ -18,38 +18,38 @@ pub struct CompactionPlan {
     pub(super) dir: PathBuf,
     pub(super) index_interval_bytes: u32,
     pub(super) segment_bytes: u32,
-    /// Every segment below the cleanable end, or those alone whose tombstones may go.
+    /// All segments below the cleanable end, or only those with expired tombstones.
     pub(super) sources: Vec<Source>,
-    /// Whether dirty records are read into a map; else only tombstones go.
+    /// Whether dirty records are read into a map. Otherwise the pass only removes tombstones.
     pub(super) maps: bool,
     /// Records from here on were never compacted.
     pub(super) first_dirty: i64,
     pub(super) last_offsets: HashMap<i64, i64>,
-    /// Those with records in the sources.
+    /// The aborted transactions with records in the source segments.
     pub(super) aborted: Vec<AbortedTransaction>,
     pub(super) now_ms: i64,
     pub(super) delete_retention_ms: i64,
 }
 
 impl CompactionPlan {
-    /// The Raft index behind the last frame that loses its own.
+    /// The Raft index that follows the last frame to be compacted.
     pub fn next_index(&self) -> u64 {
         self.sources.last().map_or(0, |last| last.next_index)
     }
 
-    /// The offset up to which it goes.
+    /// The offset at which the planned range ends.
     pub fn end_offset(&self) -> i64 {
         self.sources.last().map_or(0, |last| last.next_offset)
     }
 
-    /// Bytes that a segment of the outcome may need beside what is there.
+    /// The additional disk space that one output segment may need.
     pub fn room_bytes(&self) -> u64 {
         let largest = self.sources.iter().map(|source| u64::from(source.size)).max().unwrap_or(0);
         let all: u64 = self.sources.iter().map(|source| u64::from(source.size)).sum();
         all.min(largest.max(self.segment_bytes.into()))
     }
 
-    /// Whether it is still about this log.
+    /// Whether the plan is still valid for this log.
     pub fn is_of(&self, log: &Log) -> bool {
         Arc::ptr_eq(&self.history, &log.history)
     }

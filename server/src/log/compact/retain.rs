@@ -1,11 +1,11 @@
-//! What of a batch stays (Kafka `Cleaner.shouldRetainRecord` and `MemoryRecords.filterTo`). Pure.
+//! Decides which records of a batch to keep (Kafka's `Cleaner.shouldRetainRecord` and `MemoryRecords.filterTo`).
 //!
-//! A batch that keeps all its records is kept byte for byte. One that loses some keeps its first and last offset, its epoch and its
-//! producer's sequence. One that loses all goes, unless it is its producer's last: then it stays without records, so that the
-//! sequence is not forgotten. Tombstones get a delete horizon when they are first compacted (KIP-534): attribute bit 6, and the
-//! base timestamp is that moment.
+//! A batch that keeps all records is copied byte for byte. A filtered batch keeps its first and last offset, epoch and
+//! sequence. A batch without remaining records is dropped, except that a producer's last batch stays empty to preserve
+//! the sequence. Tombstones get a delete horizon when they are first compacted (KIP-534), which sets attribute bit 6
+//! and is stored as the base timestamp.
 //!
-//! Not here: which transactions were aborted, which markers are still needed (`transactions`).
+//! `transactions` tracks aborted transactions and the markers that are still needed.
 
 use std::collections::HashMap;
 
@@ -20,11 +20,11 @@ use super::offset_map::OffsetMap;
 const DELETE_HORIZON: i16 = 0x40;
 const CODEC: i16 = 0x07;
 
-/// What a pass knows when it judges records.
+/// The inputs for filtering records.
 #[derive(Debug)]
 pub(super) struct Rules<'a> {
     pub map: &'a OffsetMap,
-    /// The map knows the keys of dirty records below this offset; from here on all stay.
+    /// The map covers the dirty records below this offset. All later records are kept.
     pub covered: i64,
     /// Last offsets of the producers' last batches.
     pub last_offsets: &'a HashMap<i64, i64>,
@@ -32,7 +32,7 @@ pub(super) struct Rules<'a> {
     pub delete_retention_ms: i64,
 }
 
-/// What becomes of a batch.
+/// The part of a batch that is kept.
 #[derive(Debug, PartialEq)]
 pub(super) enum Kept {
     Whole,
@@ -40,11 +40,12 @@ pub(super) enum Kept {
     Nothing,
 }
 
-/// What was found of a batch.
+/// The result of filtering a batch.
 #[derive(Debug)]
 pub(super) struct Judged {
     pub kept: Kept,
-    /// From when on tombstones that it keeps may go; none for those that have not been compacted with all before them.
+    /// When the retained tombstones may be removed. `None` unless they were compacted together with all earlier
+    /// records.
     pub horizon_ms: Option<i64>,
 }
 
@@ -54,7 +55,7 @@ impl Judged {
     }
 }
 
-/// What is known of a batch's records before any is written.
+/// A summary of the records to keep, computed before any is written.
 struct Tally {
     kept: i32,
     tombstones: bool,
@@ -68,12 +69,12 @@ pub(super) fn holds_keys(header: &BatchHeader) -> bool {
 
 impl Rules<'_> {
     pub fn judge(&self, header: &BatchHeader, batch: &[u8]) -> Judged {
-        // what reaches beyond the map has its tombstones judged by the next pass
+        // If the batch extends past the map, the next pass handles its tombstones.
         let reaches_beyond = header.next_offset() > self.covered;
         if !holds_keys(header) || header.base_offset >= self.covered {
             return Judged::whole();
         }
-        // records that cannot be read are not judged: a producer may have compressed nonsense, or more than is inflated here
+        // Keep an unreadable batch whole. Its compressed data may be invalid or exceed the decompression limit.
         let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return Judged::whole() };
         let Some(tally) = self.tally(header, &payload) else { return Judged::whole() };
         if tally.kept == 0 {
@@ -94,15 +95,16 @@ impl Rules<'_> {
         }
     }
 
-    /// A batch of which no record stays.
+    /// Handles a batch that keeps no records.
     pub fn judge_aborted(&self, header: &BatchHeader) -> Judged {
         let kept = if self.is_last_of_producer(header) { Self::emptied(header) } else { Kept::Nothing };
         Judged { kept, horizon_ms: None }
     }
 
-    /// A marker of which nothing stays but itself. When it may go is not told: no pass comes for markers alone.
+    /// Handles a marker whose transaction has no records left. No horizon is reported, because markers alone never
+    /// trigger a pass.
     pub fn judge_marker(&self, header: &BatchHeader, batch: &[u8]) -> Judged {
-        // the producer's epoch is known by it
+        // The marker preserves the producer's epoch.
         if self.is_last_of_producer(header) {
             return Judged::whole();
         }
@@ -118,7 +120,7 @@ impl Rules<'_> {
         Judged { kept, horizon_ms: None }
     }
 
-    /// `None`: they are no records.
+    /// Summarises the records to keep. Returns `None` if they are malformed.
     fn tally(&self, header: &BatchHeader, payload: &[u8]) -> Option<Tally> {
         let mut tally = Tally { kept: 0, tombstones: false, max_timestamp: -1 };
         let mut records = Records::new(payload, header.records_count);
@@ -139,7 +141,7 @@ impl Rules<'_> {
         if offset >= self.covered {
             return true;
         }
-        // from the time before the topic was a compacted one
+        // Records without a key date from before the topic was compacted.
         let Some(key) = record.key else { return false };
         let horizon = header.attributes.has_delete_horizon().then_some(header.base_timestamp);
         let expired = record.value.is_none() && horizon.is_some_and(|horizon| horizon <= self.now_ms);

@@ -1,5 +1,4 @@
-//! Reading a segment frame by frame against the checksum that its index has of all its bytes. Not here: what becomes of the
-//! frames.
+//! Reads a segment frame by frame and verifies it against the checksum in its index.
 
 use std::path::PathBuf;
 
@@ -25,18 +24,18 @@ const WINDOW: usize = 1 << 20;
 pub(super) struct Source {
     pub base_offset: i64,
     pub size: u32,
-    /// Of all its bytes.
+    /// The checksum of the whole segment.
     pub crc: u32,
     pub path: PathBuf,
     pub header: SegmentHeader,
     pub compacted: Option<Compacted>,
-    /// Raft index and offset behind it, and the leader epoch of the last frame that was there.
+    /// The Raft index and offset that follow the segment, and the leader epoch of its last original frame.
     pub next_index: u64,
     pub next_offset: i64,
     pub last_epoch: i32,
 }
 
-/// Told of bytes read or written; false: give up.
+/// Receives the number of bytes read or written, and returns false to cancel the pass.
 pub(super) type Pace<'a> = &'a mut dyn FnMut(u64) -> bool;
 
 /// A walk through a source's frames.
@@ -52,7 +51,7 @@ pub(super) struct SourceReader<'a> {
 
 impl Source {
     pub fn open(&self, disk: &SharedDisk) -> Result<SourceReader<'_>, CompactionError> {
-        // deleted, or another log has its place
+        // The file is missing if the log was deleted or replaced.
         let gone = |cause: &std::io::Error| cause.kind() == std::io::ErrorKind::NotFound;
         let file = match disk.open(&self.path, OpenMode::Read) {
             Err(cause) if gone(&cause) => return Err(CompactionError::Abandoned),
@@ -67,7 +66,7 @@ impl Source {
 }
 
 impl SourceReader<'_> {
-    /// The next whole frame, its checksum verified; `None` at the end, where all that was read has proved to be what was written.
+    /// Returns the next verified frame. At the end, verifies the checksum of the whole segment and returns `None`.
     pub fn next_frame(&mut self, pace: Pace<'_>) -> Result<Option<(BatchHeader, &[u8])>, CompactionError> {
         if self.at == self.window.len() && self.read == u64::from(self.source.size) {
             return if self.crc == self.source.crc { Ok(None) } else { Err(self.source.damaged()) };
@@ -83,7 +82,7 @@ impl SourceReader<'_> {
         Ok(Some((header, frame)))
     }
 
-    /// Has so many bytes in the window.
+    /// Ensures that the window holds `len` unread bytes.
     fn fill(&mut self, len: usize, pace: Pace<'_>) -> Result<(), CompactionError> {
         if self.window.len() - self.at >= len {
             return Ok(());

@@ -1,28 +1,27 @@
-//! How much of a log waits to be compacted, and whether that is enough. Cheap: nothing but sizes and a few index rows are looked
-//! at. Not here: what a pass needs (`plan`).
+//! Decides whether a log is due for compaction. This is cheap, because it reads only sizes and a few index rows.
 
 use super::{
     super::{error::ReadError, log::Log, walk::FrameWalk},
     config::{CompactionConfig, Settled},
 };
 
-/// How a log stands.
+/// How much of a log is waiting to be compacted.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct CompactionState {
-    /// Bytes of segments that may be compacted and hold what never was.
+    /// The size of the cleanable segments that contain dirty records.
     pub dirty_bytes: u64,
     /// Bytes of the segments before them.
     pub clean_bytes: u64,
     /// Dirty records have waited longer than they may (`max.compaction.lag.ms`).
     pub overdue: bool,
-    /// Tombstones may go, whether anything is dirty or not.
+    /// Some tombstones have expired, which triggers a pass even without dirty records.
     pub expired: bool,
     /// A pass has something to do.
     pub due: bool,
 }
 
 impl CompactionState {
-    /// Share of what may be compacted that never was; 0 where there is nothing.
+    /// The dirty share of the cleanable bytes, or 0 if there are none.
     pub fn dirty_ratio(&self) -> f64 {
         let all = self.dirty_bytes + self.clean_bytes;
         if all == 0 { 0.0 } else { self.dirty_bytes as f64 / all as f64 }
@@ -30,10 +29,10 @@ impl CompactionState {
 }
 
 impl Log {
-    /// How much waits to be compacted. Nothing is due in a log that lacks a part of what it should hold.
+    /// Measures the pending work. A log with damaged or missing records is never due.
     ///
     /// # Errors
-    /// A segment's largest timestamp cannot be read.
+    /// Fails if a segment's largest timestamp cannot be read.
     pub fn compaction_state(
         &self,
         config: &CompactionConfig,
@@ -58,8 +57,8 @@ impl Log {
         Ok(state)
     }
 
-    /// How many segments from the first on may be compacted: sealed, settled, older than they must be, and below every
-    /// transaction that is still open.
+    /// The number of leading segments that are cleanable: sealed, settled, older than the minimum lag, and below all
+    /// open transactions.
     pub(super) fn cleanable_count(
         &self,
         config: &CompactionConfig,
@@ -79,7 +78,7 @@ impl Log {
         Ok(count)
     }
 
-    /// Whether somebody may still need a frame of a segment, or of one before it, by its Raft index.
+    /// Whether Raft may still need a frame in this or an earlier segment by its index.
     fn is_addressed(&self, place: usize, settled: Settled) -> Result<bool, ReadError> {
         if settled.next_index >= self.next_index {
             return Ok(false);
@@ -88,7 +87,7 @@ impl Log {
         Ok(next.first_index > settled.next_index)
     }
 
-    /// The first segment that holds what was never compacted.
+    /// The first segment with dirty records.
     pub(super) fn first_dirty_place(&self) -> usize {
         let compacted = self.compacted_count();
         let last = compacted.checked_sub(1).and_then(|last| self.segments[last].compacted);

@@ -1,10 +1,10 @@
-//! Putting a compacted segment in the place of those it was made of, and ending at a start what a crash has cut short. Not here:
-//! writing it (`output`).
+//! Replaces source segments with their compacted segment, and completes interrupted swaps at startup.
 //!
 //! ```text
-//! written and synced      N.index.cleaned, N.log.cleaned          a crash: they go
-//! staged                  N.index.swap, then N.log.swap; synced   a crash: N.log.swap takes its place at the next start
-//! swapped, under the lock  old files removed, swap files renamed  the same, or it is done
+//! step                      files                                    after a crash
+//! written and synced        N.index.cleaned, N.log.cleaned           they are deleted
+//! staged                    N.index.swap, then N.log.swap; synced    the startup completes the swap
+//! swapped, under the lock   old files removed, swap files renamed    the startup completes it if necessary
 //! ```
 
 use std::{
@@ -27,13 +27,13 @@ use crate::os::disk::{DirEntry, Disk, OpenMode, SharedDisk};
 pub(super) const CLEANED: &str = ".cleaned";
 const SWAP: &str = ".swap";
 
-/// A compacted segment that waits for its place.
+/// A compacted segment that is ready to be swapped in.
 #[derive(Debug)]
 pub struct Cleaned {
     disk: SharedDisk,
     dir: PathBuf,
     history: Arc<()>,
-    /// Base offset and bytes of each segment that it takes the place of.
+    /// The base offset and size of each segment that it replaces.
     replaced: Vec<(i64, u32)>,
     segment: Segment,
 }
@@ -51,12 +51,12 @@ impl Cleaned {
         Self { disk: plan.disk.clone(), dir: plan.dir.clone(), history: plan.history.clone(), replaced, segment }
     }
 
-    /// Whether it is still about this log.
+    /// Whether the segment is still valid for this log.
     pub fn is_of(&self, log: &Log) -> bool {
         Arc::ptr_eq(&self.history, &log.history) && self.dir == log.dir
     }
 
-    /// The Raft index behind the last frame that loses its own with it.
+    /// The Raft index that follows the last compacted frame.
     pub fn next_index(&self) -> u64 {
         self.segment.compacted.map_or(0, |compacted| compacted.next_index)
     }
@@ -66,20 +66,20 @@ impl Cleaned {
         at(&from, self.disk.rename(&from, &path_of(&self.dir, self.segment.base_offset, suffix, to)))
     }
 
-    /// From now on a start puts it in its place. Slow: a sync of the directory.
+    /// Stages the swap, so that a startup would complete it. This syncs the directory, which is slow.
     ///
     /// # Errors
-    /// The disk's: the log is finished.
+    /// After an I/O error, the log must not be used any more.
     pub fn stage(&self) -> Result<(), LogError> {
         self.rename("index", CLEANED, SWAP)?;
         self.rename("log", CLEANED, SWAP)?;
         self.sync_names()
     }
 
-    /// Takes it back: nothing of it stays.
+    /// Deletes the compacted segment's files.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn discard(&self) -> Result<(), LogError> {
         for state in [SWAP, CLEANED] {
             for suffix in ["log", "index"] {
@@ -89,7 +89,7 @@ impl Cleaned {
         self.sync_names()
     }
 
-    /// Removes what was written of one that is not to be.
+    /// Deletes the partial output of a failed pass.
     pub(super) fn discard_written(plan: &CompactionPlan, base_offset: i64) -> Result<(), LogError> {
         for suffix in ["log", "index"] {
             remove_if_there(&*plan.disk, &path_of(&plan.dir, base_offset, suffix, CLEANED))?;
@@ -97,21 +97,21 @@ impl Cleaned {
         Ok(())
     }
 
-    /// Makes the names survive a power cut. Slow.
+    /// Syncs the directory to make the renames durable, which is slow.
     ///
     /// # Errors
-    /// The disk's: the log is finished.
+    /// After an I/O error, the log must not be used any more.
     pub fn sync_names(&self) -> Result<(), LogError> {
         at(&self.dir, self.disk.sync_dir(&self.dir))
     }
 }
 
 impl Log {
-    /// Puts a staged segment in its place; readers that hold ranges of the old ones go on reading them. Gives it back if they are
-    /// not what they were: retention may have taken one.
+    /// Swaps in a staged segment. Reads of the old segments can finish. Returns the segment unused if its sources have
+    /// changed, for example through retention.
     ///
     /// # Errors
-    /// The disk's: the log is finished.
+    /// After an I/O error, the log must not be used any more.
     pub fn swap_in(&mut self, cleaned: Cleaned) -> Result<Option<Cleaned>, LogError> {
         let (first, count) = (cleaned.segment.base_offset, cleaned.replaced.len());
         let place = self.segments.partition_point(|segment| segment.base_offset < first);
@@ -133,7 +133,7 @@ impl Log {
         Ok(None)
     }
 
-    /// Removes what was found in a segment's frames; the aborted transactions are gone with their records.
+    /// Removes a segment's indexes. The transaction index is obsolete, because the aborted records are gone.
     fn remove_derived(&self, base_offset: i64) -> Result<(), LogError> {
         for suffix in ["index", txn_index::SUFFIX] {
             remove_if_there(&*self.disk, &path_of(&self.dir, base_offset, suffix, ""))?;
@@ -141,7 +141,7 @@ impl Log {
         Ok(())
     }
 
-    /// At a start: removes what was being written, and puts what was staged in its place. Whether the directory is another now.
+    /// At startup, deletes unfinished output and completes staged swaps. Returns whether the directory has changed.
     pub(in crate::log) fn end_swaps(&mut self, entries: &[DirEntry]) -> Result<bool, LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         if !entries.iter().any(|entry| entry.name.ends_with(CLEANED) || entry.name.ends_with(SWAP)) {
@@ -159,7 +159,7 @@ impl Log {
             let file = at(&path, disk.open(&path, OpenMode::Read))?;
             let compacted = Compacted::read(&file, &path, len)?;
             self.remove_derived(first)?;
-            // its own log file is replaced by the rename
+            // The rename replaces the first segment's file.
             for base_offset in super::super::segments_in(&*disk, &dir)? {
                 if first < base_offset && base_offset < compacted.next_offset {
                     self.remove_files(base_offset)?;
@@ -172,7 +172,8 @@ impl Log {
             }
             self.dirty_dir = true;
         }
-        // of a swap that was not staged, or of one that came to its end but for this: the segment's index may be of another
+        // A leftover index belongs to a swap that was either never staged or otherwise complete, so the current index
+        // may not match its segment.
         for first in with(SWAP).filter_map(|name| base(name, ".index")) {
             let index = path_of(&dir, first, "index", SWAP);
             if disk.exists(&index) {
@@ -184,7 +185,7 @@ impl Log {
         Ok(true)
     }
 
-    /// Removes whatever a crash left of swaps: the log is made anew.
+    /// Removes all leftover swap files before the log is recreated.
     pub(in crate::log) fn drop_swaps(&mut self, entries: &[DirEntry]) -> Result<(), LogError> {
         for entry in entries {
             if entry.name.ends_with(CLEANED) || entry.name.ends_with(SWAP) {

@@ -51,7 +51,7 @@ struct Written {
 
 type Content = BTreeMap<i64, Written>;
 
-/// Key → value of what a reader from the start ends up with.
+/// The final value of each key for a consumer that reads from the start.
 fn state_of(content: &Content) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut state = BTreeMap::new();
     for written in content.values() {
@@ -107,7 +107,7 @@ fn content_of(log: &Log) -> Content {
     content
 }
 
-/// One pass after the other, until nothing is due. How many segments came out of them.
+/// Runs passes until none is due, and returns the number of output segments.
 fn compact(log: &mut Log, config: &CompactionConfig, now_ms: i64, map_bytes: usize) -> Result<u64, CompactionError> {
     let (mut segments, mut passes) = (0, 0);
     while let Some(plan) = log.plan_compaction(config, settled(log), now_ms)? {
@@ -125,7 +125,7 @@ fn compact(log: &mut Log, config: &CompactionConfig, now_ms: i64, map_bytes: usi
     Ok(segments)
 }
 
-/// What is wrong with files that nobody may find anything wrong with.
+/// Asserts that the segment checker finds no problem.
 fn check_files(disk: &dyn Disk, log: &Log) {
     let bases = segments_in(disk, log.dir()).unwrap();
     assert_eq!(bases.len(), log.segment_count());
@@ -186,7 +186,7 @@ impl Story {
         self.now_ms += 10;
     }
 
-    /// What must hold whatever was compacted.
+    /// Checks the invariants that hold after any compaction.
     fn check(&self) {
         let found = content_of(&self.log);
         for (offset, written) in &found {
@@ -213,7 +213,7 @@ impl Story {
         check_files(&*self.disk, &self.log);
     }
 
-    /// Below the first dirty offset each key is there once, and no tombstone whose time is over.
+    /// Checks that below the first dirty offset each key occurs once and no tombstone has expired.
     fn check_clean(&self) {
         let clean = self.log.segments.iter().filter_map(|segment| segment.compacted).map(|one| one.clean_offset).max();
         let mut seen = BTreeMap::new();
@@ -229,7 +229,7 @@ impl Story {
         }
     }
 
-    /// The same log from its files; without what is derived from them.
+    /// Reopens the log after deleting the given kinds of derived files.
     fn reopen(&mut self, without: &[&str]) {
         let capture = self.log.capture().unwrap();
         for entry in self.disk.read_dir(Path::new(DIR)).unwrap() {
@@ -287,8 +287,8 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
-    /// Whatever was written and compacted in whatever order: a reader from the start ends up with the last value of each key,
-    /// offsets and times are what they were, and so is what replication and recovery need.
+    /// For any order of writes and compactions, a consumer gets the last value of each key. Offsets, timestamps and the
+    /// state for replication and recovery are unchanged.
     #[test]
     fn a_reader_ends_up_with_the_last_value_of_each_key(steps in prop::collection::vec(step(), 1..120)) {
         let mut story = Story::new(Arc::new(MemoryDisk::new()));
@@ -428,7 +428,7 @@ fn damage_is_never_copied() {
         let files = sim.read_dir(Path::new(DIR)).unwrap();
         assert!(!files.iter().any(|entry| entry.name.ends_with(".cleaned")), "{files:?}");
     };
-    // in a record; in the last byte of a base offset, which no batch's own checksum covers
+    // Corrupt a record, and then a base offset, which the batch checksum does not cover.
     damaged_at(&|size| size - 3);
     damaged_at(&|_| super::super::frame::HEADER_FRAME_LEN as u64 + 7);
 }

@@ -1,5 +1,5 @@
-//! What a pass knows of transactions: which were aborted, and which still have batches before their marker. Below the cleanable
-//! end all have ended. Pure. Not here: what of a batch stays (`retain`).
+//! Tracks during a pass which transactions were aborted and which still have batches. All transactions below the
+//! cleanable end are finished.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,12 +7,12 @@ use tidemark_record::BatchHeader;
 
 use super::super::txn_index::AbortedTransaction;
 
-/// Transactions of a log, as a pass comes by them.
+/// The transaction state of a pass.
 #[derive(Debug)]
 pub(super) struct Transactions {
     /// First offset and marker's offset, by producer.
     aborted: HashMap<i64, Vec<(i64, i64)>>,
-    /// Producers of whose transaction a batch stays.
+    /// The producers whose current transaction has a retained batch.
     with_batches: HashSet<i64>,
 }
 
@@ -25,7 +25,7 @@ impl Transactions {
         Self { aborted: by_producer, with_batches: HashSet::new() }
     }
 
-    /// Whether nobody may read a batch's records.
+    /// Whether a batch belongs to an aborted transaction.
     pub fn is_aborted(&self, header: &BatchHeader) -> bool {
         let of_producer = || self.aborted.get(&header.producer_id).into_iter().flatten();
         header.attributes.is_transactional()
@@ -33,14 +33,14 @@ impl Transactions {
             && of_producer().any(|(first, marker)| (*first..*marker).contains(&header.base_offset))
     }
 
-    /// A batch stays, or what is left of it.
+    /// Records that a batch was retained, wholly or in part.
     pub fn stays(&mut self, header: &BatchHeader) {
         if header.attributes.is_transactional() && !header.attributes.is_control() {
             self.with_batches.insert(header.producer_id);
         }
     }
 
-    /// A marker comes: whether it ends a transaction of which something stays. Without it that would be open again.
+    /// Whether a marker ends a transaction with retained batches. Removing it would reopen that transaction.
     pub fn is_needed(&mut self, marker: &BatchHeader) -> bool {
         self.with_batches.remove(&marker.producer_id)
     }

@@ -1,5 +1,5 @@
-//! The bytes of a producer snapshot: every producer, open transactions with them, and the transactions that have ended where a
-//! new leader may still say otherwise. Checked as a whole; a bad one is as good as none.
+//! The producer snapshot file: all producers, their open transactions, and transactions whose marker may be
+//! uncommitted. One checksum covers the file, and a corrupt snapshot is ignored.
 
 use std::{collections::VecDeque, io::IoSlice, path::Path};
 

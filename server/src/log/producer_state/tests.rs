@@ -1,4 +1,4 @@
-//! Kafka's rules for sequences, epochs and transactions; undoing; snapshots; what is forgotten.
+//! Tests of Kafka's rules for sequences, epochs and transactions, and of undo, snapshots and eviction.
 
 use std::{io::IoSlice, path::Path};
 
@@ -44,7 +44,7 @@ impl ProducerStates {
     }
 }
 
-/// The records that it holds are others: to acknowledge them would lose them.
+/// The batch holds different records, which would be lost if it were acknowledged as a duplicate.
 #[test]
 fn a_repeat_of_what_an_ended_transaction_had_is_refused() {
     let mut states = ProducerStates::default();
@@ -93,7 +93,7 @@ fn follows_kafkas_rules_for_markers() {
     let fenced = states.check_end(&ending(9, 4, 6, 1));
     assert!(matches!(fenced, Err(SequenceError::CoordinatorFenced { coordinator_epoch: 6, current: 7, .. })));
     assert_eq!(states.check_end(&ending(9, 4, 7, 1)), Ok(()), "the same again");
-    // a marker says what epoch there is, and that its producer has not written in it
+    // A marker sets the epoch, in which the producer has not written yet.
     assert!(matches!(states.check_data(&header(4, 5, 1, 1)), Err(SequenceError::OutOfOrder { last: -1, .. })));
     assert_eq!(states.check_data(&header(4, 0, 1, 1)), Ok(SequenceCheck::Fresh));
     states.update(&within(9, 4, 0, 1), None, true);
@@ -106,7 +106,7 @@ fn follows_kafkas_rules_for_markers() {
     assert_eq!((known.coordinator_epoch, known.current_txn_start_offset, known.last_sequence), (8, -1, 1));
     // under version 1 the next transaction goes on in the same epoch
     assert_eq!(states.check_data(&within(9, 4, 2, 4)), Ok(SequenceCheck::Fresh));
-    // a marker that compaction has emptied says nothing
+    // A marker that compaction has emptied has no effect.
     let emptied = BatchHeader { records_count: 0, ..ending(9, 9, 9, 4).0 };
     assert_eq!(states.check(&emptied, None, &TERMS), Ok(SequenceCheck::Fresh));
     assert!(states.update(&emptied, None, true).is_none());
@@ -138,7 +138,7 @@ fn a_coordinators_word_holds_until_the_next_marker() {
     let asked = states.verify(9, 1).unwrap();
     assert!(asked.is_some());
     assert_eq!(check(&states, asked), Ok(SequenceCheck::Fresh));
-    // the transaction ended before its batch came: it would be left open for ever
+    // The transaction ended before this batch arrived. Accepting it would leave a transaction open forever.
     states.end(&ending(9, 1, 1, 0));
     assert!(matches!(check(&states, asked), Err(SequenceError::NotInTransaction { .. })));
     let again = states.verify(9, 1).unwrap();
@@ -150,7 +150,7 @@ fn a_coordinators_word_holds_until_the_next_marker() {
     assert!(matches!(duplicate, Ok(SequenceCheck::Duplicate { base_offset: 1, .. })), "{duplicate:?}");
 }
 
-/// Its first batch may be one of those that were not taken: the rest would be committed without it.
+/// Otherwise a transaction could commit without a first batch that was rejected.
 #[test]
 fn a_transaction_of_version_2_begins_at_sequence_0() {
     let mut states = ProducerStates::default();
@@ -159,14 +159,14 @@ fn a_transaction_of_version_2_begins_at_sequence_0() {
     let refused = Err(SequenceError::OutOfOrder { producer_id: 9, sequence: 3, last: -1 });
     assert_eq!(check(&states, &within(9, 1, 3, 0)), refused);
     assert_eq!(check(&states, &within(9, 1, 0, 0)), Ok(SequenceCheck::Fresh));
-    // elsewhere its state may have expired
+    // Outside version 2, the producer's state may simply have expired.
     assert_eq!(states.check_data(&within(9, 1, 3, 0)), Ok(SequenceCheck::Fresh));
     assert_eq!(check(&states, &header(1, 3, 1, 0)), Ok(SequenceCheck::Fresh));
     states.end(&ending(9, 1, 1, 0));
     assert_eq!(check(&states, &within(9, 1, 3, 1)), refused, "only a marker is known of it");
 }
 
-/// Clients abort the transaction at the one error, and end at the other.
+/// Clients abort the transaction after the epoch error, but treat the state error as fatal.
 #[test]
 fn an_old_epoch_is_told_before_anything_is_said_of_the_transaction() {
     let mut states = ProducerStates::default();
@@ -240,7 +240,7 @@ fn a_flood_of_fresh_ids_costs_those_who_are_silent_longest() {
     states.update(&within(1, 0, 0, 0), None, true);
     states.update(&of(&template, 2, 0, 1), None, true);
     let written = |offset: i64| match offset % 1000 {
-        // this one writes now and then, with a clock that is far behind
+        // This producer writes occasionally, with a clock that is far behind.
         2 => BatchHeader { max_timestamp: -offset, ..of(&template, 3, (offset / 1000) as i32, offset) },
         _ => of(&template, 10 + offset, 0, offset),
     };
@@ -265,7 +265,7 @@ fn a_flood_of_fresh_ids_costs_those_who_are_silent_longest() {
     assert_eq!(restarted.producers, states.producers, "a restart forgets the same");
 }
 
-/// Whoever forgets looks at all producers, while the log is locked.
+/// Each eviction scans all producers while the log is locked.
 #[test]
 fn room_for_fresh_ids_is_made_for_many_at_once() {
     let (mut states, template) = (ProducerStates::default(), header(0, 0, 1, 0));

@@ -28,11 +28,11 @@ struct Known {
 /// Producer, first offset, and the marker's offset with how it ended.
 type Transaction = (i64, i64, Option<(i64, TransactionResult)>);
 
-/// What the log should say.
+/// The expected state of the log.
 #[derive(Default)]
 struct Model {
     frames: Vec<Known>,
-    /// Frames that are gone, and that the log may know by its snapshots and indexes all the same.
+    /// Deleted frames, which the log may still know through its snapshots and indexes.
     forgotten: Vec<Known>,
     sequences: [i32; PRODUCERS as usize],
     committed: i64,
@@ -83,13 +83,13 @@ impl Model {
         let left = self.transactions();
         for agrees in [Self::open_ones_agree, Self::aborted_ones_agree] {
             let Err(wrong) = agrees(self, log, &left) else { continue };
-            // what it still knows of frames that are gone is true, too
+            // Any state that the log retains from deleted frames must be correct too.
             let whole = Self::within(&[&self.forgotten[..], &self.frames].concat());
             assert!(agrees(self, log, &whole).is_ok(), "{wrong}");
         }
     }
 
-    /// Whether the log says what follows from those of these transactions that are open.
+    /// Checks the log against the open transactions in the list.
     fn open_ones_agree(&self, log: &Log, transactions: &[Transaction]) -> Result<(), String> {
         let end = log.log_end_offset();
         for high_watermark in [self.committed, (self.committed + end) / 2, end] {
@@ -100,7 +100,7 @@ impl Model {
         Ok(())
     }
 
-    /// The same of those that were aborted.
+    /// Checks the log against the aborted transactions in the list.
     fn aborted_ones_agree(&self, log: &Log, transactions: &[Transaction]) -> Result<(), String> {
         let end = log.log_end_offset();
         for (from, to) in [(self.start, end), (self.start, (self.start + end) / 2), ((self.start + end) / 2, end)] {
@@ -147,8 +147,8 @@ impl Model {
         self.append(log, &bytes, Kind::End { producer_id, result });
     }
 
-    /// Only frames tell from here on, and those of the first segments are gone: a producer of whom a marker alone is left, or
-    /// nothing, begins anew, as with Kafka.
+    /// Models a rebuild from frames after the first segments were deleted. As in Kafka, a producer without remaining
+    /// batches starts afresh.
     fn forget_below(&mut self, first: i64, log: &Log) {
         self.forgotten.extend(self.frames.extract_if(.., |frame| frame.next <= first));
         self.sequences = [0; PRODUCERS as usize];
@@ -157,12 +157,13 @@ impl Model {
         }
     }
 
-    /// Where no snapshot is left, all is learned from the frames. What begins in those that are gone seems to begin later then.
+    /// Without a snapshot the state is rebuilt from frames, so a transaction that began in a deleted segment appears to
+    /// begin later.
     fn forget_if_rescanned(&mut self, log: &Log) {
         let known = log.producers().into_iter().filter(|known| known.current_txn_start_offset >= 0);
         let open: BTreeSet<_> = known.map(|known| (known.producer_id, known.current_txn_start_offset)).collect();
         let wanted = self.transactions().into_iter().filter(|(_, _, end)| end.is_none());
-        // one that was committed, and may be taken back, is told by readers whom it holds back
+        // A transaction with an uncommitted marker shows only in the last stable offset.
         let stable = |high_watermark| log.last_stable_offset(high_watermark) == self.last_stable_offset(high_watermark);
         let mut sequences = [0; PRODUCERS as usize];
         log.producers().iter().for_each(|known| sequences[known.producer_id as usize] = known.last_sequence + 1);
@@ -175,7 +176,7 @@ impl Model {
         }
     }
 
-    /// Takes frames back, never committed ones.
+    /// Truncates up to `frames` uncommitted frames.
     fn truncate(&mut self, log: &mut Log, frames: usize) {
         let removable = self.frames.iter().rev().take(frames).take_while(|frame| frame.base >= self.committed).count();
         let removed = self.frames.split_off(self.frames.len() - removable);
@@ -226,13 +227,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..120)
 }
 
-/// Flips a byte of a file that has one at that place, as a disk might.
+/// Corrupts one byte in a transaction index.
 fn damage(disk: &SharedDisk, at: u64) {
     let mut files = disk.read_dir(Path::new(DIR)).unwrap();
     files.retain(|entry| entry.name.ends_with(".txnindex") && entry.len > 0);
     let Some(entry) = files.get(at as usize % files.len().max(1)) else { return };
     let file = disk.open(&Path::new(DIR).join(&entry.name), OpenMode::ReadWrite).unwrap();
-    // the version, or the last offset's first byte: what a reading can notice
+    // Choose a byte whose corruption is detectable: the version or the first byte of the last offset.
     let at = at % (entry.len / 34) * 34 + [0, 18][at as usize % 2];
     let mut byte = [0];
     file.read_exact_at(&mut byte, at).unwrap();
@@ -275,7 +276,7 @@ fn story(steps: Vec<Step>) {
                 log.settle(model.committed);
             }
             Step::ReopenByScan => {
-                // what the frames alone tell
+                // Rebuild the state from the frames alone.
                 let first = log.first_offset();
                 log = reopen(&disk, None, model.start);
                 model.forget_below(first, &log);
@@ -332,7 +333,7 @@ proptest! {
     }
 }
 
-/// Kafka's bytes: 34 for each, big-endian.
+/// Each entry has Kafka's format: 34 bytes, big-endian.
 #[test]
 fn the_index_has_kafkas_bytes_and_goes_with_its_segment() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());

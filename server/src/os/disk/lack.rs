@@ -1,27 +1,26 @@
-//! What a refusal means: the machine lacks room or file descriptors now, and will have some again; or the medium has lost what was
-//! asked for. Not here: what to do then.
+//! Classifies I/O errors as a temporary shortage of disk space or file descriptors, or as lost data.
 
 use std::io;
 
 use rustix::io::Errno;
 
-/// No more files can be open: the open itself was refused, and nothing has happened to the file.
+/// Whether file descriptors ran out. The open failed, so the file is unchanged.
 pub fn lacks_descriptors(cause: &io::Error) -> bool {
     let number = cause.raw_os_error();
     [Errno::MFILE, Errno::NFILE].iter().any(|lack| number == Some(lack.raw_os_error()))
 }
 
-/// There is no room, or no descriptor, for what was asked of an open or a write. Of a sync only [`lacks_descriptors`] passes:
-/// room that lacks then has cost bytes.
+/// Whether an open or write ran out of disk space or file descriptors. For a sync, use [`lacks_descriptors`], because
+/// running out of space during a sync loses data.
 pub fn is_lack(cause: &io::Error) -> bool {
     matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || lacks_descriptors(cause)
 }
 
-/// The device or the file system has the place and cannot give its bytes back: for whoever reads them they are as good as damaged.
-/// Missing permissions, descriptors or memory say nothing about the data.
+/// Whether the device or file system cannot return stored bytes, which counts as damage. Errors about permissions,
+/// descriptors or memory do not.
 pub fn is_unreadable(cause: &io::Error) -> bool {
     let number = cause.raw_os_error();
-    // an unreadable sector, the same by its newer name, and bytes that a file system's own checksums refuse
+    // These are the codes for an unreadable sector and for a failed file system checksum.
     let lost = [Errno::IO, Errno::NODATA, Errno::UCLEAN, Errno::BADMSG, Errno::ILSEQ];
     lost.iter().any(|lost| number == Some(lost.raw_os_error()))
 }

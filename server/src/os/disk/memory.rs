@@ -1,6 +1,4 @@
-//! A disk in memory, for logs that are meant to be lost (`tidemark.storage=volatile`). Syncs do nothing.
-//!
-//! Not here: failing on demand; that is the simulated disk.
+//! An in-memory disk for volatile logs (`tidemark.storage=volatile`). Syncs do nothing. For fault injection, see `sim`.
 
 use std::{
     collections::BTreeMap,
@@ -97,7 +95,7 @@ impl Disk for MemoryDisk {
         Ok(u64::MAX)
     }
 
-    /// It has no life beyond its process.
+    /// There is no boot id, because the data does not outlive the process.
     fn boot_id(&self) -> io::Result<String> {
         Err(io::ErrorKind::Unsupported.into())
     }

@@ -1,7 +1,5 @@
-//! Files and directories behind a trait, with two implementations: the machine's, and a simulated one that loses what
-//! was not synced.
-//!
-//! Not here: what is in the files, and when to sync them.
+//! Traits for files and directories, implemented by the real disk, an in-memory disk and test disks that lose unsynced
+//! data.
 
 #[cfg(any(test, feature = "test-hooks"))]
 mod cut;

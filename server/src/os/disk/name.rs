@@ -1,10 +1,10 @@
-//! Names that are made of others, within what a file system takes. Not here: what an ending means.
+//! Builds file names with a suffix within the file system's length limit.
 
 /// Bytes that a name may have on the file systems of Linux.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The name with an ending. Where both together are too long, the name loses bytes at its end, so that the ending alone must tell
-/// the result from others.
+/// Appends a suffix, shortening the name if the result would be too long. The suffix alone must therefore make the
+/// result unique.
 pub fn with_ending(name: &str, ending: &str) -> String {
     let room = NAME_BYTES_MAX.saturating_sub(ending.len());
     format!("{}{ending}", &name[..name.floor_char_boundary(room)])

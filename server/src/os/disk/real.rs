@@ -22,10 +22,10 @@ use crate::os::boot;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealDisk;
 
-/// What a broker keeps its data on below `dir`.
+/// The disk for a broker's data in `dir`.
 ///
 /// # Errors
-/// A disk that a test asked for cannot be made.
+/// Fails if a requested test disk cannot be created.
 pub fn for_broker(dir: &Path) -> io::Result<SharedDisk> {
     #[cfg(feature = "test-hooks")]
     if let Some(disk) = crate::os::test_hooks::disk(dir) {
@@ -38,7 +38,7 @@ pub fn for_broker(dir: &Path) -> io::Result<SharedDisk> {
 #[derive(Debug)]
 struct RealFile(fs::File);
 
-/// Any directory on it, held open: the kernel remembers per descriptor which failures it has told.
+/// An open directory on the file system. The kernel tracks per descriptor which write errors it has reported.
 #[derive(Debug)]
 struct RealFileSystem(fs::File);
 
@@ -65,7 +65,7 @@ impl Disk for RealDisk {
         let mut entries = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            // a directory is not looked into: a damaged one must not keep the others from being listed
+            // Do not stat subdirectories, so that a damaged one does not break the listing.
             let is_dir = entry.file_type()?.is_dir();
             let name = entry.file_name().to_string_lossy().into_owned();
             entries.push(DirEntry { name, is_dir, len: if is_dir { 0 } else { entry.metadata()?.len() } });
@@ -123,7 +123,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// syncfs(2) tells of failed write-back since Linux 5.8.
+/// Whether syncfs(2) reports writeback errors, which it does since Linux 5.8.
 fn tells_failed_writes() -> bool {
     let system = rustix::system::uname();
     let mut numbers = system.release().to_str().unwrap_or_default().split('.').map(|part| part.parse::<u32>());
@@ -133,14 +133,14 @@ fn tells_failed_writes() -> bool {
     }
 }
 
-/// Whether syncfs(2) on a file system of this type waits for all writes and tells of each that failed. Some pass neither on to what
-/// lies below them (FUSE, overlayfs); of others it is not known. The numbers are those of `linux/magic.h`.
+/// Whether syncfs(2) on this type of file system is known to wait for all writes and report every failure. FUSE and
+/// overlayfs, for example, do not. The numbers come from `linux/magic.h`.
 fn syncs_all_it_says(file_system: u64) -> bool {
     const EXT4: u64 = 0xef53;
     const XFS: u64 = 0x5846_5342;
     const BTRFS: u64 = 0x9123_683e;
     const F2FS: u64 = 0xf2f5_2010;
-    // 32 bits on some machines, with a sign
+    // On some platforms the type is a signed 32-bit value.
     [EXT4, XFS, BTRFS, F2FS].contains(&(file_system & 0xffff_ffff))
 }
 
@@ -199,7 +199,7 @@ impl File for RealFile {
     }
 
     fn start_writeback(&self, offset: u64, len: u64) {
-        // the kernel begins to write what it is to drop, and drops only what is written already; a later sync tells of failures
+        // This advice starts writeback and drops only clean pages. A later sync reports any failure.
         let _ = rustix::fs::fadvise(&self.0, offset, NonZeroU64::new(len), Advice::DontNeed);
     }
 
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(refused.kind(), io::ErrorKind::Unsupported);
     }
 
-    /// The directory of one partition may be another disk's.
+    /// A partition's directory may be on another disk.
     #[test]
     #[allow(clippy::disallowed_methods, reason = "this is the real disk")]
     fn a_file_system_holds_what_lies_on_it() {

@@ -1,8 +1,8 @@
-//! A disk in memory for tests: it loses what was not synced, tears the last writes, fails on demand, and can lose power
-//! at any step. The same seed gives the same damage.
+//! A simulated in-memory disk for tests. It loses unsynced data, tears writes, fails on demand and can lose power at
+//! any step, deterministically for a given seed. It does not model timing.
 //!
-//! Names follow POSIX at its strictest: a file's bytes survive after `sync_data`, its name after `sync_dir` of its
-//! directory. What a failed sync has dropped is read as before, and lost until it is written again. Not here: timing.
+//! It follows the strictest reading of POSIX: a file's bytes are durable after `sync_data`, and its name after
+//! `sync_dir`. Data dropped by a failed sync stays readable, but is not durable until it is written again.
 
 mod content;
 #[cfg(test)]
@@ -21,7 +21,7 @@ use self::content::Content;
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedFile, SharedFileSystem};
 use crate::os::random::Random;
 
-/// What the kernel reads and writes at once.
+/// The unit of the kernel's reads and writes.
 const BLOCK: u64 = 4096;
 /// Bytes that a name may have, as on the file systems of Linux.
 const NAME_LEN_MAX: usize = 255;
@@ -38,7 +38,7 @@ impl fmt::Debug for SimDisk {
 
 #[derive(Debug, Default)]
 struct State {
-    /// What programs see, and what a power cut leaves.
+    /// The visible names, and those that survive a power cut.
     names: BTreeMap<PathBuf, Node>,
     durable_names: BTreeMap<PathBuf, Node>,
     files: Vec<Content>,
@@ -50,7 +50,7 @@ struct State {
     dir_syncs: u64,
     writes: u64,
     free_bytes: Option<u64>,
-    /// Before this disk's power came back for the last time.
+    /// The number of power cuts so far.
     power_cuts: u64,
 }
 
@@ -65,17 +65,17 @@ enum Node {
 pub enum Fault {
     /// The nth sync of a file from now fails, and the kernel drops the dirty pages.
     Sync(u64),
-    /// The nth sync of a directory from now fails: its names stay as they are seen, and as the platter has them. A file system
-    /// keeps such changes in its journal, so that a later sync can still bring them there.
+    /// The nth directory sync from now fails and changes nothing. A later sync can still succeed, because file systems
+    /// journal such changes.
     SyncDir(u64),
     /// The nth write from now fails with this raw error number (28 is ENOSPC, 5 is EIO).
     Write(u64, i32),
     /// Reads that touch this byte of this file fail with EIO.
     Read(PathBuf, u64),
-    /// The medium has lost the block that holds this byte of this file: reads that touch it fail with EIO, whatever process they are
-    /// of. A write of the whole block mends it; one of a part fails, since the kernel has to read the rest.
+    /// The block with this byte of this file is lost, and reads fail with EIO even after a restart. Overwriting the
+    /// whole block repairs it. A partial write fails, because the kernel has to read the rest.
     Block(PathBuf, u64),
-    /// Opens of paths that end so, and removals of such directories, fail with this raw error number (24 is EMFILE), until
+    /// Opening a path with this suffix, or removing such a directory, fails with this errno (24 is EMFILE) until
     /// [`SimDisk::mend`].
     Open(&'static str, i32),
 }
@@ -90,7 +90,7 @@ impl SimDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changing calls so far: creates, writes, syncs, renames, removals.
+    /// The number of mutating calls so far: creates, writes, syncs, renames and removals.
     pub fn steps(&self) -> u64 {
         self.state().steps
     }
@@ -123,10 +123,10 @@ impl SimDisk {
     }
 
     #[allow(clippy::panic, reason = "a test tool: a missing file is a mistake in the test")]
-    /// Flips bits of a stored byte, as rot does: programs and the platter both see it.
+    /// Flips bits of a stored byte, both in the cache and on the medium.
     ///
     /// # Panics
-    /// If there is no such byte: the test would prove nothing.
+    /// Panics if the byte does not exist, because the test would then prove nothing.
     pub fn corrupt(&self, path: &Path, offset: usize, mask: u8) {
         let mut state = self.state();
         let Some(Node::File(file)) = state.names.get(path).copied() else { panic!("no file {}", path.display()) };
@@ -167,7 +167,7 @@ impl SimDisk {
     }
 }
 
-/// Makes the entries directly below `dir` in `names` what they are in `current`.
+/// Copies the direct entries of `dir` from `current` to `names`.
 fn settle(names: &mut BTreeMap<PathBuf, Node>, current: &BTreeMap<PathBuf, Node>, dir: &Path) {
     names.retain(|path, _| path.parent() != Some(dir));
     names.extend(
@@ -175,7 +175,7 @@ fn settle(names: &mut BTreeMap<PathBuf, Node>, current: &BTreeMap<PathBuf, Node>
     );
 }
 
-/// Whether a file or a directory may have the last part of this path for a name.
+/// Checks the length of the path's last component.
 fn nameable(path: &Path) -> io::Result<()> {
     match path.file_name().is_some_and(|name| name.len() > NAME_LEN_MAX) {
         true => Err(io::Error::from_raw_os_error(36)),
@@ -192,7 +192,7 @@ fn power_is_off() -> io::Error {
 }
 
 impl State {
-    /// Counts a changing call. `Ok(true)`: power fails in the middle of it.
+    /// Counts a mutating call. Returns `Ok(true)` if the power fails during it.
     fn step(&mut self) -> io::Result<bool> {
         self.steps += 1;
         match self.crash_at {
@@ -206,7 +206,7 @@ impl State {
         if self.crash_at.is_some_and(|at| self.steps >= at) { Err(power_is_off()) } else { Ok(()) }
     }
 
-    /// Whether a descriptor is to be had for a path.
+    /// Fails if an open fault is planned for the path.
     fn openable(&self, path: &Path) -> io::Result<()> {
         let text = path.to_string_lossy();
         let refusal = self.failing.iter().find_map(|fault| match fault {
@@ -220,12 +220,12 @@ impl State {
         self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Of the planned failures, those that are the disk's, whoever uses it.
+    /// The faults of the medium, which persist across restarts.
     fn lost_blocks(&self) -> Vec<Fault> {
         self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect()
     }
 
-    /// A write to these bytes of a file meets the blocks that are lost.
+    /// Applies a write to lost blocks, which it either repairs or fails on.
     fn mend_blocks(&mut self, path: &Path, file: usize, written: &Range<u64>) -> io::Result<()> {
         let len = self.files[file].len() as u64;
         let lost = |fault: &Fault| match fault {
@@ -240,7 +240,7 @@ impl State {
         Ok(())
     }
 
-    /// A change of names: none happens at the step where power fails.
+    /// Counts a directory change. It has no effect if the power fails at this step.
     fn rename_step(&mut self) -> io::Result<()> {
         if self.step()? { Err(power_is_off()) } else { Ok(()) }
     }
@@ -323,7 +323,7 @@ impl Disk for SimDisk {
             let rest = name.strip_prefix(from).unwrap_or(Path::new(""));
             let target = if rest.as_os_str().is_empty() { to.to_path_buf() } else { to.join(rest) };
             if let Some(node) = state.names.remove(&name) {
-                // what is durable inside a directory moves with it: the directory is one object
+                // The durable entries of a directory move with it.
                 if let Some(durable) = state.durable_names.get(&name).copied().filter(|_| name != from) {
                     state.durable_names.insert(target.clone(), durable);
                 }

@@ -9,28 +9,28 @@ use std::{
     sync::Arc,
 };
 
-/// A disk that rooms share.
+/// A shared handle to a disk.
 pub type SharedDisk = Arc<dyn Disk>;
 /// A file that readers and writers share; it stays readable after it was removed.
 pub type SharedFile = Arc<dyn File>;
 /// Held while a directory is in use.
 pub type DiskLock = Box<dyn Any + Send + Sync>;
 
-/// A file system that is watched from the moment it is opened.
+/// A handle that reports a file system's write errors from the time it was opened.
 pub type SharedFileSystem = Arc<dyn FileSystem>;
 
 /// How to open a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpenMode {
-    /// It exists; no writing.
+    /// Opens an existing file for reading.
     Read,
-    /// It exists; reading and writing.
+    /// Opens an existing file for reading and writing.
     ReadWrite,
-    /// It is made, or emptied if it exists.
+    /// Creates the file, or truncates it if it exists.
     Create,
 }
 
-/// What a directory holds.
+/// An entry of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirEntry {
     /// The last part of the path.
@@ -63,26 +63,25 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// The machine's.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Removes a file; those who hold it can go on reading.
+    /// Removes a file. Open handles can still read it.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Removes a directory and all in it.
     ///
     /// # Errors
     /// The machine's.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names in a directory survive a power cut.
+    /// Makes the entries of a directory durable.
     ///
     /// # Errors
-    /// The machine's; not to be tried again.
+    /// A failed sync must not be retried.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Watches the file system that holds `path`: a write that fails from now on is told by the next
-    /// [`FileSystem::sync`].
+    /// Opens the file system that holds `path`. The next [`FileSystem::sync`] reports any write that fails from now on.
     ///
     /// # Errors
-    /// `Unsupported` where such a failure could go unnoticed: then each file is synced by itself.
+    /// Returns `Unsupported` if such a failure could go unnoticed. Files must then be synced individually.
     fn file_system(&self, path: &Path) -> io::Result<SharedFileSystem>;
     /// Whether the path names something.
     fn exists(&self, path: &Path) -> bool;
@@ -91,15 +90,15 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// The machine's.
     fn free_space(&self, path: &Path) -> io::Result<u64>;
-    /// Bytes of the file system below `path`, full and free.
+    /// The total size of the file system that holds `path`.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn total_space(&self, path: &Path) -> io::Result<u64>;
-    /// Which life of the machine's page cache this is: once it is another, what was written before and not synced may be lost.
+    /// Identifies the current boot. If it changes, earlier unsynced writes may be lost.
     ///
     /// # Errors
-    /// The machine does not tell.
+    /// Fails if no boot id is available.
     fn boot_id(&self) -> io::Result<String>;
     /// Takes the lock file at `path` for this process until the guard is dropped.
     ///
@@ -110,12 +109,12 @@ pub trait Disk: Send + Sync + Debug {
 
 /// A whole file system.
 pub trait FileSystem: Send + Sync + Debug {
-    /// Makes all of it, bytes and names, survive a power cut: one wait for the device instead of one for each file.
+    /// Makes all files and directories durable, waiting for the device only once.
     ///
     /// # Errors
-    /// The machine's; not to be tried again.
+    /// A failed sync must not be retried.
     fn sync(&self) -> io::Result<()>;
-    /// Whether what the path names lies on it, and not on another one that is mounted there.
+    /// Whether the path is on this file system, as opposed to one mounted inside it.
     fn holds(&self, _path: &Path) -> bool {
         true
     }
@@ -128,15 +127,15 @@ pub trait File: Send + Sync + Debug {
     /// # Errors
     /// The machine's.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
-    /// Writes all parts one behind the other, into the page cache.
+    /// Writes the parts consecutively into the page cache.
     ///
     /// # Errors
-    /// The machine's; how much was written is then unknown.
+    /// After an I/O error, it is unknown how much was written.
     fn write_all_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()>;
-    /// Makes the bytes and the length survive a power cut.
+    /// Makes the file's bytes and length durable.
     ///
     /// # Errors
-    /// The machine's; not to be tried again, since the kernel may have dropped the unwritten pages.
+    /// A failed sync must not be retried, because the kernel may have dropped the unwritten pages.
     fn sync_data(&self) -> io::Result<()>;
     /// Bytes in the file.
     ///
@@ -148,10 +147,10 @@ pub trait File: Send + Sync + Debug {
     /// # Errors
     /// The machine's.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// When it was last written to, in milliseconds since 1970; `None` if the file does not know.
+    /// The modification time in milliseconds since 1970, if available.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn modified_ms(&self) -> io::Result<Option<i64>> {
         Ok(None)
     }
@@ -165,7 +164,7 @@ pub trait File: Send + Sync + Debug {
     /// Reads exactly `buf.len()` bytes.
     ///
     /// # Errors
-    /// The machine's, or `UnexpectedEof`.
+    /// Fails on an I/O error, or with `UnexpectedEof` if the file is too short.
     fn read_exact_at(&self, mut buf: &mut [u8], mut offset: u64) -> io::Result<()> {
         while !buf.is_empty() {
             match self.read_at(buf, offset) {

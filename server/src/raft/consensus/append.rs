@@ -1,5 +1,6 @@
-//! Appending what openraft hands over: orders on a leader, frames on the others, each to the log and then to the journal. Not
-//! here: votes, truncations and purges (`write`), what openraft means by them.
+//! Appends openraft's entries to the log and then to the journal: commands on a leader, stored frames on a follower.
+//!
+//! `write` handles votes, truncations and purges.
 
 use std::{
     io::{self, IoSlice},
@@ -27,13 +28,13 @@ use crate::{
     },
 };
 
-/// Called once what was written survives what the replica promises to survive.
+/// Called once the written entries are as durable as the replica's `Durability` requires.
 type OnDurable = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// What the leader's proposer hears of its batch.
+/// Returns the result of the leader's append to the proposer.
 type Told = oneshot::Sender<Result<Appending, ReplicaError>>;
 
-/// An entry that the log took.
+/// An entry that has been appended to the log.
 struct Taken {
     id: LogId,
     frame: Frame,
@@ -42,8 +43,8 @@ struct Taken {
 }
 
 impl Replica {
-    /// Appends entries in order; `on_durable` is called when all of them, and all before, are durable. Frames that a leader sent
-    /// together are written together.
+    /// Appends entries in order, and calls `on_durable` when they and all earlier entries are durable. Frames that
+    /// arrived in one request are written together.
     pub(super) fn append_entries(
         self: &Arc<Self>,
         entries: impl IntoIterator<Item = Entry>,
@@ -53,7 +54,8 @@ impl Replica {
         let mut entries = entries.into_iter().peekable();
         let mut on_durable = Some(on_durable);
         let (mut bytes, mut records, mut members) = (0, 0, false);
-        // asked once: write caching may begin at any moment, and a completion must not fall between the two
+        // Read this only once. Write caching can be enabled at any time, and the callback would be lost if the two
+        // paths below saw different values.
         let journaled = self.durability() == Durability::Journaled;
         while let Some(entry) = entries.next() {
             let taken = self.take_entries(&mut held, entry, &mut entries)?;
@@ -75,7 +77,8 @@ impl Replica {
         drop(held);
         self.shared.note_written(bytes);
         if let Some(on_durable) = on_durable {
-            // who is a member outlives a power cut, as votes do: a start must know whether others relied on this one
+            // Membership must survive a power cut, like a vote. Recovery has to know whether other members relied on
+            // this one.
             let flushed = if members { self.flush() } else { self.count_unflushed(records) };
             flushed.map_err(io::Error::other)?;
             on_durable(Ok(()));
@@ -83,7 +86,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Gives the log an entry, and with a leader's frame those that follow it.
+    /// Appends one entry to the log. If it is a frame from the leader, the frames that follow it are appended too.
     fn take_entries(
         &self,
         held: &mut Held,
@@ -113,7 +116,7 @@ impl Replica {
         }
     }
 
-    /// Takes frames that are as they must be.
+    /// Appends frames that already have their final bytes.
     fn take_frames(&self, held: &mut Held, first: &LogId, frames: Vec<(LogId, Frame)>) -> io::Result<Vec<Taken>> {
         let appended = append_frames(held.state.log_mut().map_err(io::Error::other)?, &frames);
         let appended = appended.map_err(|error| self.not_taken(held, first, error))?;
@@ -121,7 +124,7 @@ impl Replica {
         Ok(taken.map(|((id, frame), appended)| Taken { id, frame, appended, told: None }).collect())
     }
 
-    /// Makes an internal frame and takes it.
+    /// Builds an internal frame and appends it.
     fn take_internal(&self, held: &mut Held, id: LogId, kind: InternalKind, words: &[u8]) -> io::Result<Vec<Taken>> {
         let log = held.state.log().map_err(io::Error::other)?;
         let bytes = log.internal_frame(kind, words, epoch_of(&id));
@@ -129,7 +132,7 @@ impl Replica {
         self.take_frames(held, &id, vec![(id, Frame::new(&header, bytes))])
     }
 
-    /// Takes a client's batch, or a void frame in its place.
+    /// Appends a client's batch, or a void frame if the batch is rejected.
     fn take_batch(&self, held: &mut Held, id: LogId, order: BatchOrder) -> io::Result<Vec<Taken>> {
         let Held { state, member } = &mut *held;
         let log = state.log_mut().map_err(io::Error::other)?;
@@ -149,7 +152,7 @@ impl Replica {
         Ok(vec![Taken { id, frame: Frame::new(&header, batch), appended, told }])
     }
 
-    /// What it means that the log did not take an entry, or those that follow it.
+    /// Handles a failed append of the entries from `first` on.
     fn not_taken(&self, held: &mut Held, first: &LogId, error: AppendError) -> io::Error {
         match error {
             AppendError::Log(error) => {
@@ -160,7 +163,7 @@ impl Replica {
         }
     }
 
-    /// Writes entries that the log took to the journal.
+    /// Writes entries to the journal after the log has accepted them.
     fn journal_entries(&self, held: &mut Held, taken: &[Taken], on_durable: Option<OnDurable>) -> io::Result<()> {
         let frames = taken.iter().map(|Taken { frame, appended, .. }| {
             [IoSlice::new(&appended.prefix), IoSlice::new(&frame.bytes[PATCHED_LEN..])]
@@ -173,11 +176,11 @@ impl Replica {
         written.map(drop).map_err(|error| io::Error::other(self.journal_refused(&mut held.state, &error, first)))
     }
 
-    /// What follows from an entry besides what the log says.
+    /// Updates the member's state for an appended entry and notifies the proposer.
     fn note(&self, held: &mut Held, taken: Taken) -> io::Result<()> {
         let Taken { id, frame, appended, told } = taken;
         if let Some(member) = &mut held.member {
-            // a client's batch, which goes to the others next
+            // A client's batch is replicated next, so keep it in memory.
             let kept = if told.is_some() { self.shared.kept.keep(&appended.prefix, &frame.bytes) } else { None };
             member.note_appended(id, frame, kept);
         }
@@ -187,7 +190,7 @@ impl Replica {
         Ok(())
     }
 
-    /// An entry that does not follow the log's end: only a log that holds nothing may begin with any.
+    /// Handles an entry whose index does not follow the end of the log. Only an empty log may start at any index.
     fn skip_to(&self, held: &mut Held, id: &LogId) -> io::Result<()> {
         let log = held.state.log().map_err(io::Error::other)?;
         let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
@@ -197,7 +200,8 @@ impl Replica {
         self.reset(held, id.index, -1)
     }
 
-    /// Two logs of one group that differ below what both hold must be seen, not mended in silence.
+    /// Reports that this log differs from the leader's within their common prefix. That must never be repaired
+    /// silently.
     fn diverged(&self, held: &mut Held, id: &LogId, what: &str) -> io::Error {
         let (next_index, end) = held.state.log().map_or((0, -1), |log| (log.next_index(), log.log_end_offset()));
         let reason = format!("entry {id} does not fit the log, which ends at index {next_index}, offset {end}: {what}");
@@ -216,7 +220,7 @@ fn next_frame(entries: &mut Peekable<impl Iterator<Item = Entry>>) -> Option<(Lo
     }
 }
 
-/// Appends frames, each under the index and the epoch that its log id says.
+/// Appends frames, each with the index and epoch of its log id.
 fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appended>, AppendError> {
     let first = log.next_index();
     let mut stored = Vec::with_capacity(frames.len());
@@ -230,7 +234,8 @@ fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appende
     log.append_stored(first, &stored)
 }
 
-/// Judges a batch where its order is final. `Err`: it is not appended, and this is what its proposer hears.
+/// Checks a batch's condition at its final position. `Err` means that the batch is not appended, and holds the response
+/// for the proposer.
 fn judge(
     log: &Log,
     member: Option<&mut RaftMember>,
@@ -268,7 +273,7 @@ fn judge(
 
 fn tell(told: Option<Told>, what: Result<Appending, ReplicaError>) {
     if let Some(told) = told {
-        // the proposer may be gone
+        // The proposer may have stopped waiting.
         let _ = told.send(what);
     }
 }

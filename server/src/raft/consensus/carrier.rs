@@ -1,4 +1,4 @@
-//! What groups need of the network: requests to other brokers, answered. Not here: sockets.
+//! The request and response interface that Raft groups need from the network. `transport` handles the sockets.
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -8,32 +8,33 @@ use crate::raft::node_id::NodeId;
 /// Which connection to a broker carries a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
-    /// Appends, heartbeats, votes: in the order in which they were called.
+    /// Appends, heartbeats and votes, delivered in the order of the calls.
     Append,
-    /// Snapshots, which must not stand in the way of the others.
+    /// Snapshots, which must not delay other requests.
     Bulk,
 }
 
 /// Carries requests to members on other brokers.
 pub trait Carrier: Send + Sync + 'static {
-    /// Sends `body`, its parts one behind the other, to the broker of `to`; the answer is what its `RaftGroups::serve` gave. The
-    /// request is queued when this is called, before the future is polled, and dropping the future does not unsend it.
+    /// Sends the concatenated parts of `body` to the broker of `to`, and returns the response of its
+    /// `RaftGroups::serve`. The request is queued during this call, before the future is polled. Dropping the future
+    /// does not cancel it.
     ///
-    /// A broker that takes or answers nothing is an error soon, or a member that hangs would keep the others from ever deleting
-    /// anything. One behind a slow line is none, however much was queued before.
+    /// The call must fail soon if the broker neither reads nor responds, because a hung member would prevent the others
+    /// from purging their logs. A slow link is not an error, no matter how much data is queued.
     fn call(&self, to: NodeId, lane: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>>;
 }
 
-/// Why there is no answer. The request may have been served all the same.
+/// Why no response arrived. The peer may still have processed the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CarrierError {
-    /// There is no connection: trying again at once is of no use.
+    /// There is no connection, so an immediate retry is pointless.
     #[error("broker is not reachable: {0}")]
     Unreachable(String),
-    /// The connection ended before the answer came, or the other side refused the request.
+    /// The connection closed before the response arrived, or the peer rejected the request.
     #[error("no answer: {0}")]
     Lost(String),
-    /// No answer came in time.
+    /// The request timed out.
     #[error("no answer in time")]
     Timeout,
 }

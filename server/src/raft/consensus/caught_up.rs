@@ -1,5 +1,5 @@
-//! When each follower last had all that its leader had committed: who lags for a moment stays in sync, as in Kafka
-//! (`ReplicaState.lastCaughtUpTimeMs`). Pure: it is told the time. Not here: who asks.
+//! Tracks when each follower last had all committed entries. As in Kafka (`ReplicaState.lastCaughtUpTimeMs`), a
+//! follower that lags briefly stays in sync. The caller supplies the time.
 
 use std::{
     collections::BTreeMap,
@@ -9,25 +9,26 @@ use std::{
 use super::status::FollowerStatus;
 use crate::raft::node_id::NodeId;
 
-/// What was committed at one moment is held against followers for so long: younger looks would hide who is slow by less.
+/// How long followers are compared with the same sample of the commit index. With more frequent samples, a slightly
+/// slow follower would never reach one.
 const SAMPLE_MS: u64 = 500;
-/// A count that is enough is looked at again after so long, if nobody did meanwhile.
+/// How long a cached in-sync count stays valid if it is high enough.
 const ENOUGH_GOOD_MS: u64 = 3000;
-/// One that is too low.
+/// How long a cached in-sync count stays valid if it is too low.
 const TOO_FEW_GOOD_MS: u64 = 20;
 
-/// What one leader knows of its followers.
+/// The times at which a leader's followers were last caught up.
 #[derive(Debug, Default)]
 pub(super) struct CaughtUp {
-    /// Of another epoch nothing counts.
+    /// The leader epoch. The state is reset when it changes.
     epoch: i32,
-    /// When a look was taken, and what was committed then.
+    /// The time of the last sample and the commit index at that time.
     sample: Option<(u64, Option<u64>)>,
     at_ms: BTreeMap<NodeId, u64>,
 }
 
 impl CaughtUp {
-    /// Takes in how followers stand against what is committed.
+    /// Records the followers' progress relative to the commit index.
     pub fn note(&mut self, (epoch, now_ms): (i32, u64), committed: Option<u64>, followers: &[FollowerStatus]) {
         if epoch != self.epoch {
             *self = Self { epoch, ..Self::default() };
@@ -48,34 +49,34 @@ impl CaughtUp {
         }
     }
 
-    /// How long ago a follower had everything.
+    /// The time since a follower was last caught up.
     pub fn age_ms(&self, node: NodeId, now_ms: u64) -> Option<u64> {
         self.at_ms.get(&node).map(|at_ms| now_ms.saturating_sub(*at_ms))
     }
 
-    /// Whether a follower had everything within so many milliseconds before now.
+    /// Whether a follower was caught up within the last `within_ms`.
     pub fn is_in_sync(&self, node: NodeId, now_ms: u64, within_ms: u64) -> bool {
         self.age_ms(node, now_ms).is_some_and(|age_ms| age_ms <= within_ms)
     }
 }
 
-/// How many voters were in sync at the last look: asked at every produce, it must cost nothing.
+/// The cached number of in-sync voters. Every produce request reads it, so it takes no lock.
 #[derive(Debug, Default)]
 pub(super) struct InSyncCount {
-    /// Epoch of the leadership above, count below.
+    /// The leader epoch in the upper 32 bits and the count in the lower 32 bits.
     packed: AtomicU64,
     looked_ms: AtomicU64,
 }
 
 impl InSyncCount {
-    /// Notes what a look found.
+    /// Stores a new count.
     pub fn note(&self, (epoch, now_ms): (i32, u64), count: usize) {
         self.packed.store(u64::from(epoch.unsigned_abs()) << 32 | count as u64, Ordering::Release);
         self.looked_ms.store(now_ms, Ordering::Release);
     }
 
-    /// The count, if it is good enough to say whether `needed` are in sync. Who has enough is looked at every other second by
-    /// whoever reports it; who has too few must not wait for that.
+    /// Returns the count if it is recent enough to decide whether `needed` voters are in sync. The periodic status
+    /// report refreshes it every two seconds, but a count that is too low must be refreshed sooner.
     pub fn for_need(&self, (epoch, now_ms): (i32, u64), needed: usize) -> Option<usize> {
         let (packed, looked_ms) = (self.packed.load(Ordering::Acquire), self.looked_ms.load(Ordering::Acquire));
         let count = (packed & u64::from(u32::MAX)) as usize;
@@ -100,7 +101,7 @@ mod tests {
     fn who_is_always_a_little_behind_is_in_sync_and_who_stands_still_is_not() {
         let mut caught_up = CaughtUp::default();
         for round in 0..100 {
-            // it has what was committed a second ago
+            // The follower has the entries that were committed a second ago.
             note(&mut caught_up, 1, round * 1000, 10 + round * 10, round * 10);
         }
         assert!(caught_up.is_in_sync(NODE, 99_000, 3_000));

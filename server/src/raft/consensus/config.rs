@@ -1,4 +1,4 @@
-//! How openraft is set up: its types, and its timing. Not here: what the types do.
+//! The type configuration and timeouts of openraft.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::raft::node_id::NodeId;
 
-/// The types of every group.
+/// The openraft types that all Raft groups use.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RaftTypes;
 
@@ -21,7 +21,7 @@ impl openraft::RaftTypeConfig for RaftTypes {
     type NodeId = NodeId;
     type Node = openraft::EmptyNode;
     type Term = u64;
-    /// One leader in a term at most: the term is the leader epoch.
+    /// A term has at most one leader, so the term can serve as the leader epoch.
     type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = Payload;
@@ -38,31 +38,33 @@ impl openraft::RaftTypeConfig for RaftTypes {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// One member's openraft.
+/// The openraft instance of one member.
 pub(super) type Raft = openraft::Raft<RaftTypes, Machine>;
 pub(super) type LogId = openraft::type_config::alias::LogIdOf<RaftTypes>;
 pub(super) type Vote = openraft::type_config::alias::VoteOf<RaftTypes>;
 pub(super) type RaftMembership = openraft::Membership<NodeId, openraft::EmptyNode>;
 pub(super) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<RaftTypes>;
 
-/// Entries that may wait for openraft's core; proposals are bounded by bytes long before.
+/// The capacity of openraft's queues. The limits on pending proposals are reached long before it.
 const QUEUE_ENTRIES: u64 = 8192;
 
-/// How fast a lost leader is noticed, against what groups cost while they are idle. openraft adds the two times of an election: a
-/// follower keeps to a leader that it heard for `election_ms_max` (its lease), and asks for an election an election timeout later.
-/// Where the leader's broker is gone for all that is known (`succession`), the lease alone counts.
+/// Timeouts that trade fast failover against the cost of idle Raft groups.
+///
+/// openraft adds two delays before an election. A follower honours its leader's lease for `election_ms_max` after the
+/// last contact, and then waits for an election timeout. If the leader's broker is known to be down (see `succession`),
+/// only the lease applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftGroupTiming {
     /// Milliseconds between two heartbeats of a leader.
     pub heartbeat_ms: u64,
-    /// A follower whose leader's lease is over asks for an election after so many milliseconds, at least …
+    /// The minimum time between the end of the leader's lease and an election.
     pub election_ms_min: u64,
-    /// … at most. Also the lease.
+    /// The maximum time between the end of the lease and an election. This is also the length of the lease.
     pub election_ms_max: u64,
 }
 
 impl RaftGroupTiming {
-    /// How long a follower grants nobody its vote after it heard its leader (openraft).
+    /// How long a follower refuses to vote after the last contact with its leader.
     pub(super) fn lease(self) -> std::time::Duration {
         std::time::Duration::from_millis(self.election_ms_max)
     }
@@ -74,30 +76,31 @@ impl Default for RaftGroupTiming {
     }
 }
 
-/// The settings of every group.
+/// Builds the openraft configuration that all Raft groups share.
 ///
 /// # Errors
-/// Times that do not go together.
+/// Fails if the timeouts are inconsistent.
 pub(super) fn config(timing: RaftGroupTiming) -> Result<Arc<Config>, ConfigError> {
     let config = Config {
         cluster_name: "tidemark".to_owned(),
         heartbeat_interval: timing.heartbeat_ms,
-        // who was sent entries lately needs no heartbeat; a longer interval would ask for a longer lease
+        // A follower that was just sent entries needs no heartbeat. A longer interval would require a longer lease.
         heartbeat_min_interval: Some(timing.heartbeat_ms / 5),
         election_timeout_min: timing.election_ms_min,
         election_timeout_max: timing.election_ms_max,
         enable_pre_vote: Some(true),
-        // a leader that lost its quorum is silent for so long, or its heartbeats would keep the others from electing
+        // A leader that has lost its quorum stays silent for this long, so that its heartbeats do not prevent an
+        // election.
         quorum_loss_probe_interval: Some(2 * timing.election_ms_max),
-        // a leader that restarts would give the index of an entry that its followers committed to another one
+        // A restarted leader could otherwise reuse the index of an entry that its followers have committed.
         enable_leader_restore: Some(false),
-        // a follower that lost entries under write caching is sent them again; its votes are its incarnation's matter
+        // Entries that a follower lost under write caching are sent again. Incarnations protect against lost votes.
         allow_log_reversion: Some(true),
-        // the log start decides what may go, not the number of entries
+        // The log start offset decides what is purged, regardless of the number of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: 300,
-        // a snapshot is sent in pieces, each with a time of its own
+        // A snapshot is sent in chunks, and each chunk has its own timeout.
         install_snapshot_timeout: 600_000,
         api_channel_size: Some(QUEUE_ENTRIES),
         notification_channel_size: Some(QUEUE_ENTRIES),

@@ -1,24 +1,26 @@
-//! A member whose log may have lost its end votes and acknowledges nothing before the others have confirmed that end. Not here: who
-//! is such a member (`recovery`), how far a leader's log goes on the wire (`message`).
+//! Keeps a member whose log may have lost its tail from voting or acknowledging until other members have confirmed the
+//! end of its log. `storage::recovery` decides which members are affected.
 //!
-//! What a start cuts off the journal is a write that the power cut or kill -9 tore, which nobody relied on; or it is rot among the
-//! records that were synced last, which others may rely on. Only a later record could tell the two apart, and there is none. So:
+//! Recovery truncates a bad tail of the journal. The tail is either a write torn by a power cut or `kill -9`, which no
+//! member relied on, or corruption of the last synced records, which other members may rely on. Only a later record
+//! could distinguish the two, and none exists. These rules apply:
 //!
-//! * *Provable.* Nothing is cut where the last good record is followed by the zeros that were written with it: such a member votes at
-//!   once. A record that was acknowledged and lies below another one's synced mark is never cut: if it is bad, that is damage, and
-//!   its member is given up. A vote is synced before anything that follows from it is written, so the vote under which an entry was
-//!   acknowledged is known wherever that entry may have been cut.
-//! * *A leader confirms.* It is of no older term than this member's vote, so it was elected without what was cut here, and it has all
-//!   that was committed. Once this log holds the last entry that the leader had when it was asked, it holds whatever this member
-//!   may have acknowledged; from then on it is as good as before. Appends of that leader may be acknowledged as soon as it has
-//!   answered: whoever acknowledges one holds all before it.
-//! * *Without a leader* a majority must still be able to elect one, or a power cut of all would be the end. Once every voter has
-//!   told where its log ends, this member votes for whoever has the longest of these logs, or a longer one. One copy of an entry may
-//!   then be lost to rot and it is kept all the same: another voter has it. Voters that do not answer for [`PATIENCE`] are not
-//!   waited for: a majority is enough then. What this gives up is an entry whose copies are with a voter that is away and, rotten,
-//!   here: two faults at once, as many as a majority of three does not survive anyway. It is said aloud.
-//! * *Not provable.* A vote that was cut, unless the whole header is there, is not known to have been given. It matters only to a
-//!   candidate that still collects votes of that term after this member's restart.
+//! * *Cases that are decided locally.* If the last good record is followed by the zeros that were written with it,
+//!   nothing is truncated and the member votes at once. A record below another record's sync mark is never truncated:
+//!   if it is bad, the journal is damaged and the member is given up. A vote is synced before anything that depends on
+//!   it is written, so the vote under which a truncated entry was acknowledged is always known.
+//! * *With a leader.* A leader whose term is at least that of this member's vote was elected without the truncated data
+//!   and has all committed entries. The member is confirmed once it holds the last entry that the leader had when it
+//!   was asked, because it then holds everything it may have acknowledged. It may acknowledge that leader's appends as
+//!   soon as the leader has responded, since acknowledging an entry implies holding all earlier ones.
+//! * *Without a leader.* A majority must still be able to elect one, or the group would never recover from a power cut
+//!   on all brokers. Once every voter has reported the end of its log, the member votes for any candidate whose log is
+//!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. After
+//!   [`PATIENCE`], reports from a majority suffice, and the broker logs this. That can lose an entry whose only copies
+//!   are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not tolerate
+//!   anyway.
+//! * *Remaining risk.* A truncated vote is forgotten unless its whole header survived. This matters only if the
+//!   candidate is still collecting votes for that term after this member has restarted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,30 +57,30 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// Between two rounds of questions, at least and at most.
+/// The minimum and maximum pause between two rounds of queries.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// How long voters that do not answer are waited for, while nobody leads.
+/// How long to wait for unresponsive voters while there is no leader.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What a member may promise.
+/// Tracks whether a member may vote and acknowledge entries.
 #[derive(Debug)]
 pub(super) struct Trust {
     whole: AtomicBool,
     doubt: Mutex<Doubt>,
-    /// A leader called that was not asked yet.
+    /// Signalled when a request arrives from a leader that has not been queried yet.
     called: Notify,
     callers: Mutex<BTreeSet<NodeId>>,
 }
 
-/// How far its log is confirmed.
+/// How far the confirmation of the log has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Doubt {
-    /// Not at all.
+    /// Nothing is confirmed yet.
     Cut,
-    /// The leader of a term has an entry last that this log must hold.
+    /// The log must reach `last`, the last entry of the leader of `term`.
     LeaderKnown { term: u64, last: Option<LogId> },
-    /// Nobody leads, and no voter's log is longer than this.
+    /// There is no leader, and no voter's log extends beyond `last`.
     Compared { last: Option<LogId> },
 }
 
@@ -88,12 +90,12 @@ impl Trust {
         Self { whole: AtomicBool::new(whole), doubt, called: Notify::new(), callers }
     }
 
-    /// Whether nothing is in doubt.
+    /// Whether the log is known to be complete.
     pub fn is_whole(&self) -> bool {
         self.whole.load(Ordering::Acquire)
     }
 
-    /// Whether what a leader of a term sends may be acknowledged. If not, it is asked.
+    /// Whether appends from this leader may be acknowledged. If not, the leader is queried in the next round.
     pub fn takes(&self, leader: NodeId, term: u64) -> bool {
         if self.is_whole() || matches!(*lock(&self.doubt), Doubt::LeaderKnown { term: known, .. } if term >= known) {
             return true;
@@ -103,7 +105,7 @@ impl Trust {
         false
     }
 
-    /// Whether a candidate, or this member itself, whose log ends with `last` may have its vote.
+    /// Whether this member may vote for a candidate, possibly itself, whose log ends with `last`.
     pub fn votes_for(&self, last: Option<&LogId>) -> bool {
         self.is_whole() || matches!(*lock(&self.doubt), Doubt::Compared { last: longest } if last >= longest.as_ref())
     }
@@ -113,7 +115,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What is known after one round of questions.
+/// The result of one round of queries.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     LeaderKnown {
@@ -123,20 +125,20 @@ enum Verdict {
     Compared {
         last: Option<LogId>,
     },
-    /// So many voters did not answer.
+    /// `missing` voters did not respond.
     Wait {
         missing: usize,
     },
 }
 
-/// This member.
+/// The local member and the end of its log.
 #[derive(Debug, Clone, Copy)]
 struct Own {
     node: NodeId,
     account: Account,
 }
 
-/// What the answers of others mean. `all`: every voter must have answered.
+/// Evaluates the reports of the other members. With `all`, every voter must have responded.
 fn judge(own: Own, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, Account>, all: bool) -> Verdict {
     let leads = |account: &&Account| account.leads && account.term >= own.account.term;
     if let Some(leader) = accounts.values().filter(leads).max_by_key(|account| account.term) {
@@ -164,14 +166,15 @@ fn holds(log: &Log, purged: Option<LogId>, id: Option<LogId>) -> bool {
 }
 
 impl Replica {
-    /// Whether its log may have lost its end.
+    /// Whether the log may have lost its tail.
     pub(super) fn is_unconfirmed(&self) -> bool {
         self.read().member.as_ref().is_some_and(|member| member.unconfirmed)
     }
 
-    /// Where its log ends, for members that must know. `None`: it cannot be used.
+    /// Reports the end of the log to another member. Returns `None` if the log is unusable.
     pub(super) fn account(&self, group: &RaftGroup) -> Option<Account> {
-        // first: what it leads with may grow meanwhile, and is asked for as it was at least
+        // Read the role first. The log may grow meanwhile, and the report must cover at least what it held as the
+        // leader.
         let leads = metrics(&group.raft).state == ServerState::Leader;
         let held = self.read();
         let (log, member) = (held.state.log().ok()?, held.member.as_ref()?);
@@ -191,7 +194,7 @@ impl Replica {
 }
 
 impl RaftGroups {
-    /// Where the logs of other members end, of those that say so in time.
+    /// Asks other members where their logs end, and returns the responses that arrive in time.
     pub(super) async fn accounts(&self, key: ReplicaKey, members: BTreeSet<NodeId>) -> BTreeMap<NodeId, Account> {
         let ask = |to: NodeId| {
             let body = message::ask(Head { key, kind: Kind::Account, to });
@@ -202,7 +205,7 @@ impl RaftGroups {
     }
 }
 
-/// Sees to it that a group's member here is confirmed, if it must be.
+/// Starts confirming the local member if its log is unconfirmed.
 pub(super) fn begin(key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Replica>) {
     if !group.trust.is_whole() {
         group.raft.runtime_config().elect(false);
@@ -237,7 +240,7 @@ impl Confirming {
             if *lock(&self.group.trust.doubt) != before {
                 pause = PAUSE_MIN;
             }
-            // whether it was called or not, it asks again
+            // Query again after the pause, or earlier if a leader makes contact.
             let _ = timeout(pause, self.group.trust.called.notified()).await;
             tokio::time::sleep(PAUSE_MIN).await;
             pause = PAUSE_MAX.min(pause * 2);
@@ -249,7 +252,7 @@ impl Confirming {
         !self.replica.has_failed() && current.as_ref().is_some_and(|now| Arc::ptr_eq(now, &self.group))
     }
 
-    /// Asks once. `None`: it is confirmed, or of no use any more.
+    /// Runs one round of queries. Returns `None` once the member is confirmed or has become unusable.
     async fn round(&self, groups: &RaftGroups, patient: bool) -> Option<Verdict> {
         let voters = voters(&self.replica);
         let mut asked: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
@@ -258,7 +261,7 @@ impl Confirming {
         let accounts = groups.accounts(self.key, asked).await;
         let own = Own { node: self.group.node, account: self.replica.account(&self.group)? };
         if own.account.leads {
-            // elected by voters that compared its log
+            // The voters compared this log with their own when they elected it.
             self.confirm(own.node).await;
             return None;
         }
@@ -293,7 +296,7 @@ impl Confirming {
         Some(verdict)
     }
 
-    /// A leader was found. What it had when it was first asked is enough.
+    /// Records a leader. Only the entries that it had at the first query are required.
     fn follow(&self, term: u64, last: Option<LogId>) {
         let mut doubt = lock(&self.group.trust.doubt);
         if !matches!(*doubt, Doubt::LeaderKnown { term: known, .. } if known == term) {
@@ -302,7 +305,7 @@ impl Confirming {
         }
     }
 
-    /// Whether the log holds what the leader had, and that survives what it must.
+    /// Whether the log durably holds the leader's last reported entry.
     async fn is_filled(&self) -> bool {
         let Doubt::LeaderKnown { last, .. } = *lock(&self.group.trust.doubt) else { return false };
         if !self.replica.holds(last) {

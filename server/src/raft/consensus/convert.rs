@@ -1,4 +1,4 @@
-//! A replica that stops being alone, or is alone again: its log stays as it lies. Not here: adding the others (`status`).
+//! Converts a solo replica into a Raft member and back, without rewriting its log. `status` adds further members.
 
 use std::{
     io::{self, IoSlice},
@@ -27,21 +27,21 @@ use crate::{
 pub(super) type Durable = oneshot::Receiver<Result<(), JournalFailed>>;
 
 impl RaftGroups {
-    /// Makes a replica that is alone the only voter of a group, and runs it. What it committed stays committed; nothing is
-    /// copied.
+    /// Makes a solo replica the only voter of a new Raft group and starts the group. Committed records stay committed,
+    /// and nothing is copied.
     ///
     /// # Errors
-    /// It is in a group already, in memory only, or its log or journal failed.
+    /// Fails if the replica is already a member or is volatile, or if its log or the journal has failed.
     pub async fn into_group(&self, replica: &Arc<Replica>, node: NodeId) -> Result<(), RaftGroupError> {
         let durable = replica.join(node).map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         written(durable).await?;
         self.start(replica).await
     }
 
-    /// Makes the only voter of a group a replica that is alone.
+    /// Turns the only voter of a Raft group into a solo replica.
     ///
     /// # Errors
-    /// It does not lead, or has other members; or its log or journal failed.
+    /// Fails if the replica is not the leader, if other members exist, or if its log or the journal has failed.
     pub async fn into_solo(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let Role::Leader { .. } = replica.role() else { return Err(RaftGroupError::NotLeader { leader: None }) };
         if !replica.read().member.as_deref().is_some_and(is_alone) {
@@ -60,35 +60,35 @@ pub(super) async fn written(durable: Durable) -> Result<(), RaftGroupError> {
     durable.await.map_err(|error| storage(&error))?.map_err(|error| storage(&error))
 }
 
-/// Whether its group has no other member.
+/// Whether the Raft group has no other member.
 fn is_alone(member: &RaftMember) -> bool {
     member.newest_members().is_some_and(|members| members.nodes().all(|(node, _)| *node == member.node))
 }
 
-/// A completion, and who hears of it.
+/// Returns a journal callback and the receiver of its result.
 pub(super) fn told() -> (Completion, Durable) {
     let (sender, receiver) = oneshot::channel();
-    // whoever waits may have gone
+    // The receiver may have been dropped.
     (Box::new(move |result| drop(sender.send(result))), receiver)
 }
 
 impl Replica {
-    /// Waits until all that was written to the journal survives a power cut.
+    /// Waits until everything written to the journal is durable.
     pub(super) async fn journal_synced(&self) -> io::Result<()> {
         let (told, synced) = told();
         self.shared.journal.when_synced(told).map_err(io::Error::other)?;
         written(synced).await.map_err(io::Error::other)
     }
 
-    /// Joins a group of one: first the frame that names the member, then one record with the group and a vote above all that was
-    /// appended alone.
+    /// Joins a Raft group of one. Writes the membership frame first, and then one journal record with the node id and a
+    /// vote in a term above all solo epochs.
     pub(in crate::raft) fn join(&self, node: NodeId) -> Result<Durable, ReplicaError> {
         let Role::Solo { epoch } = self.role() else { return Err(self.not_leader()) };
         if self.durability() == Durability::Volatile {
             return Err(ReplicaError::Storage("a log in memory cannot be replicated".to_owned()));
         }
         let (completion, durable) = told();
-        // a sync under way must not take the frame for its own
+        // A sync that is already running must not count the new frame as synced.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();
         let joined = self.join_locked(&mut held, node, epoch, completion);
@@ -100,7 +100,7 @@ impl Replica {
         Ok(durable)
     }
 
-    /// Is alone from now on, as far as this process knows; the directory says otherwise until [`Self::join`].
+    /// Treats the replica as solo in this process only. The state on disk is unchanged until [`Self::join`].
     pub(in crate::raft) fn forget_group(&self) {
         let mut held = self.write();
         let last = held.state.log().map_or(0, crate::log::Log::last_leader_epoch);
@@ -132,7 +132,7 @@ impl Replica {
         } else {
             log.capture().and_then(|capture| capture.sync()).map_err(|error| error.to_string())?;
         }
-        // from this record on it is a member, and the frame that says so is there
+        // The replica is a member from this record on, and its membership frame is already written.
         let term = u64::try_from(epoch).unwrap_or(0) + 1;
         let join = Record::Join { replica: self.id, node: Some(node.as_u64()), term, committed };
         shared.write_record(&join, Some(told)).map_err(|error| error.to_string())?;
@@ -142,7 +142,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Leaves a group of which it was the only member; the epoch in which it goes on.
+    /// Leaves a Raft group that has no other member, and returns the new solo epoch.
     fn leave(&self) -> Result<(Durable, i32), ReplicaError> {
         let (completion, durable) = told();
         let mut held = self.write();
@@ -161,7 +161,7 @@ impl Replica {
         }
     }
 
-    /// All that its log has is durable, and so committed.
+    /// Switches to the solo role. The whole log is durable at this point and therefore committed.
     fn be_alone(&self, epoch: i32) {
         let mut held = self.write();
         held.member = None;

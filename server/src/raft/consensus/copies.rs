@@ -1,6 +1,7 @@
-//! Whose turn it is to fill a broker's logs, and how fast: groups that all have to bring a member there up to date would fill the way
-//! to it, heartbeats and what clients write would wait, and no copy would come to an end. Not here: the copies themselves
-//! (`transfer`, `peer`).
+//! Limits the concurrency and rate of catch-up traffic to each broker.
+//!
+//! Without a limit, many Raft groups that catch up at once would saturate the link. Heartbeats and new records would be
+//! delayed, and no copy would finish. `transfer` and `peer` send the data.
 
 use std::{
     collections::HashMap,
@@ -15,42 +16,42 @@ use tokio::{
 
 use crate::raft::node_id::NodeId;
 
-/// Logs that are copied to one broker at once.
+/// The maximum number of concurrent snapshot transfers to one broker.
 pub(super) const AT_ONCE: usize = 4;
 
-/// Appends of old entries that are under way to one broker at once. At 256 KiB each, what comes behind them waits for less than a
-/// second on a line of 10 Mbit/s; where an answer takes 5 ms they carry 200 MB/s.
+/// The maximum number of catch-up appends in flight to one broker. At 256 KiB each, they delay other requests by less
+/// than a second on a 10 Mbit/s link, and carry 200 MB/s at a round-trip time of 5 ms.
 pub(super) const APPENDS_AT_ONCE: usize = 4;
 
-/// Bytes of copies to one broker in a second, so that clients do not notice.
+/// The maximum snapshot rate to one broker in bytes per second, which leaves bandwidth for clients.
 const PACE: u64 = 64 << 20;
 
-/// What goes to one broker.
+/// The limits for one destination broker.
 #[derive(Debug, Clone)]
 struct Way {
     copies: Arc<Semaphore>,
     appends: Arc<Semaphore>,
-    /// When the pace allows more.
+    /// The time at which the rate limit allows more data.
     free_at: Arc<Mutex<Option<Instant>>>,
 }
 
-/// What all groups of this broker fill, by the broker that it goes to.
+/// The limits that all local Raft groups share, by destination broker.
 #[derive(Debug, Default)]
 pub(super) struct Copies(Mutex<HashMap<i32, Way>>);
 
 impl Copies {
-    /// Waits for a turn to copy a log, which lasts until the guard is dropped; who came first is first.
+    /// Waits for a permit to send a snapshot. Permits are granted in FIFO order.
     pub async fn turn(&self, to: NodeId) -> Option<OwnedSemaphorePermit> {
-        // it is never closed
+        // The semaphore is never closed.
         self.way(to).copies.acquire_owned().await.ok()
     }
 
-    /// The same for an append of old entries.
+    /// Waits for a permit to send a catch-up append.
     pub async fn append_turn(&self, to: NodeId) -> Option<OwnedSemaphorePermit> {
         self.way(to).appends.acquire_owned().await.ok()
     }
 
-    /// Waits until so much more may have been copied.
+    /// Waits until the rate limit allows `bytes` more.
     pub async fn pace(&self, to: NodeId, bytes: u64) {
         let until = {
             let way = self.way(to);

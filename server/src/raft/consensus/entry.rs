@@ -1,4 +1,4 @@
-//! A group's entries: what openraft hands to the log and gets back from it. Not here: frames' bytes (`log`).
+//! The Raft entries that openraft writes to the log and reads back. `log` defines the bytes of a frame.
 
 use std::fmt;
 
@@ -21,37 +21,37 @@ use crate::{
     raft::{condition::Condition, error::ReplicaError, node_id::NodeId, replica::Appending},
 };
 
-/// The order that moves the log start.
+/// The code of the command that advances the log start offset.
 const COMMAND_LOG_START: u8 = 1;
 
-/// What a leader is asked to append.
+/// A command that is proposed to the leader.
 #[derive(Debug)]
 pub enum Order {
     /// A client's batch.
     Batch(Box<BatchOrder>),
-    /// Records below this offset may go.
+    /// Records below this offset may be deleted.
     LogStart(i64),
 }
 
-/// A batch, and what the leader's append must judge again.
+/// A proposed batch with the condition that the leader checks again when it appends the batch.
 #[derive(Debug)]
 pub struct BatchOrder {
-    /// As the client sent it, whole and verified.
+    /// The complete, verified batch as the client sent it.
     pub batch: Bytes,
-    /// Its header.
+    /// The parsed header of `batch`.
     pub header: BatchHeader,
-    /// What the log must be like for it.
+    /// The precondition of the append.
     pub condition: Condition,
     /// Wall time of the proposal.
     pub now_ms: i64,
-    /// Hears what the leader's own append made of it.
+    /// Receives the result of the leader's local append.
     pub appended: Option<oneshot::Sender<Result<Appending, ReplicaError>>>,
-    /// Until then it counts as on its way.
+    /// Counts the batch as unappended until this is dropped.
     pub unappended: Unappended,
 }
 
 impl Order {
-    /// Whether it must not be carried out in a later epoch: whoever decided on it knew the log of this one.
+    /// Whether the command must not run in a later epoch, because it was based on the log of the current one.
     pub fn is_of_its_epoch(&self) -> bool {
         matches!(self, Self::Batch(batch) if matches!(batch.condition, Condition::Decided(_)))
     }
@@ -66,54 +66,54 @@ impl fmt::Display for Order {
     }
 }
 
-/// What an entry holds.
+/// The content of an entry.
 #[derive(Debug)]
 pub enum Payload {
     /// A new leader's first entry.
     Blank,
-    /// New members, on the leader that changes them.
+    /// A membership change, as the leader proposes it.
     Membership(RaftMembership),
-    /// An order, on the leader that was asked.
+    /// A command, as the leader proposes it.
     Order(Order),
-    /// A frame as a log has it.
+    /// A frame in its stored form.
     Frame(Frame),
 }
 
-/// A frame as a log has it.
+/// A frame in its stored form.
 #[derive(Debug, Clone, Default)]
 pub struct Frame {
-    /// Its first bytes, where they do not lie in front of the others.
+    /// The first bytes of the frame, if they are not contiguous with the rest.
     pub head: Bytes,
-    /// All others; empty where only its effect is asked for.
+    /// The remaining bytes. Empty if only the frame's effect is needed.
     pub bytes: Bytes,
-    /// How long it is.
+    /// The size of the whole frame in bytes.
     pub size: usize,
-    /// The offset behind it.
+    /// The offset that follows the frame.
     pub next_offset: i64,
-    /// What it does.
+    /// The effect of committing the frame.
     pub effect: Effect,
 }
 
-/// What a committed frame does.
+/// The effect of committing a frame.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Effect {
-    /// Its records may be seen.
+    /// The batch's records become visible.
     Batch,
-    /// It ends a transaction, whose records may be seen by all.
+    /// A transaction ends, which lets `read_committed` consumers advance.
     Marker,
-    /// Nothing: a leader's first, a void one, the first of a log that was alone.
+    /// No effect: a leader's blank entry, a void frame, or the first frame of a solo log.
     #[default]
     None,
-    /// The group has these members.
+    /// The membership of the Raft group changes.
     Membership(RaftMembership),
-    /// The log starts here.
+    /// The log start offset advances.
     LogStart(i64),
-    /// Something that only a newer version knows: nobody may go on as if it had not been said.
+    /// The frame was written by a newer version. It must not be skipped.
     Unknown,
 }
 
 impl Effect {
-    /// Of an internal frame.
+    /// Decodes the effect of an internal frame.
     pub fn of_internal(frame: &[u8]) -> Self {
         let Some((kind, words)) = frame.get(HEADER_LEN..).and_then(<[u8]>::split_first) else { return Self::Unknown };
         match InternalKind::from_byte(*kind) {
@@ -128,7 +128,7 @@ impl Effect {
         }
     }
 
-    /// The members that it names, if it does.
+    /// The new membership, if this is a membership change.
     pub fn into_members(self) -> Option<RaftMembership> {
         match self {
             Self::Membership(members) => Some(members),
@@ -136,19 +136,19 @@ impl Effect {
         }
     }
 
-    /// The words of the command frame that moves the log start.
+    /// Encodes the payload of the command that advances the log start offset.
     pub fn log_start_words(offset: i64) -> Vec<u8> {
         [&[COMMAND_LOG_START][..], &offset.to_be_bytes()].concat()
     }
 }
 
-/// Whether an internal frame says who the members of a group are.
+/// Whether an internal frame contains a Raft membership.
 pub fn names_members(frame: &[u8]) -> bool {
     Effect::of_internal(frame).into_members().is_some()
 }
 
 impl Frame {
-    /// From its header and its bytes, of which a batch may lack all.
+    /// Creates a frame from its header and bytes. For a batch, `bytes` may be empty.
     pub fn new(header: &BatchHeader, bytes: Bytes) -> Self {
         let effect = match (header.is_internal(), header.is_control()) {
             (true, _) => Effect::of_internal(&bytes),
@@ -159,7 +159,7 @@ impl Frame {
     }
 }
 
-/// An entry of a group.
+/// An entry of the Raft log.
 #[derive(Debug)]
 pub struct Entry {
     leader: CommittedLeaderId<u64>,
@@ -168,7 +168,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// A frame that a log has.
+    /// Creates the entry for a frame that was read from the log.
     pub fn stored(found: IndexedFrame) -> Self {
         let term = u64::try_from(found.header.partition_leader_epoch).unwrap_or(0);
         let frame = Frame::new(&found.header, found.bytes);

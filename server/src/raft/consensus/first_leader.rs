@@ -1,6 +1,7 @@
-//! The first leader of a new group is the member that the metadata names. It asks for votes again and again, since the others' logs
-//! may be made a little later than its own, and meanwhile none of them asks. What it asks for is a pre-vote, which costs nothing. Not
-//! here: who is named.
+//! Makes the member that the metadata names the first leader of a new Raft group.
+//!
+//! That member campaigns repeatedly, because the other replicas may be created slightly later. It uses pre-votes, which
+//! do not raise the term. The other members do not campaign during this time.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,18 +13,18 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// After so long, election timeouts decide who leads.
+/// After this time, the normal election timeouts apply.
 const FIRST_FOR: Duration = Duration::from_secs(5);
-/// Between two requests, at first and at last. An election that is under way has more time than the first.
+/// The initial and maximum pause between two attempts. An election in progress gets more than the initial pause.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 impl RaftGroups {
-    /// Lets a new group, which was just started, elect its first leader: this member if it is the named one.
+    /// Runs the first election of a newly started Raft group. This member campaigns if `is_named` is set.
     pub fn elect_first(&self, replica: &Arc<Replica>, is_named: bool) {
         let Some(group) = replica.group.load_full() else { return };
         if !group.trust.is_whole() {
-            // it has a say once the others have confirmed its log
+            // The member takes part only after the others have confirmed its log.
             return;
         }
         group.raft.runtime_config().elect(false);
@@ -40,7 +41,7 @@ async fn elect(group: Arc<RaftGroup>, replica: Arc<Replica>, is_named: bool) {
     let mut epoch = replica.role().epoch();
     while !is_led(replica.role()) && Instant::now() < deadline {
         let known = replica.role().epoch();
-        // with a new epoch votes are being counted
+        // A new epoch means that an election is already in progress.
         if is_named
             && known == epoch
             && let Err(error) = group.raft.trigger().elect(true).await

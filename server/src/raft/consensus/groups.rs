@@ -1,5 +1,4 @@
-//! All groups of a broker: what they share, and starting, stopping and changing one. Not here: requests of other members
-//! (`serve`), proposals.
+//! Starts and stops a broker's Raft groups and holds their shared state. `serve` handles requests from other members.
 
 use std::{
     collections::HashMap,
@@ -25,25 +24,25 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey};
 
-/// Why a group could not be started or changed.
+/// Why a Raft group could not be started or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum RaftGroupError {
-    /// The replica is alone, or has no log.
+    /// The replica is solo or has no log.
     #[error("the replica is in no group")]
     NoMember,
-    /// The group was not started here.
+    /// The Raft group is not running on this broker.
     #[error("the group does not run here")]
     NotRunning,
-    /// Another member leads, or none.
+    /// This member is not the leader.
     #[error("another member leads the group, or none")]
     NotLeader {
-        /// Who leads, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// openraft refused.
+    /// openraft rejected the operation.
     #[error("{0}")]
     Refused(String),
-    /// It did not happen in time; it may still happen.
+    /// The operation timed out. It may still complete.
     #[error("not done in time: {0}")]
     Timeout(&'static str),
     /// The log or the journal failed.
@@ -51,7 +50,7 @@ pub enum RaftGroupError {
     Storage(String),
 }
 
-/// The running group of one replica.
+/// The running Raft instance of one replica.
 pub struct RaftGroup {
     pub(super) node: NodeId,
     pub(super) raft: Raft,
@@ -59,25 +58,25 @@ pub struct RaftGroup {
     pub(super) line: Line,
     /// How long this leader may write after a quorum has answered it.
     pub(super) lease: Duration,
-    /// The snapshot that another broker sends, or sent last.
+    /// The snapshot that is being received, or was received last.
     pub(super) incoming: Mutex<Option<Incoming>>,
     pub(super) started: tokio::time::Instant,
     pub(super) caught_up: Mutex<CaughtUp>,
-    /// Its core came to an end by itself, or is about to.
+    /// Set when openraft's core has stopped on its own or is about to.
     pub(super) ended: AtomicBool,
-    /// What it may promise here.
+    /// Whether the local member may vote and acknowledge entries.
     pub(super) trust: Trust,
     groups: Weak<Shared>,
     pub(super) in_sync: InSyncCount,
 }
 
 impl RaftGroup {
-    /// The groups that it is one of, while there are any.
+    /// The broker's set of Raft groups, unless it has been dropped.
     pub(super) fn groups(&self) -> Option<RaftGroups> {
         self.groups.upgrade().map(RaftGroups)
     }
 
-    /// Milliseconds since it runs here.
+    /// Milliseconds since the Raft group started on this broker.
     pub(super) fn now_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
@@ -89,7 +88,7 @@ impl std::fmt::Debug for RaftGroup {
     }
 }
 
-/// The groups of a broker; clones share them.
+/// All Raft groups of a broker. Clones share them.
 #[derive(Clone)]
 pub struct RaftGroups(Arc<Shared>);
 
@@ -99,11 +98,11 @@ struct Shared {
     timing: RaftGroupTiming,
     copies: Arc<Copies>,
     running: RwLock<HashMap<ReplicaKey, Running>>,
-    /// Members of this broker that a leader called, and that do not run.
+    /// Local members that are not running although a leader has sent them requests.
     missed: Mutex<HashMap<ReplicaKey, NodeId>>,
 }
 
-/// A group with the replica that it is of.
+/// A Raft group and its local replica.
 pub(super) type Running = (Arc<RaftGroup>, Arc<Replica>);
 
 impl std::fmt::Debug for RaftGroups {
@@ -113,20 +112,20 @@ impl std::fmt::Debug for RaftGroups {
 }
 
 impl RaftGroups {
-    /// Groups whose members talk through `carrier`.
+    /// Creates an empty set of Raft groups that communicate through `carrier`.
     ///
     /// # Errors
-    /// Times that do not go together.
+    /// Fails if the timeouts are inconsistent.
     pub fn new(carrier: Arc<dyn Carrier>, timing: RaftGroupTiming) -> Result<Self, RaftGroupError> {
         let config = config::config(timing).map_err(|error| RaftGroupError::Refused(error.to_string()))?;
         let (copies, running, missed) = (Arc::default(), RwLock::default(), Mutex::default());
         Ok(Self(Arc::new(Shared { carrier, config, timing, copies, running, missed })))
     }
 
-    /// Runs the group of a replica that was recovered or made as a member. It follows until it is elected.
+    /// Starts Raft for a replica that was recovered or created as a member. The replica starts as a follower.
     ///
     /// # Errors
-    /// The replica is alone, or its log cannot be read.
+    /// Fails if the replica is solo or its log cannot be read.
     pub async fn start(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let (key, group) = self.build(replica).await?;
         replica.group.store(Some(Arc::clone(&group)));
@@ -168,16 +167,17 @@ impl RaftGroups {
         purge::begin(replica);
     }
 
-    /// Runs a group again whose core has ended. False if somebody stopped it meanwhile. Waits for one sync of the journal.
+    /// Restarts a Raft group whose core has stopped, waiting for one journal sync. Returns false if the group was
+    /// stopped deliberately in the meantime.
     ///
     /// # Errors
-    /// What ended it has not passed.
+    /// Fails if the original fault persists.
     pub(super) async fn restart(&self, ended: &Arc<RaftGroup>, replica: &Arc<Replica>) -> Result<bool, RaftGroupError> {
         let storage = |error: &dyn std::fmt::Display| RaftGroupError::Storage(error.to_string());
-        // it has ended; what it has begun must not be written behind what is read now
+        // Wait for the old core, so that none of its writes happen after the state is reloaded.
         let _ = ended.raft.shutdown().await;
         replica.reopen_member().map_err(|error| storage(&error))?;
-        // openraft takes all that a log holds at its start for durable
+        // openraft assumes that everything in the log at startup is durable.
         replica.journal_synced().await.map_err(|error| storage(&error))?;
         let (key, group) = self.build(replica).await?;
         let found = replica.group.compare_and_swap(ended, Some(Arc::clone(&group)));
@@ -189,17 +189,17 @@ impl RaftGroups {
         Ok(true)
     }
 
-    /// Stops the group of a replica; its log stays as it is.
+    /// Stops Raft for a replica and leaves its log unchanged.
     ///
     /// # Errors
-    /// None today: a group that does not run is stopped already.
+    /// Currently never fails. Stopping a group that is not running does nothing.
     pub async fn stop(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let Some(group) = replica.group.swap(None) else { return Ok(()) };
         let key = replica_key(replica);
         if let Ok(key) = key {
             self.running().remove(&key);
         }
-        // its core may have ended by itself
+        // The core may have stopped already.
         let _ = group.raft.shutdown().await;
         replica.set_role(Role::Follower { leader: None, epoch: replica.role().epoch() });
         Ok(())
@@ -213,13 +213,14 @@ impl RaftGroups {
         self.0.timing
     }
 
-    /// Those that run.
+    /// All running Raft groups.
     pub(super) fn all_running(&self) -> Vec<(ReplicaKey, Running)> {
         let running = self.0.running.read().unwrap_or_else(PoisonError::into_inner);
         running.iter().map(|(key, running)| (*key, running.clone())).collect()
     }
 
-    /// Whether a leader has called this member, which does not run here: there is somebody who could fill another in its place.
+    /// Whether a leader has contacted this member while it was not running. If so, a leader exists that could fill a
+    /// replacement.
     pub fn is_missed(&self, key: &ReplicaKey, node: NodeId) -> bool {
         self.missed().get(key) == Some(&node)
     }

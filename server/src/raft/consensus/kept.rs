@@ -1,5 +1,6 @@
-//! Batches that a leader keeps in memory until they are applied: it sends them to the others next, and need not read them for that.
-//! Not here: how much may wait for its commit (`pending`), reading what is not kept (`store`).
+//! Caches a leader's batches until they are applied, so that replication does not have to read them from the log.
+//!
+//! `pending` limits uncommitted data, and `store` reads batches that are not cached.
 
 use std::sync::{
     Arc,
@@ -11,14 +12,14 @@ use tidemark_record::batch::PATCHED_LEN;
 
 use super::entry::Frame;
 
-/// Bytes that all groups of a broker keep, at most; what is more, they read from their logs.
+/// The cache size for all Raft groups of a broker. Further batches are read from the log.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
-/// How many bytes the groups of one broker keep.
+/// The number of bytes that the Raft groups of one broker have cached.
 #[derive(Debug, Clone, Default)]
 pub struct KeptBytes(Arc<AtomicUsize>);
 
-/// A batch that is kept.
+/// A cached batch.
 #[derive(Debug)]
 pub struct Kept {
     head: Bytes,
@@ -27,11 +28,11 @@ pub struct Kept {
 }
 
 impl KeptBytes {
-    /// Keeps a client's batch, whose first bytes are these in the log, if there is room.
+    /// Caches a client's batch if it fits. `head` holds its first bytes as patched by the log.
     pub fn keep(&self, head: &[u8; PATCHED_LEN], batch: &Bytes) -> Option<Kept> {
         let kept = Kept { head: Bytes::copy_from_slice(head), rest: batch.slice(PATCHED_LEN..), all: self.clone() };
         let before = self.0.fetch_add(kept.size(), Ordering::Relaxed);
-        // one that does not fit is dropped here, and counted out again
+        // Dropping a batch that does not fit subtracts its size again.
         (before + kept.size() <= KEPT_BYTES_MAX).then_some(kept)
     }
 }
@@ -41,7 +42,7 @@ impl Kept {
         self.head.len() + self.rest.len()
     }
 
-    /// The frame with its bytes.
+    /// Returns `frame` with the cached bytes attached.
     pub fn fill(&self, frame: &Frame) -> Frame {
         Frame { head: self.head.clone(), bytes: self.rest.clone(), ..frame.clone() }
     }

@@ -1,6 +1,7 @@
-//! The last log id of each leader, which openraft asks for at a start: from the log's leader epochs, not by a search through it.
-//! Those lack epochs that wrote no record, and may name a later frame than the first; what is read of the log around each makes up
-//! for that. Not here: reading.
+//! Finds the last log id of each leader, which openraft needs at startup.
+//!
+//! The log's leader epoch cache avoids a search. The cache omits epochs without records and may point past an epoch's
+//! first frame, so the frames around each boundary are read as well.
 
 use std::io;
 
@@ -9,10 +10,11 @@ use super::{
     member::{epoch_of, log_id},
 };
 
-/// Frames without a record in a row, at most, before a search is cheaper.
+/// The longest run of frames without records that is walked before a search becomes cheaper.
 const WALK_MAX: u64 = 1000;
 
-/// From `first` to `last`, both in the log; `epochs` are epochs and the Raft indexes where they are thought to begin, rising.
+/// Returns the last log id of each leader between the two `ends`, which must be in the log. `epochs` yields each epoch
+/// with its presumed first Raft index, in ascending order.
 pub(super) fn last_of_each_leader(
     ends: (LogId, LogId),
     epochs: impl Iterator<Item = (i32, u64)>,
@@ -24,7 +26,7 @@ pub(super) fn last_of_each_leader(
     }
 }
 
-/// Looks for the end of one epoch after the other.
+/// Searches the log for the end of each epoch in turn.
 fn search((first, last): (LogId, LogId), mut epoch_at: impl FnMut(u64) -> io::Result<i32>) -> io::Result<Vec<LogId>> {
     let (mut found, mut from) = (Vec::new(), (epoch_of(&first), first.index));
     while from.0 != epoch_of(&last) {
@@ -40,7 +42,7 @@ fn search((first, last): (LogId, LogId), mut epoch_at: impl FnMut(u64) -> io::Re
     Ok(found)
 }
 
-/// `None` if the epochs are of no use.
+/// Uses the epoch cache. Returns `None` if the caller has to search instead.
 fn by_epochs(
     (first, last): (LogId, LogId),
     epochs: impl Iterator<Item = (i32, u64)>,
@@ -58,7 +60,7 @@ fn by_epochs(
             return Ok(None);
         }
         let (mut current, mut at, mut found) = ((epoch, index), index, Vec::new());
-        // the first frame's epoch is known: the walk ends there
+        // The walk stops at the first frame, whose epoch is known.
         while current.0 != newest {
             at -= 1;
             let before = if at == first.index { epoch_of(&first) } else { epoch_at(at)? };
@@ -83,7 +85,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Whatever the epochs say, the answer is right.
+        /// The result is correct even if the epoch cache is wrong.
         #[test]
         fn the_answer_is_what_the_log_says(
             runs in proptest::collection::vec((1..4, 1..6_u64), 1..8),

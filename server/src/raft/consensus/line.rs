@@ -1,5 +1,7 @@
-//! Proposals that wait until their leader may write: it is new, or its lease ran out. openraft would refuse them, and what is proposed
-//! again comes behind what its producer sent later. Not here: how much may wait (`pending`), what becomes of it (`proposal`).
+//! Queues proposals while the leader has no lease, either because it is new or because the lease has expired.
+//!
+//! openraft would reject them, and a retried batch would end up after its producer's later batches. `pending` limits
+//! the size of the queue.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -15,15 +17,15 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// Without a majority for so long, proposals are refused.
+/// Proposals are rejected after this long without a quorum.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// Between two looks; a group that stops wakes nobody.
+/// The polling interval. A Raft group that stops sends no notification.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// An order, who hears of it, and the epoch in which it was proposed.
+/// A command, its responder, and the epoch in which it was proposed.
 type Waiting = (Order, Answer<ClientWriteResult<RaftTypes>>, i32);
 
-/// Those that wait, in turn.
+/// The waiting proposals in FIFO order.
 #[derive(Default)]
 pub(super) struct Line(Mutex<Vec<Waiting>>);
 
@@ -34,7 +36,7 @@ impl Line {
 }
 
 impl RaftGroup {
-    /// Hands an order to openraft, now or as soon as this leader may write; in the order of the calls.
+    /// Passes a command to openraft as soon as this leader may write, preserving the order of the calls.
     pub(super) fn propose(
         self: &Arc<Self>,
         order: Order,
@@ -52,10 +54,10 @@ impl RaftGroup {
         Ok(())
     }
 
-    /// Whether openraft takes proposals: a quorum has answered this leader within its lease.
+    /// Whether openraft accepts proposals, which requires a response from a quorum within the lease.
     pub(super) fn has_lease(&self) -> bool {
         let acked = self.raft.data_metrics().borrow_watched().last_quorum_acked;
-        // asked of every proposal: the only voter, who needs nobody's answer, is looked for last
+        // This runs for every proposal, so the rare case of a single voter, which needs no lease, is checked last.
         acked.is_some_and(|acked| acked.elapsed() < self.lease)
             || self.raft.server_metrics().borrow_watched().membership_config.voter_ids().nth(1).is_none()
     }
@@ -69,16 +71,16 @@ async fn hand_on(group: Arc<RaftGroup>) {
     let (mut acked, deadline) = (group.raft.data_metrics(), Instant::now() + WAIT_MAX);
     while !group.has_lease() && !group.another_leads() && Instant::now() < deadline {
         if matches!(timeout(LOOK_EVERY, acked.changed()).await, Ok(Err(_))) {
-            // the group has stopped
+            // The Raft group has stopped.
             break;
         }
     }
-    // who proposes now waits for the lock, and comes behind them
+    // New proposals wait for this lock and so stay behind the queued ones.
     let mut line = group.line.lock();
     for (order, answer, epoch) in line.drain(..) {
-        // A leader that was elected again appends what clients sent before in its new term.
+        // A re-elected leader appends the clients' queued batches in its new term.
         let required = order.is_of_its_epoch().then_some(epoch);
-        // If openraft refuses the order, the receiver of the answer learns it.
+        // If openraft rejects the command, the responder reports that.
         let _ = group.send(order, answer, required);
     }
 }

@@ -1,5 +1,4 @@
-//! The state machine of a group: a committed entry moves the high watermark, and with an order the log start. Not here: what the
-//! records mean; the log's end, which every member follows in its append.
+//! The Raft state machine. Applying an entry advances the high watermark or, for a command, the log start offset.
 
 use std::{io, sync::Arc};
 
@@ -17,7 +16,7 @@ use super::{
 };
 use crate::raft::replica::Replica;
 
-/// Entries applied under one lock.
+/// The maximum number of entries applied per acquisition of the lock.
 const APPLIED_AT_ONCE: usize = 256;
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
@@ -92,7 +91,7 @@ impl RaftSnapshotBuilder<RaftTypes> for Machine {
     }
 }
 
-/// What applying an entry does. An entry that was never in a log is openraft's own, and tests'.
+/// Converts a payload into the frame to apply. Only openraft itself and tests pass entries that were never stored.
 fn frame_of(payload: Payload) -> Frame {
     use super::entry::Effect;
     match payload {

@@ -1,5 +1,6 @@
-//! What a replica knows as a member of its group, under its lock: vote, commit, members, what is not applied yet. Not here: what
-//! is written (`write`), openraft's traits.
+//! The Raft state of a replica: its vote, commit index, memberships and unapplied entries.
+//!
+//! The replica's lock guards this state, and `write` persists it.
 
 use std::collections::VecDeque;
 
@@ -19,10 +20,10 @@ use crate::{
     raft::node_id::NodeId,
 };
 
-/// A vote as the journal has it: term, node, whether a quorum granted it.
+/// A vote as stored in the journal: the term, the node, and whether a quorum granted it.
 type SavedVote = (u64, u64, bool);
 
-/// What journal and checkpoint keep of a member.
+/// The state of a member that the journal and the checkpoint persist.
 #[derive(Debug, Clone, Default)]
 pub struct RecoveredMember {
     pub vote: Option<SavedVote>,
@@ -30,20 +31,20 @@ pub struct RecoveredMember {
 }
 
 impl RecoveredMember {
-    /// A member that has no votes yet; `first` is what its log's first frame says.
+    /// A member that has not voted yet. `first` is the membership in the first frame of its log.
     pub fn new(node: NodeId, first: Option<Vec<u8>>) -> Self {
         let memberships = first.map(|words| (0, 0, words)).into_iter().collect();
         let kept = MemberCheckpoint { node: node.as_u64(), memberships, ..MemberCheckpoint::default() };
         Self { vote: None, kept }
     }
 
-    /// The newest epoch it knows of.
+    /// The latest epoch that the member knows.
     pub fn epoch(&self) -> i32 {
         self.vote.map_or(0, |(term, _, _)| i32::try_from(term).unwrap_or(i32::MAX))
     }
 
-    /// Whether nobody else votes in its group, by the newest frame in its log or known before that says so. Then there is nobody
-    /// whom a promise could have been given to; those that only follow take what they are sent.
+    /// Whether this is the only voter according to the latest membership in the log or the checkpoint. If so, no other
+    /// member relies on its votes or acknowledgements, because learners accept whatever they are sent.
     pub fn is_sole_voter(&self, log: &mut Log) -> bool {
         let Ok(in_log) = log.find_internal(|frame| Effect::of_internal(frame).into_members()) else { return false };
         let known = || membership::decode(&self.kept.memberships.last()?.2);
@@ -51,12 +52,12 @@ impl RecoveredMember {
         newest.is_some_and(|members| members.voter_ids().all(|voter| voter.as_u64() == self.kept.node))
     }
 
-    /// What the log's first frame says; none for a log that a leader fills.
+    /// The membership in the log's first frame, or `None` for a log that is copied from a leader.
     pub fn first_words(&self) -> Option<&[u8]> {
         self.kept.memberships.first().filter(|(index, _, _)| *index == 0).map(|(_, _, words)| &**words)
     }
 
-    /// Notes a frame that the log took.
+    /// Records an appended frame.
     pub fn note_frame(&mut self, index: u64, leader_epoch: i32, frame: &[u8]) {
         self.truncate(index);
         if let Effect::Membership(members) = Effect::of_internal(frame) {
@@ -64,7 +65,7 @@ impl RecoveredMember {
         }
     }
 
-    /// A member that was alone before: it has voted for itself in `term`, and frames up to `committed` are committed.
+    /// A formerly solo replica. It has voted for itself in `term`, and its frames up to `committed` are committed.
     pub fn joined(node: NodeId, term: u64, committed: Option<(u64, i32, i64)>) -> Self {
         let mut joined = Self::new(node, None);
         joined.vote = Some((term, node.as_u64(), false));
@@ -72,43 +73,43 @@ impl RecoveredMember {
         joined
     }
 
-    /// Another log took the place of this one's, and all of it is committed.
+    /// Records that a snapshot has replaced the log. The whole snapshot is committed.
     pub fn note_installed(&mut self, installed: &Installed) {
         let end = &installed.end;
         self.kept.committed = end.next_index.checked_sub(1).map(|last| (last, end.last_leader_epoch, end.next_offset));
         self.kept.memberships = installed.membership.clone().into_iter().collect();
     }
 
-    /// Frames from this index on are gone.
+    /// Records that the frames from `next_index` on were truncated.
     pub fn truncate(&mut self, next_index: u64) {
         self.kept.memberships.retain(|(index, _, _)| *index < next_index);
     }
 }
 
-/// A member of a group.
+/// The in-memory state of a Raft member.
 #[derive(Debug)]
 pub struct RaftMember {
     pub node: NodeId,
     pub vote: Option<Vote>,
     pub applied: Option<LogId>,
-    /// Offset behind the last applied frame.
+    /// The offset that follows the last applied frame.
     high_watermark: i64,
     pub applied_membership: StoredMembership,
-    /// Who was a member from which frame on, rising: the last one applied, and those behind it.
+    /// The last applied membership and all later ones, in log order.
     memberships: Vec<(LogId, RaftMembership)>,
-    /// Frames up to this one are not openraft's any more.
+    /// The last frame that openraft has purged.
     pub purged: Option<LogId>,
-    /// Frames in the log that are not applied, from `applied` on without a gap.
+    /// The unapplied frames of the log, contiguous from `applied` on.
     unapplied: VecDeque<Unapplied>,
-    /// Whether a snapshot can be had.
+    /// Whether a snapshot is available.
     pub snapshot: bool,
-    /// It may promise nothing more: see `Replica::give_up`.
+    /// The member must never vote or acknowledge again. See `Replica::give_up`.
     pub given_up: bool,
-    /// Its log may have lost its end: see [`confirm`](super::confirm).
+    /// The log may have lost its tail. See [`confirm`](super::confirm).
     pub unconfirmed: bool,
-    /// Who waits for a proposed log start to be durable here.
+    /// Callers that wait for a proposed log start offset to become durable here.
     pub log_start_told: Vec<(i64, oneshot::Sender<()>)>,
-    /// Whom it sent back while it led.
+    /// The batches of unknown producers that this member rejected as the leader.
     pub unknown_producers: UnknownProducers,
 }
 
@@ -116,16 +117,16 @@ pub struct RaftMember {
 #[derive(Debug)]
 struct Unapplied {
     log_id: LogId,
-    /// Without its bytes.
+    /// The frame without its bytes.
     frame: Frame,
     kept: Option<Kept>,
 }
 
 impl RaftMember {
-    /// Over a log that was recovered.
+    /// Builds the member's state over a recovered log.
     ///
     /// # Errors
-    /// The disk's, or damage of the log.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn open(recovered: &RecoveredMember, log: &Log) -> Result<Self, LogError> {
         let purged = log.before_first()?.map(|(index, epoch)| log_id(epoch, index));
         let mut applied = applied_at_open(recovered, log)?;
@@ -167,42 +168,42 @@ impl RaftMember {
         Ok(member)
     }
 
-    /// Another member that a quorum elected, as far as this one knows.
+    /// The elected leader according to the stored vote, unless it is this member.
     pub fn voted_leader(&self) -> Option<NodeId> {
         let elected = self.vote.filter(|vote| vote.committed).map(|vote| vote.leader_id.voted_for);
         elected.filter(|leader| *leader != self.node)
     }
 
-    /// The newest epoch it knows of.
+    /// The latest epoch that the member knows.
     pub fn epoch(&self) -> i32 {
         self.vote.map_or(0, |vote| i32::try_from(vote.leader_id.term).unwrap_or(i32::MAX))
     }
 
-    /// Offset behind the last record that is applied.
+    /// The offset that follows the last applied record.
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    /// Who is a member, by the newest frame that the log has of it.
+    /// The latest membership in the log.
     pub fn newest_members(&self) -> Option<&RaftMembership> {
         self.memberships.last().map(|(_, members)| members)
     }
 
-    /// The memberships that may be in force: the newest, and the one before as long as the newest is not known to be committed.
-    /// Those before that one are not, as openraft proposes none behind one that is not committed.
+    /// The memberships that may be in effect: the latest one and, until that is known to be committed, its predecessor.
+    /// Older ones cannot be, because openraft proposes a change only after the previous one is committed.
     pub fn memberships_in_force(&self) -> impl Iterator<Item = &RaftMembership> {
         let is_settled = self.memberships.last().is_some_and(|(id, _)| Some(*id) <= self.applied);
         let count = if is_settled { 1 } else { 2 };
         self.memberships.iter().rev().take(count).map(|(_, members)| members)
     }
 
-    /// Whether nobody else votes: its log is the only one that counts.
+    /// Whether this is the only voter, which makes its log authoritative.
     pub fn is_sole_voter(&self) -> bool {
         let mut voters = self.memberships_in_force().flat_map(RaftMembership::voter_ids).peekable();
         voters.peek().is_some() && voters.all(|voter| voter == self.node)
     }
 
-    /// What a checkpoint keeps.
+    /// The state to store in a checkpoint.
     pub fn captured(&self) -> RecoveredMember {
         let committed = self.applied.map(|id| (id.index, epoch_of(&id), self.high_watermark));
         let memberships =
@@ -219,7 +220,7 @@ impl RaftMember {
         }
     }
 
-    /// The log took a frame, of which the bytes may be kept.
+    /// Records an appended frame and, optionally, its cached bytes.
     pub fn note_appended(&mut self, log_id: LogId, frame: Frame, kept: Option<Kept>) {
         if let Effect::Membership(members) = &frame.effect
             && self.memberships.last().is_none_or(|(id, _)| *id < log_id)
@@ -230,18 +231,18 @@ impl RaftMember {
         self.unapplied.push_back(Unapplied { log_id, frame, kept });
     }
 
-    /// The log lost the frames from this index on.
+    /// Records that the frames from `next_index` on were truncated.
     pub fn note_truncated(&mut self, next_index: u64) {
         self.memberships.retain(|(id, _)| id.index < next_index);
         self.unapplied.retain(|waiting| waiting.log_id.index < next_index);
     }
 
-    /// The log was emptied.
+    /// Records that the log was emptied.
     pub fn forget_unapplied(&mut self) {
         self.unapplied.clear();
     }
 
-    /// Another log took the place of this one's.
+    /// Records that a snapshot has replaced the log.
     pub fn note_installed(&mut self, last: LogId, high_watermark: i64, members: StoredMembership) {
         self.unapplied.clear();
         self.memberships.clear();
@@ -253,19 +254,20 @@ impl RaftMember {
         self.applied_membership = members;
     }
 
-    /// What unapplied frames from index `start` up to `end` (exclusive) do, if they are all known without a look into the log.
+    /// The unapplied frames in `start..end` without their bytes, if all of them are in memory.
     pub fn unapplied(&self, start: u64, end: u64) -> Option<Vec<(LogId, Frame)>> {
         let (from, to) = (self.place_of(start)?, self.place_of(end)?);
         let known = from <= to && to <= self.unapplied.len();
         known.then(|| self.unapplied.range(from..to).map(|waiting| (waiting.log_id, waiting.frame.clone())).collect())
     }
 
-    /// Where the frame with this index stands among the unapplied, or would stand behind them.
+    /// The position that the frame with this index has, or would have, in `unapplied`.
     fn place_of(&self, index: u64) -> Option<usize> {
         usize::try_from(index.checked_sub(self.unapplied.front()?.log_id.index)?).ok()
     }
 
-    /// The first frames from index `start` up to `end` (exclusive) that are kept with their bytes: at most so many, but one.
+    /// The leading frames of `start..end` whose bytes are cached, up to `bytes_max`. The first frame may exceed the
+    /// limit.
     pub fn kept(&self, start: u64, end: u64, bytes_max: usize) -> Vec<(LogId, Frame)> {
         let Some(from) = self.place_of(start) else { return Vec::new() };
         let (mut bytes, mut frames) = (0, Vec::new());
@@ -281,7 +283,7 @@ impl RaftMember {
         frames
     }
 
-    /// A frame was applied; the high watermark now.
+    /// Records an applied frame and returns the new high watermark.
     pub fn note_applied(&mut self, log_id: LogId, frame: &Frame) -> i64 {
         while self.unapplied.front().is_some_and(|waiting| waiting.log_id.index <= log_id.index) {
             self.unapplied.pop_front();
@@ -297,7 +299,8 @@ impl RaftMember {
     }
 }
 
-/// What is known to be committed, held against the log: a power cut may have taken what only the page cache had.
+/// The stored commit position, checked against the log. A power cut may have lost frames that were only in the page
+/// cache.
 fn applied_at_open(recovered: &RecoveredMember, log: &Log) -> Result<Option<(LogId, i64)>, LogError> {
     let Some((index, epoch, _)) = recovered.kept.committed else { return Ok(None) };
     let last = log.next_index().checked_sub(1);
@@ -310,12 +313,12 @@ fn applied_at_open(recovered: &RecoveredMember, log: &Log) -> Result<Option<(Log
     Ok(Some((log_id(header.partition_leader_epoch, index), header.next_offset())))
 }
 
-/// A log id of a frame.
+/// Builds the log id of a frame.
 pub fn log_id(epoch: i32, index: u64) -> LogId {
     LogId::new_term_index(u64::try_from(epoch).unwrap_or(0), index)
 }
 
-/// The epoch of a log id that a log has.
+/// The leader epoch of a stored log id.
 pub fn epoch_of(id: &LogId) -> i32 {
     i32::try_from(id.leader_id.term).unwrap_or(i32::MAX)
 }

@@ -1,4 +1,4 @@
-//! A group's members as a frame says them. Not here: who decides them.
+//! The encoding of a Raft membership in an internal frame.
 //!
 //! ```text
 //! 1 u8, configs u8, each: voters u16, ids u64…; members u16, ids u64…          big endian; two configs while they change
@@ -13,7 +13,7 @@ use crate::raft::node_id::NodeId;
 
 const VERSION: u8 = 1;
 
-/// The words of a membership frame behind its kind.
+/// Encodes the payload of a membership frame, which follows the kind byte.
 pub fn encode(membership: &RaftMembership) -> Vec<u8> {
     let configs = membership.get_joint_config();
     let mut out = vec![VERSION, configs.len() as u8];
@@ -27,7 +27,7 @@ pub fn encode(membership: &RaftMembership) -> Vec<u8> {
     out
 }
 
-/// Reads such words; `None` for others, as those of a log that was alone.
+/// Decodes the payload of a membership frame. Returns `None` for other payloads, such as that of a solo log.
 pub fn decode(words: &[u8]) -> Option<RaftMembership> {
     let ([version, configs], mut rest) = words.split_first_chunk::<2>()?;
     if *version != VERSION {

@@ -1,18 +1,19 @@
-//! Requests between the members of a group, and their answers, as bytes. Big endian; every length is held against what is
-//! there. Not here: frames on the network, what a request does.
+//! The encoding of requests and responses between Raft members. Integers are big-endian, and every length is checked
+//! against the remaining bytes. `transport` adds the framing, and `serve` handles the requests.
 //!
 //! ```text
-//! request   topic id 16, partition i32, kind u8, to u64, then:
-//!   append    vote, log id before, committed log id, count u32, then so many frames as a segment has them: the index of the
-//!             first follows the log id before, the term of each is its leader epoch
-//!   vote      vote, last log id, whether a leader asked for it u8            pre-vote the same
-//!   transfer  vote, to u64, last log id
-//!   begin     vote, last log id, members' log id, their words' length u32, words, log start i64, files u16, each: name length u8,
-//!             name, length u64
-//!   piece     last log id, file u16, offset u64, then the bytes
-//!   end       vote, last log id; the answer: vote, or nothing as long as the snapshot is not installed
-//!   account   nothing; the answer: leads u8, whole u8, term u64, last log id
-//! vote      term u64, node u64, committed u8          log id   there u8, term u64, index u64
+//! request     topic id (16 bytes), partition i32, kind u8, recipient u64, then by kind:
+//!   append    vote, previous log id, committed log id, count u32, frames as stored in a segment
+//!             (indexes continue from the previous log id; a frame's term is its leader epoch)
+//!   vote      vote, last log id, leadership transfer u8 (a pre-vote has the same fields)
+//!   transfer  vote, new leader u64, last log id
+//!   begin     vote, last log id, membership log id, membership length u32, membership, log start i64,
+//!             file count u16, and per file: name length u8, name, length u64
+//!   piece     last log id, file u16, offset u64, data
+//!   end       vote, last log id; response: vote, or empty while the snapshot is not installed
+//!   account   empty; response: is leader u8, is complete u8, term u64, last log id
+//! vote        term u64, node u64, committed u8
+//! log id      present u8, term u64, index u64
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -37,10 +38,10 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
 
-/// Entries that one append may carry; openraft sends fewer.
+/// The maximum number of entries accepted in one append. openraft sends fewer.
 const ENTRIES_MAX: u32 = 65_536;
 
-/// What a request asks for.
+/// The type of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Kind {
@@ -70,7 +71,7 @@ impl Kind {
     }
 }
 
-/// Who asks whom, and for what.
+/// The header of a request: its partition, type and recipient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Head {
     pub key: ReplicaKey,
@@ -78,12 +79,12 @@ pub(super) struct Head {
     pub to: NodeId,
 }
 
-/// Bytes that are not what they claim.
+/// A message that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed request or answer: {0}")]
 pub struct Malformed(pub(super) &'static str);
 
-/// Takes fields off the front.
+/// Reads fields from the front of a buffer.
 pub(super) struct Fields(pub Bytes);
 
 impl Fields {
@@ -108,7 +109,7 @@ impl Fields {
             _ => Err(Malformed("a flag is neither 0 nor 1")),
         }
     }
-    /// A term that can be a leader epoch: any other would end the group that takes it.
+    /// Reads a term that fits into a leader epoch. A larger one would stop the Raft group.
     fn term(&mut self) -> Result<u64, Malformed> {
         let term = self.u64()?;
         i32::try_from(term).map(|_| term).map_err(|_| Malformed("a term is above what a leader epoch can be"))
@@ -165,7 +166,7 @@ impl Head {
     }
 }
 
-/// An append; the frames' bytes are passed on as they are.
+/// Encodes an append request without copying the frames.
 pub(super) fn append(head: Head, request: AppendEntriesRequest<RaftTypes>) -> Vec<Bytes> {
     let mut out = head.encode(64);
     put_vote(&mut out, &request.vote);
@@ -182,7 +183,7 @@ pub(super) fn append(head: Head, request: AppendEntriesRequest<RaftTypes>) -> Ve
     parts
 }
 
-/// Reads an append. Every frame is whole and its checksum holds.
+/// Decodes an append request and verifies the length and checksum of every frame.
 pub(super) fn read_append(fields: &mut Fields) -> Result<AppendEntriesRequest<RaftTypes>, ServeError> {
     let (vote, prev_log_id, leader_commit) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let count = fields.u32()?;
@@ -316,18 +317,18 @@ pub(super) fn read_transfer_answer(bytes: Bytes) -> Result<TransferLeaderRespons
     Ok(answer)
 }
 
-/// Where a member's log ends.
+/// A member's report of where its log ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Account {
-    /// It leads in `term`; else that is the term it voted in last.
+    /// Whether the member is the leader of `term`. Otherwise `term` is the term of its last vote.
     pub leads: bool,
-    /// It lacks nothing that it ever acknowledged, as far as is known.
+    /// Whether the member is known to hold every entry that it has acknowledged.
     pub whole: bool,
     pub term: u64,
     pub last: Option<LogId>,
 }
 
-/// A request that says nothing but what it asks for.
+/// Encodes a request that has no body.
 pub(super) fn ask(head: Head) -> Vec<Bytes> {
     vec![head.encode(0).freeze()]
 }
@@ -349,7 +350,7 @@ pub(super) fn read_account(bytes: Bytes) -> Result<Account, Malformed> {
     Ok(account)
 }
 
-/// A snapshot is announced.
+/// The request that starts a snapshot transfer.
 #[derive(Debug)]
 pub(super) struct Begin {
     pub vote: Vote,
@@ -359,14 +360,14 @@ pub(super) struct Begin {
     pub files: Vec<(String, u64)>,
 }
 
-/// What a member says to that.
+/// The response to the start of a snapshot transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BeginAnswer {
     GoOn,
     HigherVote(Vote),
 }
 
-/// Bytes of one of its files.
+/// A chunk of one snapshot file.
 #[derive(Debug)]
 pub(super) struct Piece {
     pub last: Option<LogId>,
@@ -462,7 +463,7 @@ pub(super) fn read_end(fields: &mut Fields) -> Result<(Vote, Option<LogId>), Mal
     Ok(end)
 }
 
-/// `None`: it is not installed yet.
+/// Encodes the response to the end of a transfer. `None` means that the snapshot is not installed yet.
 pub(super) fn end_answer(vote: Option<&Vote>) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
     if let Some(vote) = vote {

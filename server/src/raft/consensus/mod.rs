@@ -1,16 +1,18 @@
-//! A replica in a Raft group: openraft over the replica's log and the broker's journal.
+//! Replication: openraft on top of the replica's log and the broker's journal.
 //!
 //! ```text
 //! propose ─→ openraft core ─→ LogStore::append ─→ log, journal ─→ (sync thread) IOFlushed ─→ core
 //!                  │                                                                          │ majority
-//!                  └─→ Peer::stream_append ─→ Carrier ~~> Groups::serve ─→ core      Machine::apply ─→ CommitListener
+//!                  └─→ Peer::stream_append ─→ Carrier ~~> RaftGroups::serve ─→ core  Machine::apply ─→ CommitListener
 //! ```
-//! One entry is one Kafka batch or one internal frame; its Raft index is the frame's ordinal, its term the leader epoch. The
-//! leader numbers batches in `append`, the only place where their order is final, and judges sequences and compare-and-append
-//! there again: a loser becomes a void frame. A follower takes frames byte for byte.
 //!
-//! Tasks: openraft's own. Locks: the replica's, never over an await. Not here: what a replica alone does (`replica`), sockets
-//! (below [`Carrier`]).
+//! Each Raft entry is one Kafka batch or one internal frame. Its index is the frame's position in the log, and its term
+//! is the leader epoch. The leader assigns offsets in `append`, where the order becomes final. It also checks producer
+//! sequences and compare-and-append conditions again there, and writes a void frame in place of a rejected batch.
+//! Followers store frames byte for byte.
+//!
+//! The replica's lock is never held across an await. `replica` handles solo replicas, and [`Carrier`] hides the
+//! network.
 
 mod append;
 mod carrier;

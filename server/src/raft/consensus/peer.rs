@@ -1,5 +1,5 @@
-//! Another member, as openraft calls it: requests go through the carrier, in order, several at once. Not here: bytes of requests
-//! (`message`), sockets, and when a member that is sent entries stands still (`Carrier`).
+//! openraft's network interface to another member. Requests are pipelined, in order, through the `Carrier`, which also
+//! detects stalled peers. `message` encodes them.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -31,17 +31,17 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
 
-/// Append requests to one member that wait for their answers at once.
+/// The maximum number of append requests in flight to one member.
 const APPENDS_AT_ONCE: usize = 8;
 
-/// From so many bytes on, an append of what is committed already fills a member that lacks much.
+/// An append of committed entries of at least this size counts as catch-up traffic.
 const FILLING_BYTES: usize = REQUEST_BYTES_MAX / 2;
 
 type Streamed<T> = Result<T, StreamingError<RaftTypes>>;
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 
-/// Makes the peers of one group.
+/// Creates the peers of one Raft group.
 pub struct Network {
     pub(super) carrier: Arc<dyn Carrier>,
     pub(super) key: ReplicaKey,
@@ -58,7 +58,7 @@ impl RaftNetworkFactory<RaftTypes> for Network {
     }
 }
 
-/// One other member.
+/// A remote member of the Raft group.
 #[derive(Clone)]
 pub struct Peer {
     carrier: Arc<dyn Carrier>,
@@ -73,7 +73,7 @@ impl Peer {
         Head { key: self.key, kind, to: self.target }
     }
 
-    /// Sends at once, and awaits the answer for `within`.
+    /// Sends a request immediately and waits up to `within` for the response.
     fn call(
         &self,
         action: RPCTypes,
@@ -90,7 +90,7 @@ impl Peer {
         }
     }
 
-    /// Sends an append, once it is its turn if it fills a member that lacks much; the answer.
+    /// Sends an append and returns the response. Catch-up traffic waits for a permit first.
     async fn send_in_turn(
         self,
         request: AppendEntriesRequest<RaftTypes>,
@@ -104,8 +104,8 @@ impl Peer {
         }
     }
 
-    /// Sends an append; what openraft wants to know of the answer. It has as long as the carrier gives it: behind a slow line it
-    /// waits for all that was sent before, and would wait again if it were sent again.
+    /// Sends an append and converts the response for openraft. Only the carrier's timeout applies: on a slow link the
+    /// request waits behind earlier ones, and a retry would have to wait again.
     fn send_append(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
@@ -123,7 +123,7 @@ impl Peer {
     }
 }
 
-/// Whether an append is a long one of entries that others have had for a while.
+/// Whether an append is catch-up traffic: large, and made of entries that are already committed.
 fn fills(request: &AppendEntriesRequest<RaftTypes>) -> bool {
     let last = request.entries.last().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
     let sizes = request.entries.iter().map(|entry| match &entry.payload {
@@ -154,7 +154,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     {
         let peer: &'s Self = self;
         let answers = input.then(move |request| peer.clone().send_in_turn(request)).buffered(APPENDS_AT_ONCE);
-        // what was sent behind one that failed must not be taken for an answer to something else
+        // End the stream at the first failure, so that later responses are not matched with the wrong requests.
         let until_failure = stream::unfold(Some(Box::pin(answers)), |answers| async move {
             let mut answers = answers?;
             let answer = answers.next().await?;
@@ -212,7 +212,7 @@ impl Peer {
         self.call_bulk(message::piece(self.head(Kind::SnapshotPiece), piece), within).await.map(drop)
     }
 
-    /// `None`: it is not installed yet.
+    /// Asks for the result of a transfer. `None` means that the snapshot is not installed yet.
     pub(super) async fn end_snapshot(
         &self,
         vote: Vote,

@@ -1,4 +1,4 @@
-//! What is on its way through one group, how much it may be, and waiting for room. Not here: what becomes of it (`proposal`).
+//! Counts and limits the uncommitted proposals of a Raft group, which provides backpressure.
 
 use std::{
     pin::pin,
@@ -12,15 +12,15 @@ use tokio::sync::Notify;
 
 use crate::raft::{error::ReplicaError, replica::Replica};
 
-/// Bytes that wait for one group's commit, at most.
+/// The maximum size of one Raft group's uncommitted proposals.
 const PENDING_BYTES_MAX: u64 = 64 << 20;
-/// Proposals that wait for one group's commit, at most; openraft's own queue has room for them.
+/// The maximum number of one Raft group's uncommitted proposals. They all fit into openraft's queue.
 const PENDING_MAX: usize = 4096;
 
-/// What waits in one group.
+/// The uncommitted proposals of one Raft group.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    /// Sent to openraft, not appended.
+    /// Proposals that were sent to openraft but are not appended yet.
     unappended: AtomicUsize,
     count: AtomicUsize,
     bytes: AtomicU64,
@@ -28,12 +28,12 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Whether the log has all that openraft was given.
+    /// Whether every proposal sent to openraft has been appended.
     pub(super) fn all_appended(&self) -> bool {
         self.unappended.load(Ordering::Acquire) == 0
     }
 
-    /// Half of what may wait does: the rest is for those who have not looked.
+    /// Whether half of a limit is used. The other half is left for callers that do not check before they propose.
     fn is_full(&self) -> bool {
         self.count.load(Ordering::Acquire) >= PENDING_MAX / 2
             || self.bytes.load(Ordering::Acquire) >= PENDING_BYTES_MAX / 2
@@ -51,7 +51,7 @@ impl Pending {
     }
 }
 
-/// One proposal's share of what may wait.
+/// One proposal's share of the limits, released on drop.
 #[derive(Debug)]
 pub struct Admitted(Arc<Pending>, u64);
 
@@ -60,7 +60,7 @@ impl Admitted {
         let count = pending.count.fetch_add(1, Ordering::AcqRel);
         let before = pending.bytes.fetch_add(bytes, Ordering::AcqRel);
         let admitted = Self(Arc::clone(pending), bytes);
-        // one batch goes through however large it is
+        // A single batch is always admitted, regardless of its size.
         if count >= PENDING_MAX || (before > 0 && before + bytes > PENDING_BYTES_MAX) {
             return Err(ReplicaError::Busy);
         }
@@ -76,7 +76,7 @@ impl Drop for Admitted {
     }
 }
 
-/// Counts a proposal that openraft has and the log has not.
+/// Counts a proposal from when it is sent to openraft until it is appended.
 #[derive(Debug)]
 pub struct Unappended(Arc<Pending>);
 
@@ -94,12 +94,12 @@ impl Drop for Unappended {
 }
 
 impl Replica {
-    /// Whether little enough is on its way through the group for more; else it should wait for [`Self::wait_for_capacity`].
+    /// Whether the Raft group can accept more proposals. If not, call [`Self::wait_for_capacity`] first.
     pub fn has_capacity(&self) -> bool {
         self.group.load().as_ref().is_none_or(|group| !group.pending.is_full())
     }
 
-    /// Waits until that is so.
+    /// Waits until the Raft group can accept more proposals.
     pub async fn wait_for_capacity(&self) {
         if let Some(group) = self.group.load_full() {
             group.pending.wait_for_capacity().await;

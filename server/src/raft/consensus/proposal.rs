@@ -1,4 +1,4 @@
-//! A batch on its way through a group: proposed, appended by the leader, committed. Not here: who waits for the high watermark.
+//! The life of a proposal: a batch is proposed, appended by the leader and then committed.
 
 use std::{
     future::{Future, IntoFuture},
@@ -32,16 +32,16 @@ use crate::{
     },
 };
 
-/// What became of a batch at once.
+/// The immediate result of proposing a batch.
 #[derive(Debug)]
 pub enum Proposed {
-    /// The log has it.
+    /// The batch is in the log.
     Appended(Appending),
-    /// It is on its way through the group.
+    /// The Raft group is still processing the batch.
     Pending(Proposal),
 }
 
-/// Hears openraft's answer to one proposal.
+/// Receives openraft's response to one proposal.
 #[derive(Debug)]
 pub struct Answer<T> {
     to: oneshot::Sender<T>,
@@ -50,28 +50,29 @@ pub struct Answer<T> {
 
 impl<T: Send + 'static> Responder<RaftTypes, T> for Answer<T> {
     fn on_complete(self, result: T) {
-        // the proposer may be gone
+        // The proposer may have stopped waiting.
         let _ = self.to.send(result);
     }
 }
 
-/// A batch on its way. Dropping it takes nothing back.
+/// A batch in flight. Dropping this does not cancel the proposal.
 #[derive(Debug)]
 #[must_use = "whether the batch was taken is known after this"]
 pub struct Proposal {
     replica: Arc<Replica>,
     appended: oneshot::Receiver<Result<Appending, ReplicaError>>,
     answer: oneshot::Receiver<ClientWriteResult<RaftTypes>>,
-    /// What the leader's append said.
+    /// The result of the leader's append, once received.
     known: Option<Appending>,
 }
 
 impl Replica {
-    /// Gives a whole, verified batch to the partition's log. Alone, it is in the page cache when this returns; in a group it is
-    /// on its way, and `condition` and the leadership are judged again when it is appended.
+    /// Proposes a complete, verified batch. A solo replica has written it to the page cache when this returns. A Raft
+    /// leader appends it later, and checks `condition` and its leadership again at that point.
     ///
     /// # Errors
-    /// What can be told at once: another leader, a producer's gap, another end, too much on its way, or the disk's.
+    /// Returns the errors that are known immediately: this replica is not the leader, the sequence or the log end
+    /// offset is wrong, too many proposals are pending, or the disk has failed.
     pub fn propose(
         self: &Arc<Self>,
         batch: Bytes,
@@ -89,7 +90,8 @@ impl Replica {
             return appended.map(Proposed::Appended);
         }
         let group = self.leading_group()?;
-        // while others are on their way, what the log will end with is not known here: its append judges
+        // While other proposals are unappended, the final state of the log is unknown, so only the append can check the
+        // condition.
         if group.pending.all_appended()
             && let Some(duplicate) = self.judge_early(&batch, header, condition)?
         {
@@ -105,7 +107,8 @@ impl Replica {
         if let Err(ReplicaError::Storage(reason)) = &sent
             && self.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group))
         {
-            // openraft stopped: others will elect, and this one must not be taken for the leader meanwhile
+            // openraft has stopped. The other members will elect a leader, and this one must not act as the leader
+            // meanwhile.
             self.group_ends(&std::io::Error::other(reason.clone()));
         }
         sent?;
@@ -120,7 +123,7 @@ impl Replica {
         }
     }
 
-    /// What is certain before a proposal is made; a duplicate of what is committed answers at once.
+    /// Checks the condition before proposing. A duplicate of a committed batch is answered immediately.
     fn judge_early(
         &self,
         batch: &[u8],
@@ -146,7 +149,7 @@ impl Replica {
         }
     }
 
-    /// Proposes a move of the log start; the receiver hears when it is durable here.
+    /// Proposes a new log start offset. The receiver is notified when the change is durable on this broker.
     pub(in crate::raft) fn propose_log_start(&self, offset: i64) -> Result<(i64, oneshot::Receiver<()>), ReplicaError> {
         let group = self.leading_group()?;
         let (sender, receiver) = oneshot::channel();
@@ -160,7 +163,7 @@ impl Replica {
                     member.log_start_told.push((start, sender));
                 }
                 _ => {
-                    // it starts there already
+                    // The log already starts at or after this offset.
                     let _ = sender.send(());
                     return Ok((start, receiver));
                 }
@@ -174,8 +177,8 @@ impl Replica {
 }
 
 impl RaftGroup {
-    /// Sends an order to openraft without waiting: its queue has room for all orders that may be pending. With an `epoch`, openraft
-    /// refuses the order if this broker leads in another one.
+    /// Sends a command to openraft without waiting, since its queue can hold all pending proposals. If `epoch` is
+    /// given, openraft rejects the command in any other epoch.
     pub(super) fn send(
         &self,
         order: Order,
@@ -196,16 +199,16 @@ impl RaftGroup {
 }
 
 impl Proposal {
-    /// Waits for the leader's own append: what acks=1 answers.
+    /// Waits for the leader's local append, as `acks=1` requires.
     ///
     /// # Errors
-    /// What the append found, or a lost leadership; the batch is not in the log.
+    /// Fails if the append rejected the batch or the leadership was lost. The batch is then not in the log.
     pub async fn appended(&mut self) -> Result<Appending, ReplicaError> {
         if let Some(known) = self.known {
             return Ok(known);
         }
         let Ok(told) = (&mut self.appended).await else {
-            // openraft refused it before it was appended
+            // openraft rejected the proposal before it was appended.
             return Err(match (&mut self.answer).await {
                 Ok(Err(ClientWriteError::ForwardToLeader(other))) => {
                     ReplicaError::NotLeader { leader: other.leader_id, epoch: self.replica.role().epoch() }
@@ -216,18 +219,19 @@ impl Proposal {
         Ok(*self.known.insert(told?))
     }
 
-    /// Waits for the commit: what acks=all answers.
+    /// Waits for the commit, as `acks=all` requires.
     ///
     /// # Errors
-    /// As [`Self::appended`]; or [`ReplicaError::NotLeader`] for a batch that was appended, of which another leader decides.
+    /// Fails like [`Self::appended`], or with [`ReplicaError::NotLeader`] after the append. In that case the next
+    /// leader decides whether the batch is committed.
     pub async fn committed(self) -> Result<Appending, ReplicaError> {
         self.committed_at().await.map(|(appended, _)| appended)
     }
 
-    /// The same, and the Raft index of the entry.
+    /// Like [`Self::committed`], and also returns the entry's Raft index.
     ///
     /// # Errors
-    /// As [`Self::committed`].
+    /// See [`Self::committed`].
     pub async fn committed_at(mut self) -> Result<(Appending, u64), ReplicaError> {
         let appended = self.appended().await?;
         match self.answer.await {

@@ -1,5 +1,5 @@
-//! Giving up what lies below the log start: openraft forgets the frames once a snapshot stands for them and no other member is
-//! being sent them, and then their files go. Not here: who moves the log start.
+//! Purges the frames below the log start offset. openraft releases them once a snapshot covers them and they are not
+//! being replicated, and then their segments are deleted.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,11 +11,11 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// A snapshot is a few numbers and open files.
+/// The timeout for building a snapshot, which only records a position and opens files.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(30);
 
-/// Begins, if there is anything to give up. What does not come to an end now is tried again at the next move of the log start,
-/// and at the next start.
+/// Starts a purge if there is anything to purge. An unfinished purge is retried when the log start offset next
+/// advances, and at the next startup.
 pub(super) fn begin(replica: &Arc<Replica>) {
     let replica = Arc::clone(replica);
     tasks::spawn(TaskKind::Purge, async move {
@@ -28,13 +28,14 @@ pub(super) fn begin(replica: &Arc<Replica>) {
 async fn purge(replica: &Replica) -> Result<(), String> {
     let Some(group) = replica.group.load_full() else { return Ok(()) };
     let Some(upto) = replica.purgeable().map_err(|error| error.to_string())? else {
-        // compaction may have given up their frames before
+        // Compaction may already have purged the frames of these segments.
         return replica.drop_purged().await.map_err(|error| error.to_string());
     };
     trigger_purge(&group, upto).await
 }
 
-/// Lets openraft forget all frames up to this index, whose files stay, and waits for it: they are about to lose their indexes.
+/// Makes openraft purge all frames up to `upto` and waits for it. The files stay. Compaction needs this because
+/// compacted frames lose their Raft indexes.
 pub(in crate::raft) async fn give_up_frames(replica: &Replica, upto: u64) -> Result<(), String> {
     let purged = replica.read().member.as_ref().and_then(|member| member.purged);
     if purged.is_some_and(|purged| purged.index >= upto) {

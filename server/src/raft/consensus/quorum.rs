@@ -1,5 +1,4 @@
-//! Who votes in a group whose members stay: votes given and taken, members without a vote let go. Not here: moving replicas
-//! (`status`).
+//! Promotes learners, demotes voters and removes learners. `status` handles reassignments.
 
 use std::collections::BTreeSet;
 
@@ -12,26 +11,29 @@ use super::{
 use crate::raft::{node_id::NodeId, replica::Replica};
 
 impl RaftGroups {
-    /// Gives a vote to a member that follows.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
-    /// This member does not lead, that one does not follow, another change is under way, or it did not happen in time.
+    /// Fails if this member is not the leader, `node` is not a learner, another change is in progress, or the change
+    /// times out.
     pub async fn give_vote(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         self.change_group(replica, ChangeMembers::AddVoterIds(BTreeSet::from([node]))).await
     }
 
-    /// Takes a member's vote; it goes on following.
+    /// Demotes a voter to a learner.
     ///
     /// # Errors
-    /// This member does not lead, that one is the only voter, another change is under way, or it did not happen in time.
+    /// Fails if this member is not the leader, `node` is the only voter, another change is in progress, or the change
+    /// times out.
     pub async fn take_vote(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         self.change_group(replica, ChangeMembers::RemoveVoters(BTreeSet::from([node]))).await
     }
 
-    /// Lets members go that have no vote.
+    /// Removes learners from the Raft group.
     ///
     /// # Errors
-    /// This member does not lead, one of them votes, another change is under way, or it did not happen in time.
+    /// Fails if this member is not the leader, one of `nodes` is a voter, another change is in progress, or the change
+    /// times out.
     pub async fn forget(&self, replica: &Replica, nodes: &[NodeId]) -> Result<(), RaftGroupError> {
         self.change_group(replica, ChangeMembers::RemoveNodes(nodes.iter().copied().collect())).await
     }
@@ -50,8 +52,7 @@ impl RaftGroups {
 }
 
 impl Replica {
-    /// Members of its group that vote, and those that do not, by the newest frame here that names them; none of a replica that
-    /// is alone.
+    /// The voters and learners according to the latest membership in the local log. Both are empty for a solo replica.
     pub fn members(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let held = self.read();
         let Some(members) = held.member.as_deref().and_then(super::RaftMember::newest_members) else {

@@ -1,20 +1,21 @@
-//! A member whose companions are gone for good, and without which nothing could be committed: it becomes the only voter, and the
-//! group grows again from there. Not here: who is gone (the metadata), filling others (`status`), what an operator decides (`sole`).
+//! Lets the survivor of a two-voter Raft group become the only voter after the metadata has removed the other one
+//! permanently. The group then grows again from the survivor. `sole` writes the change.
 //!
-//! Nothing acknowledged is lost, and no other log goes on:
+//! This loses no acknowledged record and cannot split the group:
 //!
-//! * *Nothing was committed without it.* Each list of voters that may be in force has it and at most one other, so each majority
-//!   had it, and what a member acknowledges is synced. It may have been far behind: then nothing was committed meanwhile. There is
-//!   no list in force that is not in this log: it would have been committed without it. Who only learns, or came so lately that the
-//!   group may still be another's alone, finds a list without itself.
-//! * *The others cannot go on without it*, should they turn up: an election takes its vote, and no log but this one has the entry
-//!   that makes it the only voter, in a term above all that it has voted in.
-//! * *No other does the same.* Who is gone says the metadata's log, which has one order, and who is gone stays gone. Of two
-//!   members that each took the other for gone one would have to be gone itself.
+//! * *Every commit included the survivor.* Each voter set that may be in effect contains it and at most one other
+//!   voter, so it was part of every majority, and a member syncs what it acknowledges. While it lagged, nothing was
+//!   committed. Its log contains every voter set in effect, because none could be committed without it. A learner, or a
+//!   member so new that the other one may still be the only voter, finds a set without itself and does not qualify.
+//! * *The other member cannot continue if it returns.* An election needs the survivor's vote. Only the survivor's log
+//!   has the entry that makes it the only voter, in a term above all its earlier votes.
+//! * *Only one member can do this.* Removals are permanent and ordered by the metadata log. If two members each saw the
+//!   other as removed, one of them would have seen its own removal first.
 //!
-//! Where more than two vote, also for the moment in which two become three or three two, a majority goes on or an operator decides.
-//! So does one where this log is damaged. One that may have lost its torn end (`confirm`) goes on: whoever could have confirmed it is
-//! gone, and without rot in the very same place nothing is missing.
+//! With more than two voters, including during a change between two and three, a majority must remain or an operator
+//! must decide. An operator also decides if the survivor's log is damaged. A survivor with an unconfirmed tail (see
+//! `confirm`) does continue: no member is left to confirm it, and data is missing only if exactly that tail was
+//! corrupted.
 
 use std::{
     collections::BTreeSet,
@@ -34,11 +35,12 @@ use crate::raft::{
 };
 
 impl RaftGroups {
-    /// Makes a member the only voter of its group and lets it lead, if that loses nothing. `is_gone` says who never comes back. False:
-    /// the group stays as it is.
+    /// Makes a member the only voter and the leader if that is safe. `is_gone` identifies permanently removed members.
+    /// Returns false if the Raft group was left unchanged.
     ///
     /// # Errors
-    /// The group does not run here, or its log or journal failed. It runs again soon, as what it was or shall be.
+    /// Fails if the group is not running here, or if its log or the journal has failed. The group then restarts soon,
+    /// with either the old or the new membership.
     pub async fn go_on_alone(
         &self,
         replica: &Arc<Replica>,
@@ -49,10 +51,10 @@ impl RaftGroups {
             return Ok(false);
         }
         if group.ended.swap(true, Ordering::AcqRel) {
-            // it is being brought up again
+            // The Raft group is already being restarted.
             return Err(RaftGroupError::NotRunning);
         }
-        // what it writes until it has ended may change who votes
+        // Until the core has stopped, its writes may still change the voters.
         let _ = group.raft.shutdown().await;
         let alone = self.end_and_begin(&group, replica, &is_gone).await;
         if let Err(error) = &alone {
@@ -75,39 +77,41 @@ impl RaftGroups {
             return Err(RaftGroupError::NotRunning);
         }
         if remains {
-            // else it elects itself a little later
+            // If this fails, the member elects itself after the election timeout.
             let _ = self.elect(replica).await;
         }
         Ok(remains)
     }
 
-    /// Whether another member runs, and its log lacks nothing that it ever acknowledged. False, too, if it does not answer.
+    /// Whether another member is running and holds every entry that it has acknowledged. Returns false if it does not
+    /// respond.
     pub async fn is_whole(&self, key: ReplicaKey, node: NodeId) -> bool {
         self.accounts(key, [node].into()).await.get(&node).is_some_and(|account| account.whole)
     }
 }
 
 impl Replica {
-    /// Whether it holds all that was ever committed, and nobody is left without whom it could not go on.
+    /// Whether this member holds all committed entries and all other voters are permanently gone.
     pub fn remains(&self, is_gone: impl Fn(NodeId) -> bool) -> bool {
         let held = self.read();
         let (State::Open(log), Some(member)) = (&held.state, held.member.as_deref()) else { return false };
         log.quarantined().is_empty() && remains(member.node, member.memberships_in_force(), is_gone)
     }
 
-    /// Durable as soon as the journal is synced; interrupted, it is what it was.
+    /// Makes this member the only voter. The change is durable after the next journal sync, and has no effect if it is
+    /// interrupted.
     async fn become_sole(self: &Arc<Self>) -> Result<(), RaftGroupError> {
         let storage = |error: std::io::Error| RaftGroupError::Storage(error.to_string());
         let epoch = self.leader_epoch().saturating_add(1);
         tracing::warn!(replica = self.id.0, epoch, "all others of the group are gone: this member goes on alone");
         self.flush_unjournaled().await.map_err(storage)?;
-        // the vote first: a frame of an epoch that nobody voted in would be none
+        // Write the vote first, because a frame is invalid without a vote in its epoch.
         written(sole::vote_for_itself(self, epoch).map_err(storage)?).await?;
         sole::append_sole(self, epoch, None).map_err(storage)
     }
 }
 
-/// `in_force`: the newest membership first.
+/// `in_force` yields the latest membership first.
 fn remains<'a>(
     own: NodeId,
     in_force: impl Iterator<Item = &'a RaftMembership>,

@@ -1,6 +1,7 @@
-//! A member whose group ended here while the broker goes on: the disk was full, or no more files could be open. Once that has
-//! passed it goes on by itself, from what log and journal hold, as after a start. A log that cannot be read, or is another than
-//! the group's, is given up instead: a new member takes its place. Not here: failed writes and syncs, which end the broker.
+//! Restarts a Raft member that stopped because the disk was full or file descriptors ran out.
+//!
+//! Once the shortage is over, the member resumes from its log and the journal, as it would at startup. A member whose
+//! log is unreadable or has diverged is given up and replaced instead. Failed writes and syncs stop the whole broker.
 
 use std::{
     io,
@@ -22,20 +23,21 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// Until the first try; each further one waits twice as long.
+/// The delay before the first retry. It doubles with each attempt.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long openraft's core may take to end, once it has been told of an error.
+/// How long openraft's core may take to stop after an error.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 impl Replica {
-    /// openraft ends a group of which its storage failed: this member leads nobody any more. It is brought up again, unless it
-    /// was given up, or the broker ends. Of a group that was stopped meanwhile nothing is said: whoever stopped it knows what the
-    /// replica is now.
+    /// Handles a storage error, after which openraft stops the Raft group. The member steps down and is restarted
+    /// later, unless it was given up or the broker is stopping. If the group was stopped deliberately in the meantime,
+    /// the role is left to the caller that stopped it.
     pub(super) fn group_ends(self: &Arc<Self>, error: &io::Error) {
         let Some(group) = self.group.load_full() else { return };
         {
-            // under the lock: a replica that left its group is alone, and must not follow anybody again
+            // Hold the lock, because a replica that has left its Raft group is solo and must not become a follower
+            // again.
             let held = self.read();
             if held.member.is_none() {
                 return;
@@ -52,17 +54,17 @@ impl Replica {
         self.revive(group, error.to_string());
     }
 
-    /// Brings a group up again that has ended, or is about to.
+    /// Restarts a Raft group that has stopped or is about to.
     pub(super) fn revive(self: &Arc<Self>, ended: Arc<RaftGroup>, cause: String) {
         tasks::spawn(TaskKind::Revive, revive(ended, Arc::clone(self), cause));
     }
 
-    /// Whether it is of no use at the moment: its group ended here, or its log cannot be used.
+    /// Whether the replica is unavailable because its Raft group has stopped here or its log is unusable.
     pub fn is_down(&self) -> bool {
         self.has_failed() || self.group.load().as_ref().is_some_and(|group| group.ended.load(Ordering::Acquire))
     }
 
-    /// What became of a read of the log for its group. What cannot be read is damage, unless a descriptor lacked.
+    /// Handles a failed read of the log. Any failure other than a shortage of resources counts as damage.
     pub(super) fn cannot_read(self: &Arc<Self>, error: LogError) -> io::Error {
         if !matches!(&error, LogError::Io { cause, .. } if is_lack(cause)) {
             self.give_up(&mut self.write(), &error.to_string());
@@ -72,14 +74,15 @@ impl Replica {
         error
     }
 
-    /// Why these frames cannot be sent to a learner, where its group goes on without it: this log is the only one that counts.
+    /// The reason why these frames cannot be sent to a learner, if this is the only voter and must keep running despite
+    /// the damage.
     pub(super) fn keeps_back(&self, read: &Result<Vec<IndexedFrame>, LogError>) -> Option<String> {
         let held = self.read();
         let log =
             held.state.log().ok().filter(|_| held.member.as_ref().is_some_and(|member| member.is_sole_voter()))?;
         match read {
             Ok(frames) => {
-                // a frame that was lost has a void one in its place, which has no offset of its own
+                // A lost frame is replaced by a void frame, which has no offset of its own.
                 let end = |header: &BatchHeader| header.next_offset().max(header.base_offset + 1);
                 let holds = |(from, to): &&(i64, i64)| {
                     frames.iter().any(|frame| frame.header.base_offset < *to && *from < end(&frame.header))
@@ -90,7 +93,8 @@ impl Replica {
         }
     }
 
-    /// Says what whoever wants more replicas can do. Where others vote, another takes the damaged one's place by itself.
+    /// Logs how the operator can add replicas to a damaged sole voter. With other voters, the replica is replaced
+    /// automatically.
     pub(super) fn say_unfit(&self, reason: &str) {
         if self.read().member.as_ref().is_some_and(|member| member.is_sole_voter()) {
             tracing::error!(
@@ -102,8 +106,8 @@ impl Replica {
         }
     }
 
-    /// Serves and promises nothing more: another member must take its place. Checkpoints repeat it. A group's only voter goes on
-    /// with what can be read: nobody could fill another.
+    /// Gives the member up: it stops serving, voting and acknowledging, and must be replaced. Checkpoints persist this.
+    /// A sole voter keeps serving its readable data, because no other member could fill a replacement.
     pub(super) fn give_up(&self, held: &mut Held, reason: &str) {
         let (State::Open(log), Some(member)) = (&held.state, &mut held.member) else { return };
         if member.is_sole_voter() {
@@ -114,7 +118,7 @@ impl Replica {
         held.state = State::Failed(reason.into());
     }
 
-    /// What is known of the member, once more from its log: an operation that failed may have come halfway.
+    /// Rebuilds the member's state from its log, because a failed operation may have been applied partially.
     pub(super) fn reopen_member(&self) -> Result<(), ReplicaError> {
         let mut held = self.write();
         let Held { state, member } = &mut *held;
@@ -129,7 +133,7 @@ impl Replica {
 
 async fn revive(group: Arc<RaftGroup>, replica: Arc<Replica>, mut cause: String) {
     let wait = group.raft.wait(Some(ENDS_WITHIN));
-    // it fails once the core is gone
+    // The wait returns an error if the core is already gone.
     let _ = wait.metrics(|metrics| metrics.running_state.is_err(), "the core's end").await;
     let mut pause = PAUSE_MIN;
     loop {

@@ -1,4 +1,4 @@
-//! Requests of other members, handed to the right group. Not here: their bytes (`message`), sockets.
+//! Dispatches requests from other members to the right Raft group. `message` decodes them.
 
 use std::{
     future::Future,
@@ -16,41 +16,41 @@ use super::{
 };
 use crate::raft::node_id::NodeId;
 
-/// Why a request was not served. Nothing was promised.
+/// Why a request was not served. No vote or acknowledgement was given.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServeError {
-    /// Its bytes are not what they claim: the connection is not to be trusted.
+    /// The request is malformed, so the connection cannot be trusted.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// An entry is not what its leader wrote: that one's log is damaged there. Other groups have no part in it.
+    /// An entry is corrupt because the leader's log is damaged. Other Raft groups on the connection are unaffected.
     #[error("the checksum of the frame with index {index} does not hold: the leader's log is damaged there")]
     DamagedFrame {
-        /// Its Raft index.
+        /// The Raft index of the entry.
         index: u64,
     },
-    /// An entry says what only a newer version knows. This member stays behind until its broker is upgraded.
+    /// An entry was written by a newer version. This member lags until its broker is upgraded.
     #[error("this version does not know what the frame with index {index} says: upgrade this broker")]
     UnknownFrame {
-        /// Its Raft index.
+        /// The Raft index of the entry.
         index: u64,
     },
-    /// This broker has no such member, or not any more.
+    /// This broker does not host the addressed member.
     #[error("there is no such member of such a group here")]
     NoSuchMember,
-    /// Its log may have lost its end, and nobody has confirmed it yet.
+    /// The member's log may have lost its tail and is not confirmed yet.
     #[error("this member's log is not confirmed yet")]
     Unconfirmed,
-    /// The group stopped.
+    /// The Raft group has stopped.
     #[error("the group stopped: {0}")]
     Stopped(String),
 }
 
-/// The answer to a request, on its way.
+/// The future response to a request.
 pub type Serving = BoxFuture<'static, Result<Vec<Bytes>, ServeError>>;
 
 impl RaftGroups {
-    /// Serves a request of a member on the broker of `from`. The request has reached its group's core when this returns, so
-    /// requests of one group are taken in the order of these calls; the future gives the answer.
+    /// Serves a request from a member on the broker of `from`. The request is queued in openraft before this returns,
+    /// so each Raft group processes requests in the order of the calls.
     pub fn serve(&self, from: NodeId, body: Bytes) -> Serving {
         match self.begin(from, body) {
             Ok(serving) => under_way(serving),
@@ -61,7 +61,8 @@ impl RaftGroups {
     fn begin(&self, from: NodeId, body: Bytes) -> Result<Serving, ServeError> {
         let mut fields = Fields(body);
         let head = Head::decode(&mut fields)?;
-        // one that was given up is as good as none: its leader's calls say that somebody leads, who can take another in its place
+        // A member that was given up counts as missing. An append shows that a leader exists that can fill a
+        // replacement.
         let found = self.group(&head.key).filter(|(group, replica)| group.node == head.to && !replica.has_failed());
         let Some((group, replica)) = found else {
             if head.kind == Kind::Append && from.broker() != head.to.broker() {
@@ -140,7 +141,7 @@ fn ready(answer: Bytes) -> Serving {
     std::future::ready(Ok(vec![answer])).boxed()
 }
 
-/// A member speaks for itself only.
+/// Checks that a request names a member on the broker that sent it.
 fn claimed_by(from: NodeId, member: NodeId) -> Result<(), ServeError> {
     if from.broker() == member.broker() { Ok(()) } else { Err(Malformed("it speaks for another broker").into()) }
 }
@@ -154,7 +155,7 @@ fn stopped(error: impl ToString) -> ServeError {
     ServeError::Stopped(error.to_string())
 }
 
-/// Polls a future up to its first wait: by then the request is in the core's queue, which has room.
+/// Polls the future once. That puts the request into openraft's queue, which always has capacity.
 fn under_way(serving: Serving) -> Serving {
     let mut serving: Pin<Box<_>> = Box::pin(tokio::task::unconstrained(serving));
     match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {

@@ -1,6 +1,8 @@
-//! Snapshots: what a member that is too far behind gets instead of entries. A snapshot is the log itself, up to the last applied
-//! frame: its bytes, what is known of producers and epochs, and the members. It counts as installed once its bytes are synced and
-//! one journal record has put them in the place of the old log. Not here: their way there (`transfer`).
+//! Snapshots, which a member receives when it is too far behind to catch up from entries.
+//!
+//! A snapshot is the log itself up to the last applied frame: its segments, producer state, leader epochs and
+//! membership. It is installed once its files are synced and a journal record has replaced the old log with them.
+//! `transfer` sends snapshots.
 
 use std::{
     io::{self, IoSlice},
@@ -35,29 +37,30 @@ const PIECE: usize = 1 << 20;
 /// A log up to its last applied frame.
 #[derive(Debug)]
 pub enum Snapshot {
-    /// Of this broker: its files, which stay readable whatever becomes of the log.
+    /// A local log. Its files are held open, so they stay readable even if they are deleted.
     Pinned(PinnedLog),
-    /// Received, whole, checked and synced, in a directory of its own.
+    /// A log that has been received, verified and synced in a separate directory.
     Received(Box<ReceivedLog>),
-    /// Of this broker, and not to be sent as it is. What it stands for is known all the same.
+    /// A local log that cannot be sent. Its snapshot metadata is still valid.
     Withheld(Withheld),
 }
 
-/// Files of a log with what stands in no file.
+/// The open files of a log, with the state that is not stored in them.
 #[derive(Debug)]
 pub struct PinnedLog {
     pub files: Vec<PinnedFile>,
     pub log_start_offset: i64,
-    /// Whose they are.
+    /// The replica that owns the files.
     pub of: Arc<dyn Source>,
 }
 
-/// The replica that a snapshot is of. An object, as a replica has its group's openraft, whose type has this one's.
+/// The replica that a snapshot was taken from. A trait object breaks the type cycle between the replica, openraft and
+/// the snapshot.
 pub trait Source: std::fmt::Debug + Send + Sync {
-    /// Says why no other member can be filled from its log, and what to do.
+    /// Logs why this log cannot be copied to another member, and what the operator can do.
     fn cannot_fill(&self, reason: &str);
 
-    /// Looks for damage in its log; whoever waits hears when that is done.
+    /// Starts scanning the log for corruption. The receiver is notified when the scan ends.
     fn search_for_rot(self: Arc<Self>) -> oneshot::Receiver<()>;
 }
 
@@ -74,13 +77,13 @@ impl Source for Replica {
 /// Why a log is not sent.
 #[derive(Debug)]
 pub enum Withheld {
-    /// Its files cannot be opened now.
+    /// The log's files cannot be opened at the moment.
     Lacking(String),
-    /// Whoever got it would find the damage and refuse all of it.
+    /// The log is damaged, and the receiver would reject the whole snapshot.
     Damaged(Arc<dyn Source>, String),
 }
 
-/// A log that is ready to take the place of another. Dropped before it did, its files go.
+/// A received log that is ready to be installed. Dropping it before that deletes its files.
 #[derive(Debug)]
 pub struct ReceivedLog {
     log: Option<Log>,
@@ -90,13 +93,13 @@ pub struct ReceivedLog {
 impl Drop for ReceivedLog {
     fn drop(&mut self) {
         if self.log.take().is_some() {
-            // what stays is cleared away at the next start
+            // The next startup removes anything that is left.
             let _ = self.site.disk.remove_dir_all(&self.site.dir);
         }
     }
 }
 
-/// Where a log is made of what comes from another broker.
+/// The staging directory for a snapshot from another broker.
 #[derive(Debug, Clone)]
 pub struct Site {
     pub disk: SharedDisk,
@@ -106,13 +109,13 @@ pub struct Site {
 }
 
 impl Site {
-    /// Makes a log of the files that are there. Slow: every byte is read and synced.
+    /// Opens the received files as a log. This is slow, because it reads and syncs every byte.
     pub fn finish(&self, meta: &SnapshotMeta, log_start_offset: i64) -> io::Result<ReceivedLog> {
         let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
         let opened = Log::open_received(self.disk.clone(), &self.dir, self.identity, self.config);
         let mut log = opened.map_err(io::Error::other)?;
         if log.next_index() == 0 {
-            // of a log that holds nothing: what was applied was never in it
+            // The source log was empty and never contained the applied entries.
             log.reset(last.index + 1, 0, epoch_of(&last)).map_err(io::Error::other)?;
             log.capture().and_then(|capture| capture.sync()).map_err(io::Error::other)?;
         }
@@ -150,7 +153,7 @@ impl Replica {
         Ok(RaftSnapshot { meta, snapshot })
     }
 
-    /// Where a snapshot is put together: another place each time, as an attempt before may still clear up its own.
+    /// Chooses a new staging directory. Each attempt gets its own, because an earlier attempt may still be cleaning up.
     pub(super) fn new_site(&self) -> io::Result<Site> {
         let held = self.read();
         let log = held.state.log().map_err(io::Error::other)?;
@@ -160,7 +163,8 @@ impl Replica {
         Ok(Site { disk: self.shared.disk.clone(), dir, identity: log.identity(), config: log.config() })
     }
 
-    /// Takes a snapshot in the place of the log, unless that goes on behind it. Blocks on one sync of the journal.
+    /// Replaces the log with a snapshot, unless the log already contains the snapshot's last frame. Blocks for one
+    /// journal sync.
     pub(super) fn install_snapshot(&self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
         let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
         if self.keeps_log(&last)? {
@@ -175,7 +179,7 @@ impl Replica {
             }
             Snapshot::Withheld(_) => return Err(io::Error::other("the snapshot was withheld")),
         };
-        // a sync of the old log under way must not be taken for one of the new
+        // A running sync of the old log must not count as a sync of the new one.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();
         let (high_watermark, to_delete) = self.put_in_place(&mut held, &last, &meta.last_membership, received)?;
@@ -186,13 +190,13 @@ impl Replica {
         {
             tracing::warn!(dir = %to_delete.display(), %error, "an old log's files stay until the next start");
         }
-        // a marker may be among what it brought
+        // The snapshot may contain a transaction marker.
         self.commit(high_watermark, Visible { bytes: 0, ends_transaction: true });
         Ok(())
     }
 
-    /// Whether the log has a snapshot's last frame, and so all that the snapshot has: then it stays and is applied up to there. What
-    /// follows that frame may have been acknowledged, and openraft goes on behind it.
+    /// If the log contains the snapshot's last frame, applies the log up to that frame and returns true. The log must
+    /// be kept, because later frames may have been acknowledged and openraft continues after them.
     fn keeps_log(&self, last: &LogId) -> io::Result<bool> {
         let frames = {
             let held = self.read();
@@ -215,8 +219,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// The step that counts: journal, directories, and what this process knows. The high watermark, and the old directory. Where it
-    /// fails before the journal has it, the log stays; behind that the broker ends.
+    /// Commits the installation to the journal, the directories and the in-memory state. Returns the high watermark and
+    /// the old directory. A failure before the journal write keeps the old log, and a later one stops the broker.
     fn put_in_place(
         &self,
         held: &mut Held,
@@ -236,14 +240,14 @@ impl Replica {
             membership: words,
         };
         let shared = &self.shared;
-        // without a descriptor for the directory nothing is begun
+        // Fail early if no file descriptor is available for syncing the directory.
         sync_names(shared)?;
         let record = Record::Install { replica: self.id, installed: &installed };
         let written = shared.write_record(&record, None);
         if let Err(error @ JournalError::Full { .. }) = &written {
             return Err(io::Error::other(self.refused(&mut held.state, error)));
         }
-        // from here on the journal may name its directory
+        // From here on the journal may refer to the staging directory, so it must not be deleted.
         let Some(mut log) = received.log.take() else { return Err(io::Error::other("the snapshot is gone")) };
         let synced = written.map_err(io::Error::other);
         let synced = synced.and_then(|written| shared.journal.sync_blocking(written).map_err(io::Error::other));
@@ -260,7 +264,8 @@ impl Replica {
     }
 }
 
-/// Syncs the names of all logs' directories. Without a descriptor for that, their whole file system, which is open already.
+/// Syncs the data directory's entries. If no file descriptor is available, syncs the whole file system, which is
+/// already open.
 fn sync_names(shared: &Shared) -> io::Result<()> {
     match (shared.disk.sync_dir(&shared.dir), &shared.file_system) {
         (Err(error), Some(file_system)) if lacks_descriptors(&error) => file_system.sync(),
@@ -268,7 +273,7 @@ fn sync_names(shared: &Shared) -> io::Result<()> {
     }
 }
 
-/// Gives a directory the name of another, which gets a doomed one that is returned.
+/// Renames `from` to `place`. An existing directory at `place` is renamed for deletion, and its new path is returned.
 pub(in crate::raft) fn take_place(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
     let to_delete = rename_into_place(disk, from, place)?;
     if let Some(above) = place.parent() {

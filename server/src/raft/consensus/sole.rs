@@ -1,5 +1,6 @@
-//! A member that becomes the only voter of its group: what it writes while the group does not run here. Not here: which member, and
-//! why that is right (`remaining`, and for an operator `node::recover`), when it is synced.
+//! The writes that make a member the only voter while its Raft group is stopped.
+//!
+//! The callers, `remaining` and `node::recover`, decide whether that is safe and sync the writes.
 
 use std::{io, sync::Arc};
 
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, replica::Replica};
 
-/// Who votes, as the log says last; while that changes, each list needs a majority of its own.
+/// The voter sets of the latest membership. During a change there are two, and each needs its own majority.
 pub fn voters(replica: &Replica) -> Vec<Vec<NodeId>> {
     let held = replica.read();
     let members = held.member.as_ref().and_then(|member| member.newest_members());
@@ -24,7 +25,7 @@ pub fn voters(replica: &Replica) -> Vec<Vec<NodeId>> {
     configs.into_iter().map(|config| config.into_iter().collect()).collect()
 }
 
-/// Votes for itself in a new term; the receiver hears when that is durable.
+/// Writes the member's vote for itself in a new term. The receiver is notified when the vote is durable.
 pub fn vote_for_itself(replica: &Replica, epoch: i32) -> io::Result<Durable> {
     if let Some(member) = replica.write().member.as_mut().filter(|member| member.unconfirmed) {
         tracing::warn!(replica = replica.id.0, "the journal was torn, and who could confirm this log is gone");
@@ -33,7 +34,7 @@ pub fn vote_for_itself(replica: &Replica, epoch: i32) -> io::Result<Durable> {
     replica.write_vote(&Vote::new(term(epoch)?, node_of(replica)?))
 }
 
-/// Appends the frame that makes it the only voter, and a batch behind it.
+/// Appends the membership that makes this member the only voter, followed by an optional batch.
 pub fn append_sole(replica: &Arc<Replica>, epoch: i32, batch: Option<&[u8]>) -> io::Result<()> {
     let (index, end) = replica.look(|log| (log.next_index(), log.log_end_offset())).map_err(io::Error::other)?;
     let members = Payload::Membership(of_voters(&[node_of(replica)?]));
@@ -41,7 +42,7 @@ pub fn append_sole(replica: &Arc<Replica>, epoch: i32, batch: Option<&[u8]>) -> 
     if let Some(batch) = batch {
         let header = BatchHeader::parse(batch).map_err(io::Error::other)?;
         let mut bytes = batch.to_vec();
-        // outside of the checksum, as a leader sets them
+        // Set the base offset and epoch as a leader would. The checksum does not cover them.
         bytes[0..8].copy_from_slice(&end.to_be_bytes());
         bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
         let next_offset = end + i64::from(header.last_offset_delta) + 1;

@@ -1,5 +1,5 @@
-//! How many voters have an entry, beyond the majority that commits it: what `min.insync.replicas` above a majority asks for. Not
-//! here: the setting.
+//! Waits until more than a majority of voters have an entry, for topics whose `min.insync.replicas` exceeds the
+//! majority.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,37 +8,38 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::groups::{RaftGroup, RaftGroups};
 use crate::raft::{replica::Replica, role::Role};
 
-/// Who falls behind for good is noticed by the clock alone.
+/// The polling interval. No event signals that a follower has dropped out of sync.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Why an entry is not known to be where it shall be. It is committed all the same.
+/// Why an entry is not known to be on enough replicas. The entry is committed regardless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SpreadError {
-    /// Another member leads by now.
+    /// This member is no longer the leader.
     #[error("the leadership was lost")]
     NotLeader,
-    /// Fewer than needed are in sync.
+    /// Too few replicas are in sync.
     #[error("{in_sync} replicas in sync, {needed} needed")]
     TooFew {
-        /// In sync.
+        /// The number of in-sync replicas.
         in_sync: usize,
-        /// Needed.
+        /// The required number.
         needed: usize,
     },
 }
 
 impl RaftGroups {
-    /// How many voters are in sync within `within_ms`, as far as it matters for `needed`; 0 where this member does not lead.
+    /// The number of voters that were caught up within `within_ms`, or 0 if this member is not the leader. A cached
+    /// count is used if it is recent enough to compare with `needed`.
     pub fn in_sync_count(&self, replica: &Replica, within_ms: u64, needed: usize) -> usize {
         let (Some(group), Role::Leader { epoch }) = (replica.group.load_full(), replica.role()) else { return 0 };
         let known = group.in_sync.for_need((epoch, group.now_ms()), needed);
         known.unwrap_or_else(|| self.in_sync(replica, within_ms).map_or(0, |in_sync| in_sync.len()))
     }
 
-    /// Waits until so many voters have the entry at this index.
+    /// Waits until the required number of voters have the entry at this index.
     ///
     /// # Errors
-    /// They will not, as things are.
+    /// Fails if the leadership is lost or too few voters are in sync.
     pub async fn spread(
         &self,
         replica: &Replica,
@@ -55,13 +56,13 @@ impl RaftGroups {
             if in_sync < needed {
                 return Err(SpreadError::TooFew { in_sync, needed });
             }
-            // a group that stops wakes nobody
+            // Use a timeout, because a Raft group that stops sends no notification.
             let _ = tokio::time::timeout(LOOK_EVERY, moved.changed()).await;
         }
     }
 }
 
-/// How many voters have the entry, as the leader knows.
+/// The number of voters that the leader knows to have the entry.
 fn holders(group: &Arc<RaftGroup>, index: u64) -> Option<usize> {
     let members = group.raft.server_metrics().borrow_watched().membership_config.clone();
     let metrics = group.raft.data_metrics();

@@ -1,31 +1,30 @@
-//! How the members of a group stand, in records and in time, as its leader knows. Not here: who asks (`status` has what changes of
-//! members need).
+//! The replication progress of each member in offsets and time, as seen by the leader. `status` reports Raft indexes.
 
 use std::sync::PoisonError;
 
 use super::groups::{RaftGroupError, RaftGroups};
 use crate::raft::{node_id::NodeId, replica::Replica};
 
-/// One member.
+/// The progress of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
-    /// Which.
+    /// The member's id.
     pub node: NodeId,
-    /// Whether it is a voter that has what the leader had lately.
+    /// Whether the member is a voter and was recently caught up.
     pub in_sync: bool,
-    /// Offset behind the last record that it is known to have; `None`: not known.
+    /// The member's log end offset, if known.
     pub log_end_offset: Option<i64>,
-    /// Milliseconds since it last had all that was committed; `None`: never.
+    /// Milliseconds since the member last had all committed entries, or `None` if it never had.
     pub caught_up_ms: Option<u64>,
-    /// Milliseconds since it last answered; `None`: never.
+    /// Milliseconds since the member last responded, or `None` if it never did.
     pub contact_ms: Option<u64>,
 }
 
 impl RaftGroups {
-    /// How the members stand, this leader among them.
+    /// The progress of all members, including the leader.
     ///
     /// # Errors
-    /// This member does not lead.
+    /// Fails if this member is not the leader.
     pub fn standings(&self, replica: &Replica, within_ms: u64) -> Result<Vec<Standing>, RaftGroupError> {
         let (status, in_sync) = self.status_and_in_sync(replica, within_ms)?;
         let group = replica.group.load_full().ok_or(RaftGroupError::NotRunning)?;

@@ -1,4 +1,4 @@
-//! How a group is, and changing it: members, leader, a replica that stops being alone. Not here: who decides that it should.
+//! Reports the status of a Raft group, and changes its members or its leader. The controller decides on the changes.
 
 use std::{
     collections::BTreeSet,
@@ -14,36 +14,37 @@ use super::{
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role};
 
-/// A change of members or leader is given up after so long; it may still happen.
+/// The timeout for a membership change or a leadership transfer. The change may still complete afterwards.
 pub(super) const CHANGE_WITHIN: Duration = Duration::from_secs(30);
-/// A voter that lacks committed entries for so long does not get the leadership.
+/// How long a leadership transfer waits for the target to catch up.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
-/// Another member, as the leader knows it.
+/// The leader's view of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerStatus {
-    /// Which.
+    /// The member's id.
     pub node: NodeId,
-    /// Raft index up to which it has the leader's log; `None`: nothing is known yet.
+    /// The last Raft index known to match the leader's log, if any.
     pub matched_index: Option<u64>,
-    /// Milliseconds since it last answered; `None`: never.
+    /// Milliseconds since the member last responded, or `None` if it never did.
     pub last_contact_ms: Option<u64>,
 }
 
-/// How a group is, as this member knows it.
+/// The local member's view of its Raft group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftGroupStatus {
-    /// What this member is.
+    /// The role of the local member.
     pub role: Role,
-    /// What it is called.
+    /// The id of the local member.
     pub node: NodeId,
     /// The Raft term.
     pub term: u64,
-    /// Those whose votes count.
+    /// The voting members.
     pub voters: Vec<NodeId>,
-    /// Those that only follow.
+    /// The members that replicate without voting.
     pub learners: Vec<NodeId>,
-    /// Whether the members are about to be others, or were not committed yet: a log that lacks their entry knows those before.
+    /// Whether a membership change is in progress or uncommitted. Members that lack its entry still use the previous
+    /// membership.
     pub is_changing: bool,
     /// The other members, if this one leads.
     pub followers: Vec<FollowerStatus>,
@@ -51,14 +52,14 @@ pub struct RaftGroupStatus {
     pub commit_index: Option<u64>,
     /// Raft index of the last entry here.
     pub last_index: Option<u64>,
-    /// Offset behind the last record here.
+    /// The local log end offset.
     pub log_end_offset: i64,
-    /// Why the group does not go on, if so.
+    /// The error that stopped the Raft group, if any.
     pub failure: Option<String>,
 }
 
 impl RaftGroupStatus {
-    /// Whether these are its members, all of which vote, and no change of them is under way.
+    /// Whether exactly these members are the voters, with no learners and no change in progress.
     pub fn consists_of(&self, members: &[NodeId]) -> bool {
         !self.is_changing
             && self.learners.is_empty()
@@ -68,10 +69,10 @@ impl RaftGroupStatus {
 }
 
 impl RaftGroups {
-    /// How the group of a replica is.
+    /// The status of a replica's Raft group.
     ///
     /// # Errors
-    /// It does not run here.
+    /// Fails if the group is not running here.
     pub fn status(&self, replica: &Replica) -> Result<RaftGroupStatus, RaftGroupError> {
         let group = running(replica)?;
         let metrics = metrics(&group.raft);
@@ -101,10 +102,10 @@ impl RaftGroups {
         })
     }
 
-    /// Asks for an election now. It is not waited for.
+    /// Triggers an election without waiting for its result.
     ///
     /// # Errors
-    /// The group does not run here.
+    /// Fails if the Raft group is not running here.
     pub async fn elect(&self, replica: &Replica) -> Result<(), RaftGroupError> {
         let group = running(replica)?;
         if !group.trust.is_whole() {
@@ -113,10 +114,10 @@ impl RaftGroups {
         group.raft.trigger().elect(false).await.map_err(|error| RaftGroupError::Refused(error.to_string()))
     }
 
-    /// Gives the leadership to another voter, once that one has the whole log, and waits until it leads.
+    /// Transfers the leadership to another voter once that has caught up, and waits until it leads.
     ///
     /// # Errors
-    /// This member does not lead, the other is no voter or lags, or it did not happen in time.
+    /// Fails if this member is not the leader, the target is not a voter or lags, or the transfer times out.
     pub async fn transfer(&self, replica: &Replica, to: NodeId) -> Result<(), RaftGroupError> {
         let group = leading(replica)?;
         let known = metrics(&group.raft);
@@ -136,20 +137,20 @@ impl RaftGroups {
         Ok(())
     }
 
-    /// Changes who votes: new members learn first and are waited for, then the voters change at once, and who is not one of
-    /// them any more leaves.
+    /// Replaces the set of voters. New members first catch up as learners. Then the voters change in one step, and all
+    /// other members are removed.
     ///
     /// # Errors
-    /// This member does not lead, another change is under way, or it did not happen in time.
+    /// Fails if this member is not the leader, another change is in progress, or the change times out.
     pub async fn change(&self, replica: &Replica, voters: &[NodeId]) -> Result<(), RaftGroupError> {
         let changed = tokio::time::timeout(CHANGE_WITHIN, self.change_in_time(replica, voters));
         changed.await.map_err(|_| RaftGroupError::Timeout("change of members"))?
     }
 
-    /// Lets a member follow that has no vote.
+    /// Adds a learner.
     ///
     /// # Errors
-    /// This member does not lead, or another change is under way.
+    /// Fails if this member is not the leader or another change is in progress.
     pub async fn learn(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         let group = leading(replica)?;
         let added = tokio::time::timeout(CHANGE_WITHIN, group.raft.add_learner(node, EmptyNode {}, false)).await;
@@ -166,7 +167,8 @@ impl RaftGroups {
             let added = group.raft.add_learner(*node, EmptyNode {}, true).await;
             added.map_err(|error| refused(error.into_api_error()))?;
         }
-        // openraft takes one for filled that it has not reached yet: if the log is short. Its vote would be needed at once
+        // With a short log, openraft considers a learner caught up before it has even reached it. Wait for real
+        // progress, because the new voter is needed for the quorum at once.
         let end = metrics(&group.raft).last_log_index;
         let filled = |metrics: &RaftMetrics<RaftTypes>| {
             let mut added = voters.iter().filter(|node| !known.contains(node));
@@ -182,18 +184,18 @@ impl RaftGroups {
         told_of(&group, changed).await
     }
 
-    /// The voters that hold what this leader's log held `within_ms` ago, as far as is known; itself among them.
+    /// The voters, including the leader, that are known to have been caught up within `within_ms`.
     ///
     /// # Errors
-    /// This member does not lead.
+    /// Fails if this member is not the leader.
     pub fn in_sync(&self, replica: &Replica, within_ms: u64) -> Result<Vec<NodeId>, RaftGroupError> {
         self.status_and_in_sync(replica, within_ms).map(|(_, in_sync)| in_sync)
     }
 
-    /// How a group is that is led here, and who of its voters is [`Self::in_sync`].
+    /// Returns both the status and the result of [`Self::in_sync`].
     ///
     /// # Errors
-    /// This member does not lead.
+    /// Fails if this member is not the leader.
     pub fn status_and_in_sync(
         &self,
         replica: &Replica,
@@ -219,7 +221,7 @@ impl RaftGroups {
     }
 }
 
-/// Waits until whoever asks next is told of a change of members that is committed.
+/// Waits until openraft's metrics show a committed membership change, so that the next status query sees it.
 pub(super) async fn told_of(group: &RaftGroup, changed: LogId) -> Result<(), RaftGroupError> {
     let told = |metrics: &RaftMetrics<RaftTypes>| *metrics.committed_membership_config.log_id() >= Some(changed);
     let wait = group.raft.wait(Some(CHANGE_WITHIN));

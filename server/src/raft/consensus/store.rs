@@ -1,4 +1,5 @@
-//! The log of a group as openraft sees it: appends, votes, truncations, purges, reads. Not here: what they write (`write`).
+//! openraft's log storage interface: appends, votes, truncations, purges and reads. `append` and `write` do the
+//! writing.
 
 use std::{
     fmt::Debug,
@@ -26,11 +27,11 @@ use crate::{
     raft::replica::Replica,
 };
 
-/// Bytes of frames that one append request carries, at most; one frame goes even if it is larger. Several requests are under way
-/// at once, so a fast line is as full as with longer ones, and on a slow one others need not wait for long.
+/// The size limit of one append request. A single larger frame is still sent. Pipelining keeps a fast link full at this
+/// size, and on a slow link other requests are not delayed for long.
 pub(super) const REQUEST_BYTES_MAX: usize = 256 << 10;
 
-/// Until it is tried again to fill a member from a log that cannot be read, or is damaged.
+/// The pause before retrying replication from an unreadable or damaged log.
 pub(super) const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 
 /// The log store of one member.
@@ -49,7 +50,7 @@ impl LogStore {
         Ok(log.frames(start.max(purged), end, what))
     }
 
-    /// What the leader's log took last, as far as it is in memory.
+    /// The requested entries that are still in the leader's cache.
     fn kept(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let held = self.0.read();
         held.state.log().map_err(io::Error::other)?;
@@ -67,7 +68,7 @@ impl LogStore {
     }
 }
 
-/// A range of indexes as first and first behind.
+/// Converts a range of indexes into an inclusive start and an exclusive end.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     let start = match range.start_bound() {
@@ -84,7 +85,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<RaftTypes> for LogStore {
-    /// Of batches only the headers: openraft looks for log ids and memberships here. What is sent to other members is read by
+    /// Reads only the headers of batches, because openraft uses this to find log ids and memberships. Replication uses
     /// [`Self::limited_get_log_entries`].
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -107,7 +108,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         if let Some(reason) = self.0.keeps_back(&read) {
             self.0.say_unfit(&reason);
             tokio::time::sleep(UNREADABLE_PAUSE).await;
-            // openraft sends a heartbeat instead and asks again; an error would end the group
+            // On an empty result openraft sends a heartbeat and retries. An error would stop the Raft group.
             return Ok(Vec::new());
         }
         self.entries(read)
@@ -124,7 +125,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         last_of_each_leader((*range.start(), *range.end()), epochs, epoch_at)
     }
 
-    /// What is about to be applied: known without a look into the log.
+    /// Streams the entries to apply, which are known without reading the log.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -160,7 +161,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        // the vote must not overtake entries that bypass the journal
+        // The vote must not become durable before earlier entries that bypass the journal.
         let flushed = self.0.flush_unjournaled().await;
         let durable = flushed.and_then(|()| self.0.write_vote(vote)).inspect_err(|error| self.0.group_ends(error))?;
         durable.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
@@ -187,7 +188,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 }
 
-/// The entry of a frame that a member knows.
+/// Converts an in-memory frame into an entry.
 fn known((log_id, frame): (LogId, Frame)) -> Entry {
     Entry::new(log_id, Payload::Frame(frame))
 }

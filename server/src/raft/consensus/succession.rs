@@ -1,6 +1,7 @@
-//! Groups whose leader's broker is gone: they elect another as soon as nobody has to keep to the old one any more, one member
-//! after the other, instead of waiting for election timeouts that may coincide. What is begun is a pre-vote: if the leader is
-//! there after all, nothing happens. Not here: who notices that a broker is gone.
+//! Fast failover for Raft groups whose leader's broker is down.
+//!
+//! The members campaign one after another as soon as the old leader's lease has expired, which avoids waiting for
+//! election timeouts that may collide. They start with a pre-vote, so nothing changes if the leader is still alive.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,28 +13,28 @@ use super::{
 };
 use crate::raft::{replica::Replica, role::Role, storage::directory::ReplicaKey};
 
-/// How long after one member of a group the next one tries: longer than most elections.
+/// The delay between the attempts of two members. It is longer than most elections.
 const TURN: Duration = Duration::from_millis(150);
-/// Groups begin within so long of each other: many at once would stand in each other's way.
+/// The elections of different Raft groups are spread over this time, so that they do not slow each other down.
 const SPREAD_MS: u64 = 50;
-/// Until all members may try again.
+/// The pause before all members try again.
 const ROUND: Duration = Duration::from_millis(400);
-/// After these, election timeouts decide.
+/// After this many rounds, the normal election timeouts apply.
 const ROUNDS: u32 = 5;
 
 /// A member of a group that lost its leader.
 struct Heir {
     group: Arc<RaftGroup>,
     replica: Arc<Replica>,
-    /// How long it lets others go first.
+    /// How long this member waits for its turn.
     wait: Duration,
-    /// In which it lost it.
+    /// The epoch of the lost leader.
     epoch: i32,
 }
 
 impl RaftGroups {
-    /// The connections of a broker broke: finds new leaders for the groups that it led. Resolves when they have one, as far as this
-    /// broker can see to it.
+    /// Elects new leaders for the Raft groups led by a broker whose connections have broken. Resolves when they have
+    /// leaders or this broker has used up its attempts.
     pub async fn succeed(&self, broker: i32) {
         let mut heirs: Vec<Heir> = self.heirs(broker);
         heirs.sort_unstable_by_key(|heir| heir.wait);
@@ -70,7 +71,8 @@ fn is_leaderless(role: Role, gone: i32) -> bool {
     follows(role, gone) || matches!(role, Role::Follower { leader: None, .. })
 }
 
-/// When it is a member's turn; `None`: it has no vote. Another member begins in each partition, so that not one gets them all.
+/// The delay before this member's turn, or `None` if it is not a voter. The order varies by partition, so that one
+/// broker does not win all elections.
 fn wait(key: &ReplicaKey, group: &RaftGroup, gone: i32) -> Option<Duration> {
     let known = metrics(&group.raft);
     let mut others: Vec<_> = known.membership_config.voter_ids().filter(|voter| voter.broker() != gone).collect();

@@ -1,4 +1,4 @@
-//! Groups against openraft's own suite, and members in one process over a carrier that can drop, hold and cut.
+//! Tests with openraft's storage suite, and with in-process members on a network that can drop and delay messages.
 
 use std::{path::Path, sync::Arc};
 

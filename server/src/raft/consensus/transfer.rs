@@ -1,6 +1,9 @@
-//! A snapshot on its way: announced, sent in pieces one after the other and not too fast, put together beside the old log, checked
-//! and synced on a thread of its own, and only then given to openraft. That takes as long as the log is large, so the sender asks
-//! again and again whether it is done. Not here: putting it in the old one's place (`snapshot`), whose turn it is (`copies`).
+//! Transfers a snapshot between brokers.
+//!
+//! The leader announces the snapshot and sends it in rate-limited chunks. The receiver assembles it next to the old
+//! log, verifies and syncs it on a separate thread, and then passes it to openraft. That takes time proportional to the
+//! size of the log, so the leader polls for the result. `snapshot` installs it, and `copies` limits concurrent
+//! transfers.
 
 use std::{
     future::Future,
@@ -40,23 +43,23 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// Bytes of one piece.
+/// The size of one chunk.
 const PIECE: u64 = 1 << 20;
-/// A piece that is not answered for so long has stalled.
+/// The timeout for one chunk.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
-/// The other side reads, checks and syncs everything before it is done: so long, and a second more for each [`END_PACE`] bytes.
+/// The time allowed for the receiver to verify and sync the snapshot, plus one second per [`END_PACE`] bytes.
 const END_WITHIN: Duration = Duration::from_secs(600);
 const END_PACE: u64 = 16 << 20;
-/// Whoever asks whether it is done is answered after so long: no call may look like one that hangs.
+/// A poll for the result is answered within this time, so that the call does not appear to hang.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Files that one snapshot may have.
+/// The maximum number of files in a snapshot.
 pub(super) const FILES_MAX: usize = 65_535;
 
 type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 type Sent<T> = Result<T, StreamingError<RaftTypes>>;
 
 impl Peer {
-    /// Sends a snapshot, until it is installed there or `cancel` says that it is of no use any more.
+    /// Sends a snapshot and waits until it is installed or `cancel` resolves.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
@@ -113,7 +116,7 @@ impl Peer {
                 Ok(None) => {}
                 Err(error) => {
                     if matches!(error, StreamingError::Network(_)) {
-                        // it may have found damage, which must not be sent again
+                        // The receiver may have found corruption, which must not be sent again.
                         let _ = of.search_for_rot().await;
                     }
                     return Err(error);
@@ -124,7 +127,7 @@ impl Peer {
     }
 }
 
-/// Until it is worth another try.
+/// Waits until a retry is worthwhile, and returns the error for a snapshot that cannot be sent.
 async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
     let reason = match why {
         Withheld::Lacking(reason) => {
@@ -143,26 +146,26 @@ async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
 /// A snapshot that comes from another broker.
 #[derive(Debug)]
 pub enum Incoming {
-    /// In pieces.
+    /// Chunks are still arriving.
     Pieces(Receiving),
-    /// All of it is there, and takes the log's place.
+    /// The snapshot is complete and is being installed.
     Whole(Installing),
 }
 
-/// How a snapshot that is there becomes the log: it goes on whether or not somebody asks.
+/// An installation in progress. It continues whether or not the sender polls.
 #[derive(Debug)]
 pub struct Installing {
-    /// The broker that sent it.
+    /// The sending broker.
     from: i32,
     last: Option<LogId>,
-    /// The vote known when it was done.
+    /// The member's vote at the end of the installation.
     done: watch::Receiver<Option<Result<Vote, ServeError>>>,
 }
 
 /// A snapshot that is being received.
 #[derive(Debug)]
 pub struct Receiving {
-    /// The broker that sends it.
+    /// The sending broker.
     from: i32,
     meta: SnapshotMeta,
     log_start_offset: i64,
@@ -181,7 +184,7 @@ struct ReceivingFile {
 impl Drop for Receiving {
     fn drop(&mut self) {
         if !self.finished {
-            // what stays is cleared away at the next start
+            // The next startup removes anything that is left.
             let _ = self.site.disk.remove_dir_all(&self.site.dir);
         }
     }
@@ -220,7 +223,7 @@ impl Receiving {
         Ok(())
     }
 
-    /// Checks and syncs what was received. Slow.
+    /// Verifies and syncs the received files, which is slow.
     fn finish(mut self) -> io::Result<(SnapshotMeta, ReceivedLog)> {
         if self.files.iter().any(|file| file.received != file.len) {
             return Err(io::Error::other("pieces of it are missing"));
@@ -233,7 +236,7 @@ impl Receiving {
 }
 
 impl RaftGroup {
-    /// A leader announces a snapshot. A newer one takes the place of one that is under way.
+    /// Handles a leader's announcement of a snapshot. It replaces any transfer in progress.
     pub(super) fn begin_receiving(
         &self,
         replica: &Replica,
@@ -245,7 +248,7 @@ impl RaftGroup {
             return Ok(BeginAnswer::HigherVote(known));
         }
         let mut incoming = self.incoming();
-        // first the old one's files go
+        // Delete the files of the previous transfer first.
         drop(incoming.take());
         *incoming = Some(Incoming::Pieces(Receiving::begin(replica, from, begin)?));
         Ok(BeginAnswer::GoOn)
@@ -267,7 +270,8 @@ impl RaftGroup {
         taken
     }
 
-    /// All pieces came: has the snapshot checked, synced and installed. The vote known once it is; `None`: not yet.
+    /// Starts or polls the installation after the last chunk. Returns the member's vote once it is done, and `None`
+    /// before.
     pub(super) fn end_receiving(
         &self,
         replica: &Replica,
@@ -280,7 +284,7 @@ impl RaftGroup {
         }
         let mut incoming = self.incoming();
         let from = vote.leader_id.voted_for.broker();
-        // a leader of before may ask still, while another sends
+        // A former leader may still be polling while the new one sends.
         let mut done = match incoming.take_if(|known| known.sender_and_end() == (from, last)) {
             Some(Incoming::Pieces(receiving)) => self.install(receiving, vote)?,
             Some(Incoming::Whole(Installing { done, .. })) => done,
@@ -296,7 +300,7 @@ impl RaftGroup {
         })
     }
 
-    /// Begins to put a snapshot in the log's place; what becomes of it.
+    /// Starts installing a snapshot and returns a receiver for the result.
     fn install(
         &self,
         receiving: Receiving,
@@ -304,7 +308,7 @@ impl RaftGroup {
     ) -> Result<watch::Receiver<Option<Result<Vote, ServeError>>>, ServeError> {
         let (sender, finished) = oneshot::channel();
         thread::spawn("snapshot", move || {
-            // the group may have stopped; then its files go
+            // If the Raft group has stopped, dropping the result deletes the files.
             drop(sender.send(receiving.finish()));
         })
         .map_err(failed)?;
@@ -320,7 +324,7 @@ impl RaftGroup {
 }
 
 impl Incoming {
-    /// The broker that it comes from, and its last frame.
+    /// The sending broker and the snapshot's last log id.
     fn sender_and_end(&self) -> (i32, Option<LogId>) {
         match self {
             Self::Pieces(receiving) => (receiving.from, receiving.meta.last_log_id),
@@ -338,7 +342,7 @@ fn failed(error: impl ToString) -> ServeError {
     ServeError::Stopped(error.to_string())
 }
 
-/// What openraft is told of a carrier's failure.
+/// Converts a carrier error for openraft.
 pub(super) fn streaming(error: &CarrierError) -> StreamingError<RaftTypes> {
     match error {
         CarrierError::Unreachable(what) => openraft::errors::Unreachable::from_string(what).into(),

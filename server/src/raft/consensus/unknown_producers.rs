@@ -1,21 +1,23 @@
-//! Batches of producers that a leader's log does not know and that do not begin at sequence 0. Kafka takes them: the producer may have
-//! been silent for too long. But its first batch may also be on its way back from the broker that led before, and librdkafka takes the
-//! acknowledgement of a later one for all that came before. So each is sent back once: by then the first has come. Not here: what a
-//! log knows of its producers.
+//! Rejects, once, a batch from an unknown producer that does not start at sequence 0.
+//!
+//! Kafka accepts such a batch, because the producer's state may have expired. However, the previous leader may just
+//! have rejected the producer's first batch, and librdkafka treats an acknowledgement as covering all earlier batches.
+//! One rejection gives the first batch time to arrive.
 
 use std::collections::HashSet;
 
 use tidemark_record::BatchHeader;
 
-/// So many are remembered. With one more all are forgotten, and that one is taken: a crowd must not send itself back for ever.
+/// The maximum number of remembered batches. At the limit the set is cleared and the batch is accepted, so that many
+/// producers cannot evict each other forever.
 const REMEMBERED_MAX: usize = 1000;
 
-/// Producer id, epoch and first sequence of those that were sent back.
+/// The producer id, epoch and base sequence of each rejected batch.
 #[derive(Debug, Default)]
 pub struct UnknownProducers(HashSet<(i64, i16, i32)>);
 
 impl UnknownProducers {
-    /// Whether this one shall come again.
+    /// Whether to reject this batch so that the producer retries it.
     pub fn rejects_once(&mut self, header: &BatchHeader) -> bool {
         if self.0.remove(&(header.producer_id, header.producer_epoch, header.base_sequence)) {
             return false;

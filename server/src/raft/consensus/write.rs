@@ -1,6 +1,7 @@
-//! What a member of a group writes besides entries (`append`): votes, truncations, purges, each to the log and then to the journal,
-//! under the replica's lock. So the journal has them in the order in which they happened, and one sync covers all that came before.
-//! Not here: what openraft means by them.
+//! Writes a member's votes, truncations and purges. `append` writes its entries.
+//!
+//! All of these writes happen under the replica's lock, so the journal records them in order and one sync covers
+//! everything before it.
 
 use std::{
     io,
@@ -27,7 +28,7 @@ use crate::{
 };
 
 impl Replica {
-    /// Empties the log, which goes on at `next_index`.
+    /// Deletes all records and restarts the empty log at `next_index`.
     pub(super) fn reset(&self, held: &mut Held, next_index: u64, leader_epoch: i32) -> io::Result<()> {
         let log = held.state.log_mut().map_err(io::Error::other)?;
         let next_offset = log.log_end_offset();
@@ -42,8 +43,8 @@ impl Replica {
         written.map(drop).map_err(|error| io::Error::other(self.fail(&mut held.state, &error.to_string())))
     }
 
-    /// The log could not do something that leaves it as it was. Where only room or a descriptor lacked, that is tried again later. One
-    /// that is damaged is given up, and any other refusal of the disk ends the broker.
+    /// Handles an error that left the log unchanged. A shortage of disk space or file descriptors is retried later, a
+    /// damaged log is given up, and any other I/O error stops the broker.
     fn left_as_it_was(&self, held: &mut Held, error: &LogError) -> io::Error {
         match error {
             _ if error.is_lack() => {}
@@ -53,8 +54,8 @@ impl Replica {
         io::Error::other(error.to_string())
     }
 
-    /// The log could not do something, and is neither what it was nor what it should be. Where only room or a descriptor lacked, a new
-    /// member takes its place; else the broker ends, and the next start has the log from the journal.
+    /// Handles an error that left the log partially changed. After a shortage of disk space or file descriptors, the
+    /// member is replaced. Any other error stops the broker, and recovery restores the log from the journal.
     fn came_halfway(&self, held: &mut Held, error: &LogError) -> io::Error {
         if error.is_lack() {
             self.give_up(held, &error.to_string());
@@ -65,8 +66,9 @@ impl Replica {
         io::Error::other(error.to_string())
     }
 
-    /// Writes a vote; the receiver hears when it is durable, and all that was appended before it, if whoever calls this has
-    /// flushed what bypasses the journal ([`Self::flush_unjournaled`]). A leadership that ends with it has ended when this returns.
+    /// Writes a vote. The receiver is notified when the vote and all earlier entries are durable, provided that the
+    /// caller has run [`Self::flush_unjournaled`]. If the vote ends this member's leadership, it has stepped down when
+    /// this returns.
     pub(super) fn write_vote(&self, vote: &Vote) -> io::Result<oneshot::Receiver<Result<(), JournalFailed>>> {
         if i32::try_from(vote.leader_id.term).is_err() {
             return Err(io::Error::other("the Raft term is above what a leader epoch can be"));
@@ -84,7 +86,7 @@ impl Replica {
         let (term, node) = (vote.leader_id.term, vote.leader_id.voted_for.as_u64());
         let record = Record::Vote { replica: self.id, term, node, committed: vote.committed };
         let told: Completion = Box::new(move |result| {
-            // whoever waits may have gone with its group
+            // The receiver is gone if the Raft group has stopped.
             let _ = sender.send(result);
         });
         if let Err(error) = self.shared.write_record(&record, Some(told)) {
@@ -102,7 +104,7 @@ impl Replica {
         Ok(receiver)
     }
 
-    /// The role that a durable vote gives.
+    /// Sets the role that follows from a durable vote.
     pub(super) fn take_role_of(&self, vote: &Vote) {
         let node = self.read().member.as_ref().map(|member| member.node);
         if vote.committed && node == Some(vote.leader_id.voted_for) {
@@ -110,7 +112,7 @@ impl Replica {
         }
     }
 
-    /// At a start: whoever led when this member stopped may lead still, and sends no new vote then.
+    /// Follows the last known leader at startup. If it is still the leader, it will not send a new vote.
     pub(super) fn follow_known_leader(&self) {
         let known = self.read().member.as_ref().and_then(|member| member.vote.map(|vote| (vote, member.node)));
         if let Some((vote, _)) = known.filter(|(vote, own)| vote.leader_id.voted_for != *own) {
@@ -123,9 +125,10 @@ impl Replica {
         self.set_role(Role::Follower { leader: vote.committed.then_some(vote.leader_id.voted_for), epoch });
     }
 
-    /// Takes back the frames from `next_index` on.
+    /// Truncates the frames from `next_index` on.
     pub(super) async fn truncate_frames(self: &Arc<Self>, next_index: u64) -> io::Result<()> {
-        // it comes first: once the files have less than the last checkpoint says, a start must know why
+        // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
+        // reason.
         loop {
             let Some(told) = self.tell_truncation(next_index)? else { return Ok(()) };
             self.journal_synced().await?;
@@ -136,7 +139,7 @@ impl Replica {
         self.flush_unjournaled().await
     }
 
-    /// Has the journal say that frames are taken back; the position behind that. `None`: there are none.
+    /// Writes a truncation record and returns the journal position after it, or `None` if there is nothing to truncate.
     fn tell_truncation(&self, next_index: u64) -> io::Result<Option<Lsn>> {
         let mut held = self.write();
         let log = held.state.log().map_err(io::Error::other)?;
@@ -156,8 +159,8 @@ impl Replica {
         told.map(Some).map_err(|error| io::Error::other(self.refused(&mut held.state, &error)))
     }
 
-    /// Takes back frames of which the journal says so below `told`. False: a checkpoint may have taken the log as it was behind that
-    /// place, and a start would not look at it.
+    /// Carries out a truncation that was journaled before position `told`. Returns false if a checkpoint may have
+    /// captured the untruncated log after that position, because recovery would then skip the record.
     fn truncate_told(&self, next_index: u64, told: Lsn) -> io::Result<bool> {
         let mut held = self.write();
         if self.captured.load(Ordering::Acquire) >= told.0 {
@@ -172,8 +175,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// Frames up to `upto` are not openraft's any more; files that lie wholly below the log start go, once that start survives a
-    /// crash. Those that cannot go now do so at the next purge.
+    /// Marks the frames up to `upto` as purged. Segments entirely below the log start offset are deleted once that
+    /// offset is durable. A failed deletion is retried at the next purge.
     pub(super) async fn purge_frames(&self, upto: &LogId) -> io::Result<()> {
         if self.read().member.as_ref().is_some_and(|member| member.purged >= Some(*upto)) {
             return Ok(());
@@ -195,8 +198,7 @@ impl Replica {
         }
     }
 
-    /// Files that lie wholly below the log start and hold nothing but frames that were given up before go, once that start
-    /// survives a crash.
+    /// Deletes the segments below the log start offset whose frames were purged earlier, once that offset is durable.
     pub(super) async fn drop_purged(&self) -> io::Result<()> {
         let Some(purged) = self.purged_in_files().map_err(io::Error::other)? else { return Ok(()) };
         self.journal_synced().await?;
@@ -205,7 +207,7 @@ impl Replica {
         deleted.map_err(|error| self.left_as_it_was(&mut held, &error))
     }
 
-    /// The last frame that was given up, if files are left that can go with it.
+    /// The last purged frame, if there are segments left to delete.
     fn purged_in_files(&self) -> Result<Option<LogId>, LogError> {
         let held = self.read();
         let (Ok(log), Some(member)) = (held.state.log(), held.member.as_deref()) else { return Ok(None) };
@@ -213,7 +215,8 @@ impl Replica {
         Ok(log.has_purged_segments(purged.index)?.then_some(purged))
     }
 
-    /// The journal did not take a record. Where it only had no room, nothing was written: the group stops, the broker goes on.
+    /// Handles a failed journal write. If the disk was only full, nothing was written, so the Raft group stops but the
+    /// broker keeps running.
     pub(super) fn refused(&self, state: &mut State, error: &JournalError) -> ReplicaError {
         match error {
             JournalError::Full { .. } => ReplicaError::Storage(error.to_string()),
@@ -221,7 +224,7 @@ impl Replica {
         }
     }
 
-    /// Takes committed frames: the high watermark moves, and with an order the log start. Whether that moved.
+    /// Applies committed frames and advances the high watermark. Returns whether a command moved the log start offset.
     pub(super) fn apply_frames(&self, frames: &[(LogId, Frame)]) -> io::Result<bool> {
         let mut held = self.write();
         let Held { state, member: Some(member) } = &mut *held else {
@@ -247,11 +250,11 @@ impl Replica {
             }
         }
         if let Some(offset) = log_start {
-            // others wait for a move that is still to come
+            // Callers that wait for a higher offset keep waiting.
             let told: Vec<_> = member.log_start_told.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
             let told: Completion = Box::new(move |result: Result<(), JournalFailed>| {
                 if result.is_ok() {
-                    // whoever waits may have gone: there is nobody to tell
+                    // The receivers may have been dropped.
                     for (_, told) in told {
                         let _ = told.send(());
                     }
@@ -266,18 +269,18 @@ impl Replica {
         for (id, frame) in frames {
             member.note_applied(*id, frame);
         }
-        // a log that is applied from an early frame on, as after a start, tells of times before this member came
+        // After a restart, old memberships from before this member joined are applied again.
         left &= member.newest_members().is_none_or(|members| !votes(members, member.node));
         drop(held);
         self.commit(high_watermark, visible);
         if left && let Role::Leader { epoch } = self.role() {
-            // openraft steps down soon, without a new vote
+            // openraft will step down soon, without writing a new vote.
             self.set_role(Role::Follower { leader: None, epoch });
         }
         Ok(log_start.is_some())
     }
 
-    /// The Raft index up to which openraft may forget: the last one in segments that lie below the log start.
+    /// The last Raft index in the segments below the log start offset. openraft may purge up to it.
     pub(super) fn purgeable(&self) -> io::Result<Option<u64>> {
         let mut held = self.write();
         let purged = held.member.as_ref().and_then(|member| member.purged).map(|purged| purged.index);

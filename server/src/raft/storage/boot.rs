@@ -1,5 +1,5 @@
-//! `boot.properties`: under which boot of the machine the broker ran, and whether it stopped cleanly. So a start knows whether
-//! what was only in the page cache may be lost. Not here: what follows from that (`recovery`).
+//! `boot.properties` records the machine's boot id and whether the broker stopped cleanly. `recovery` uses it to decide
+//! whether data in the page cache may have been lost.
 
 use std::path::Path;
 
@@ -11,21 +11,21 @@ use crate::{
 
 const FILE: &str = "boot.properties";
 const VERSION: u32 = 1;
-/// Far more than the file ever has.
+/// The read limit, far above the size of a valid file.
 const BYTES_MAX: u64 = 4096;
 
-/// How the process before this one ended.
+/// How the previous process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::raft) enum Ended {
-    /// All was synced.
+    /// The process synced everything before it stopped.
     Clean,
-    /// By kill -9 or worse, and the machine still runs: its page cache has all.
+    /// The process died, but the machine kept running, so the page cache is intact.
     Killed,
-    /// With the machine, perhaps: what was not synced may be lost.
+    /// The machine may have gone down, so unsynced data may be lost.
     Uncached,
 }
 
-/// How it ended. What cannot be read says nothing good.
+/// Reads how the previous process ended. An unreadable file counts as a power cut.
 pub(in crate::raft) fn last(disk: &SharedDisk, dir: &Path) -> Ended {
     let Some(text) = read(disk, dir) else { return Ended::Uncached };
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -44,18 +44,18 @@ fn read(disk: &SharedDisk, dir: &Path) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// From now on something may be in the page cache only. Durable when it returns.
+/// Durably records that the broker is running and may have unsynced data.
 pub(in crate::raft) fn begin(disk: &SharedDisk, dir: &Path) -> Result<(), StorageError> {
     write(disk, dir, false)
 }
 
-/// All is synced, and nothing more is written.
+/// Records a clean stop. Everything must be synced, and nothing may be written afterwards.
 pub(in crate::raft) fn end(disk: &SharedDisk, dir: &Path) -> Result<(), StorageError> {
     write(disk, dir, true)
 }
 
 fn write(disk: &SharedDisk, dir: &Path, clean: bool) -> Result<(), StorageError> {
-    // without an id every end but a clean one counts as a power cut
+    // Without a boot id, every unclean stop counts as a power cut.
     let boot_id = disk.boot_id().unwrap_or_default();
     let text = format!("version={VERSION}\nboot.id={boot_id}\nclean={clean}\n");
     whole_file::replace(disk, &dir.join(FILE), text.as_bytes())

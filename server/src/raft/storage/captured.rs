@@ -1,4 +1,5 @@
-//! What a checkpoint takes of one replica. Not here: when (`checkpoint`), and its bytes (`journal`).
+//! The state of one replica as captured for a checkpoint. `checkpoint` schedules checkpoints, and `journal` encodes
+//! them.
 
 use std::sync::MutexGuard;
 
@@ -8,7 +9,8 @@ use crate::{
     raft::consensus::RecoveredMember,
 };
 
-/// A log's files on their way to the disk. While it lives, nobody else takes some of them for synced.
+/// A log's files that are about to be synced. It holds a lock, so that no other caller assumes that they are synced
+/// already.
 pub(in crate::raft) struct Capturing<'a> {
     pub capture: Capture,
     pub lsn: Lsn,
@@ -23,12 +25,12 @@ impl Capturing<'_> {
         self.capture.sync_count()
     }
 
-    /// Makes them survive a power cut.
+    /// Syncs the captured files.
     pub fn sync(&self) -> Result<(), LogError> {
         self.capture.sync()
     }
 
-    /// What a checkpoint may say, once they do.
+    /// The state that a checkpoint may record once the files are synced.
     pub fn captured(&self) -> Captured {
         let Capture { end, log_start_offset, quarantined, .. } = &self.capture;
         let (end, log_start_offset, quarantined) = (*end, *log_start_offset, quarantined.clone());
@@ -37,32 +39,32 @@ impl Capturing<'_> {
     }
 }
 
-/// What a checkpoint may say of a replica.
+/// The state of a replica that a checkpoint may record.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Captured {
     pub end: LogEnd,
     pub log_start_offset: i64,
     pub quarantined: Vec<(i64, i64)>,
-    /// Its records below this are in the synced segments.
+    /// The replica's journal records below this position are in the synced segments.
     pub lsn: Lsn,
     pub unjournaled: bool,
-    /// Of a member of a group.
+    /// The Raft state, unless the replica is solo.
     pub member: Option<RecoveredMember>,
 }
 
 impl Captured {
-    /// First segment that a start needs which has this from a checkpoint, wherever the log starts by then.
+    /// The first segment that recovery from this checkpoint needs, even if the log start offset passes it.
     pub fn kept_from(&self) -> i64 {
         if self.unjournaled { self.end.segment_base_offset } else { i64::MAX }
     }
 
-    /// Of a replica whose log is not known yet.
+    /// The state of a replica whose log is not known yet.
     pub fn nothing(lsn: Lsn) -> Self {
         let (end, quarantined) = (LogEnd::default(), Vec::new());
         Self { end, log_start_offset: 0, quarantined, lsn, unjournaled: false, member: None }
     }
 
-    /// Of a log that the journal tells from `lsn` on.
+    /// The state of a log whose later changes are in the journal from `lsn` on.
     pub fn of(log: &Log, lsn: Lsn) -> Self {
         let (end, log_start_offset, quarantined) = (log.end(), log.log_start_offset(), log.quarantined().to_vec());
         Self { end, log_start_offset, quarantined, lsn, unjournaled: false, member: None }

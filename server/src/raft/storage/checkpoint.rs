@@ -1,7 +1,7 @@
-//! Checkpoints: syncs every log, writes down where each ends, and so frees the journal. One thread does it, and the syncs
-//! that `flush.ms` asks for.
+//! A checkpoint syncs every log and records where each one ends, which frees the older journal files.
 //!
-//! Not here: the checkpoint's bytes and which journal files it frees (`journal`).
+//! One thread writes checkpoints and also runs the syncs for `flush.ms`. `journal` encodes checkpoints and deletes its
+//! files.
 
 use std::{
     sync::{
@@ -23,18 +23,18 @@ use crate::{
     raft::{error::StorageError, replica::Replica},
 };
 
-/// Files and directories that a checkpoint syncs one by one; more go with their whole file system.
+/// The most files and directories that a checkpoint syncs individually. Above this, it syncs the whole file system.
 const SINGLE_SYNCS_MAX: usize = 16;
-/// How many times the bytes between two checkpoints the journal keeps for a log that could not be opened.
+/// For how many checkpoint intervals the journal keeps the records of a log that could not be opened.
 const KEPT_TIMES: u64 = 4;
 
-/// What the thread waits for.
+/// Schedules the work of the checkpoint thread.
 #[derive(Debug)]
 pub(in crate::raft) struct Keeper {
     checkpoint_bytes: u64,
-    /// Appended since the last checkpoint.
+    /// The bytes appended since the last checkpoint.
     written: AtomicU64,
-    /// Read by the scrub.
+    /// The bytes that the scrub has read.
     pub scrubbed: AtomicU64,
     work: Mutex<Work>,
     wake: Condvar,
@@ -68,12 +68,12 @@ impl Keeper {
         self.wake.notify_one();
     }
 
-    /// Asks for a checkpoint once an eighth of what lies between two was appended.
+    /// Schedules a checkpoint after an eighth of the usual interval.
     fn ask_soon(&self) {
         self.written.store(self.checkpoint_bytes - self.checkpoint_bytes / 8, Relaxed);
     }
 
-    /// Asks for a sync of one replica's log in a while.
+    /// Schedules a sync of one replica's log after `after_ms`.
     pub fn flush_later(&self, replica: &Arc<Replica>, after_ms: u64) {
         let due = Instant::now() + Duration::from_millis(after_ms);
         self.lock().flushes.push((due, Arc::downgrade(replica)));
@@ -90,7 +90,7 @@ impl Keeper {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for work, or until `scrub`; `None` once closed.
+    /// Waits until work is due, at the latest until `scrub`. Returns `None` once closed.
     fn next(&self, scrub: Instant) -> Option<Due> {
         let mut work = self.lock();
         loop {
@@ -119,7 +119,7 @@ enum Due {
     Scrub,
 }
 
-/// The thread `checkpoint`: asleep while nothing is due; with nothing to scrub it wakes once an hour.
+/// The body of the `checkpoint` thread. It sleeps while nothing is due, and wakes hourly if there is nothing to scrub.
 pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
     let mut scrubber = Scrubber::new(scrub_interval);
     while let Some(due) = storage.shared.keeper.next(scrubber.due()) {
@@ -136,7 +136,7 @@ pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
                 }
             }
             Due::Flush(replica) => {
-                // a failed one has told the broker itself
+                // A failed flush has already reported its error to the broker.
                 let _ = replica.upgrade().map(|replica| replica.flush());
             }
         }
@@ -144,13 +144,13 @@ pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
 }
 
 impl Storage {
-    /// Syncs every log and writes a checkpoint. Blocks; appends go on meanwhile.
+    /// Syncs every log and writes a checkpoint. This blocks the caller, but not appends.
     ///
     /// # Errors
-    /// The disk's: nothing may be retried and the broker ends, unless only room for the checkpoint or a descriptor was lacking.
+    /// An I/O error stops the broker, unless disk space or file descriptors merely ran out.
     pub fn checkpoint(&self) -> Result<(), StorageError> {
         let _one = self.checkpointing.lock().unwrap_or_else(PoisonError::into_inner);
-        // after a failed sync the kernel takes for clean what it has lost, and the next sync would say that all went well
+        // After a failed sync the kernel marks the lost pages as clean, so another sync would wrongly succeed.
         self.shared.check()?;
         self.write_checkpoint().inspect_err(|error| {
             if !error.is_put_off() {
@@ -164,7 +164,7 @@ impl Storage {
         shared.keeper.written.store(0, Relaxed);
         let (replay_from, unsynced_names, entries): (_, _, Vec<(ReplicaId, Entry)>) = {
             let mut list = self.list();
-            // every record before this place is about a replica in the list, whose log is captured after it
+            // Every record before this position belongs to a listed replica, whose log is captured afterwards.
             let replay_from = shared.journal.mark();
             let entries = list.by_id.iter().map(|(id, entry)| (*id, entry.clone())).collect();
             (replay_from, std::mem::take(&mut list.unsynced_names), entries)
@@ -181,7 +181,7 @@ impl Storage {
         let mut list = self.list();
         let mut written = Vec::with_capacity(entries.len());
         for ((id, entry), captured) in entries.into_iter().zip(captured) {
-            // deleted meanwhile: the journal says so behind the mark
+            // The replica was deleted meanwhile, and the journal records that after the mark.
             let Some(known) = list.by_id.get_mut(&id) else { continue };
             known.last = captured.clone();
             written.push((entry.replica, captured.kept_from()));
@@ -210,8 +210,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Where the next start begins to replay. The journal may be all that has the newest records of a log that could not be opened: it
-    /// keeps them for a start at which the log is there again, as long as there is room and they are not too far back.
+    /// Chooses where the next recovery starts to replay. The journal may hold the only copy of recent records of a log
+    /// that could not be opened. It keeps them for a later startup while there is disk space and they are not too old.
     fn keep_records(&self, mark: Lsn, entries: &[(ReplicaId, Entry)]) -> Lsn {
         let before = self.shared.journal.checkpointed();
         let lacks = |entry: &&Entry| entry.lacks_records && entry.last.lsn >= before && entry.replica.has_failed();
@@ -229,13 +229,13 @@ impl Storage {
         mark
     }
 
-    /// Makes every log survive a power cut, and says where each then ends. Many files at once go with their whole file
-    /// system: each sync of its own waits for the device (measured: 4,000 files 3.9 s, their file system 0.02 s).
+    /// Syncs every log and returns where each one ends. With many files it syncs the whole file system, because each
+    /// individual sync waits for the device (measured: 3.9 s for 4,000 files, 0.02 s for their file system).
     fn sync_logs(&self, entries: &[(ReplicaId, Entry)]) -> Result<Vec<Captured>, StorageError> {
         let mut capturing = Vec::with_capacity(entries.len());
         if let Err(error) = self.capture_and_sync(entries, &mut capturing) {
             if error.lacks_descriptors() {
-                // the next checkpoint must not take them for synced
+                // The next checkpoint must not assume that these files are synced.
                 for (capturing, (_, entry)) in capturing.iter().zip(entries) {
                     capturing.iter().for_each(|capturing| entry.replica.take_back(capturing));
                 }
@@ -260,7 +260,7 @@ impl Storage {
         match &self.shared.file_system {
             Some(file_system) if syncs > SINGLE_SYNCS_MAX => StorageError::at(&self.shared.dir, file_system.sync()),
             file_system => match (capturing.iter().flatten().try_for_each(Capturing::sync), file_system) {
-                // it is open already
+                // The file system handle is already open and needs no new descriptor.
                 (Err(error), Some(file_system)) if error.lacks_descriptors() => {
                     StorageError::at(&self.shared.dir, file_system.sync())
                 }

@@ -1,12 +1,11 @@
-//! Compacting one log of the directory: what must be true before its segments may be replaced, and the thread that does it. Not
-//! here: which log, and when (`partition::compaction`); the pass itself (`log`).
+//! Runs the compaction of one log on a separate thread, and ensures that its segments can be replaced safely.
 //!
-//! ```text
-//! plan         one look under the log's lock: segments below the settled mark
-//! checkpoint   two of them: neither the newest nor the one before it ends in what is replaced, so that no start replays into it
-//! give up      of a member: openraft forgets the frames, which lose their Raft indexes
-//! clean, swap  group by group: written, synced and renamed; the log's lock is held for the last renames alone
-//! ```
+//! 1. Plan: select the segments below the settled mark, under the log's lock.
+//! 2. Write two checkpoints, so that neither checkpoint that recovery could use ends in a segment to be replaced.
+//! 3. For a Raft member, make openraft purge the frames, because they lose their Raft indexes.
+//! 4. Write, sync and rename each group of segments. Only the final renames hold the log's lock.
+//!
+//! `partition::compaction` chooses the log, and `log::compact` does the cleaning.
 
 use std::{
     sync::{
@@ -36,32 +35,33 @@ use crate::{
 /// How a log is to be compacted.
 #[derive(Debug, Clone, Copy)]
 pub struct CompactionOrder {
-    /// By its topic.
+    /// The topic's compaction settings.
     pub config: CompactionConfig,
-    /// Frames from this Raft index on may still be sent to other members one by one; none: all that are applied may go.
+    /// Frames from this Raft index on may still be needed for replication. With `None`, all applied frames may be
+    /// compacted.
     pub needed_from: Option<u64>,
     /// Wall time, milliseconds since 1970.
     pub now_ms: i64,
     /// Memory for the map of keys.
     pub map_bytes: usize,
-    /// Bytes read and written in a second, at most.
+    /// The limit on bytes read and written per second.
     pub bytes_per_second: f64,
 }
 
-/// What compactions have done since the start.
+/// Compaction statistics since startup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CompactionTotals {
     /// Bytes of segments that were read.
     pub bytes_read: u64,
     /// Bytes of segments that were written.
     pub bytes_written: u64,
-    /// Time that passes took, the waits that keep them slow included.
+    /// The time spent compacting, including throttling.
     pub micros: u64,
-    /// Logs that were compacted, each time counted.
+    /// The number of completed compactions.
     pub logs: u64,
 }
 
-/// The thread that compacts, while there is one, and how it is stopped.
+/// The compaction thread, if one is running, and its stop signal.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Compacting {
     stopped: Mutex<bool>,
@@ -79,12 +79,12 @@ impl Compacting {
         *self.stopped.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.stop.notify_all();
         if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // a panic there has told whoever waits
+            // After a panic, the dropped sender has already notified the caller.
             let _ = thread.join();
         }
     }
 
-    /// Waits until `due`, or for the end. False: it is over.
+    /// Sleeps until `due`. Returns false if compaction was stopped.
     fn pause(&self, due: Instant) -> bool {
         let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -102,7 +102,7 @@ impl Compacting {
     }
 }
 
-/// Keeps a pass as slow as it must be.
+/// Throttles a compaction pass.
 struct Pacer<'a> {
     compacting: &'a Compacting,
     bytes_per_second: f64,
@@ -119,10 +119,10 @@ impl Pacer<'_> {
 }
 
 impl Replica {
-    /// How much of its log waits to be compacted.
+    /// How much of the log is waiting to be compacted.
     ///
     /// # Errors
-    /// There is no log, or a segment cannot be read.
+    /// Fails if there is no log or a segment cannot be read.
     pub fn compaction_state(
         &self,
         config: &CompactionConfig,
@@ -151,14 +151,13 @@ impl Replica {
         log.plan_compaction(&order.config, settled, order.now_ms)
     }
 
-    /// Puts a compacted segment in its place. False if it cannot be any more: the log is another one, or frames of it are needed
-    /// again.
+    /// Swaps in a compacted segment. Returns false if the log was replaced or Raft needs the frames again.
     fn take_cleaned(&self, cleaned: Cleaned) -> Result<bool, CompactionError> {
-        // nobody gives the directory to another log meanwhile
+        // The lock keeps another log from taking over the directory.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = match &self.read().state {
             State::Open(log) if cleaned.is_of(log) => log.dir().to_path_buf(),
-            // what was written lies where the log was
+            // The output is in the directory of the replaced log.
             _ => return Ok(false),
         };
         if let Err(error) = cleaned.stage() {
@@ -171,7 +170,7 @@ impl Replica {
         let State::Open(log) = state else { return Ok(false) };
         let swapped = match purged.is_none_or(|purged| cleaned.next_index() <= purged) {
             true => log.swap_in(cleaned),
-            // it became a member, or began anew, since its frames were given up
+            // The replica joined a Raft group or was reset after its frames were purged.
             false => Ok(Some(cleaned)),
         };
         let back = match swapped {
@@ -195,7 +194,7 @@ impl Replica {
         synced.map_err(|cause| self.names_failed(LogError::Io { path: dir.to_path_buf(), cause }))
     }
 
-    /// Nothing is retried after a failed sync or rename, unless only room or descriptors lacked.
+    /// Handles a failed sync or rename. It is fatal unless disk space or file descriptors merely ran out.
     fn names_failed(&self, error: LogError) -> CompactionError {
         if !error.is_lack() {
             self.fail(&mut self.write().state, &error.to_string());
@@ -205,11 +204,11 @@ impl Replica {
 }
 
 impl Storage {
-    /// Compacts a log on a thread of its own, if anything is due; the receiver hears when that has ended, and whether it did
-    /// anything. One at a time: nobody asks while another is under way.
+    /// Compacts a log on a separate thread if compaction is due. The receiver gets whether anything was done. The
+    /// caller must run only one compaction at a time.
     ///
     /// # Errors
-    /// There is no thread to be had.
+    /// Fails if the thread cannot be started.
     pub fn begin_compaction(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
@@ -228,10 +227,10 @@ impl Storage {
             };
             let done = storage.compact(&replica, &order, &give_up);
             drop((replica, storage));
-            // whoever asked may be gone
+            // The receiver may have been dropped.
             let _ = sender.send(done);
         };
-        // none begins once the end has been told
+        // Do not start a compaction after shutdown has begun.
         let stopped = self.compacting.stopped.lock().unwrap_or_else(PoisonError::into_inner);
         if *stopped {
             return Ok(receiver);
@@ -241,14 +240,14 @@ impl Storage {
         Ok(receiver)
     }
 
-    /// What compactions have done since the start.
+    /// Compaction statistics since startup.
     pub fn compaction_totals(&self) -> CompactionTotals {
         let Compacting { bytes_read, bytes_written, micros, logs, .. } = &self.compacting;
         let (bytes_read, bytes_written) = (bytes_read.load(Relaxed), bytes_written.load(Relaxed));
         CompactionTotals { bytes_read, bytes_written, micros: micros.load(Relaxed), logs: logs.load(Relaxed) }
     }
 
-    /// Compacts a log, if anything is due. Whether it did anything. Blocks.
+    /// Compacts a log on the calling thread if compaction is due. Returns whether anything was done.
     pub(in crate::raft) fn compact(
         &self,
         replica: &Replica,
@@ -259,7 +258,7 @@ impl Storage {
         let mut pacer =
             Pacer { compacting: &self.compacting, bytes_per_second: order.bytes_per_second, started, bytes: 0 };
         let mut any = false;
-        // more than one pass, if the map does not hold all keys
+        // Several passes are needed if the map cannot hold all keys.
         while let Some(plan) = replica.plan_compaction(order)? {
             replica.check_room(plan.room_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
             self.checkpoint_twice()?;
@@ -280,19 +279,19 @@ impl Storage {
         Ok(any)
     }
 
-    /// After this, neither of the two checkpoints that a start may use ends before what was planned before it.
+    /// Writes two checkpoints, so that both checkpoints that recovery could use lie after the planned segments.
     fn checkpoint_twice(&self) -> Result<(), CompactionError> {
         for _ in 0..2 {
             match self.checkpoint() {
                 Ok(()) => {}
-                // unless it is put off, the broker ends
+                // The broker stops unless the checkpoint was only postponed.
                 Err(_) => return Err(CompactionError::Abandoned),
             }
         }
         Ok(())
     }
 
-    /// One pass. True if it did all that was planned.
+    /// Runs one pass. Returns true if it completed the plan.
     fn pass(
         &self,
         replica: &Replica,
@@ -318,7 +317,7 @@ impl Storage {
         if swapped { Ok(pass.is_complete()) } else { Err(CompactionError::Abandoned) }
     }
 
-    /// What an error means: of a log that is another one by now, nothing; damage is set aside, as if the scrub had found it.
+    /// Handles a compaction error. It is ignored if the log has been replaced. Damage is quarantined, as in the scrub.
     fn judged(&self, replica: &Replica, plan: &CompactionPlan, error: CompactionError) -> CompactionError {
         let same = replica.look(|log| plan.is_of(log)).unwrap_or(false);
         match error {

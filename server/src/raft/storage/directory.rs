@@ -1,6 +1,6 @@
-//! The data directory of a broker: its lock, its journal, and every replica in it.
+//! The data directory of a broker: its lock, its journal and its replicas.
 //!
-//! Not here: which replicas there should be (the metadata says, `partition::Partitions` acts).
+//! `partition::Partitions` creates and deletes replicas according to the metadata.
 
 use std::{
     collections::BTreeMap,
@@ -40,32 +40,32 @@ use crate::{
     },
 };
 
-/// Half a week: every byte is read within a week, though a start begins a pass anew.
+/// Half a week, so that every byte is read within a week even if a restart interrupts a pass.
 const SCRUB_INTERVAL: Duration = Duration::from_millis(302_400_000);
 
-/// What the data directory is told at start.
+/// The settings of the data directory.
 #[derive(Debug, Clone)]
 pub struct StorageConfig {
     /// The directory.
     pub dir: PathBuf,
-    /// This broker.
+    /// The id of this broker.
     pub node_id: i32,
-    /// A new directory is of a lone broker, which is a cluster by itself; else it waits for [`Storage::join_cluster`].
+    /// Whether a new directory forms a single-broker cluster. Otherwise it waits for [`Storage::join_cluster`].
     pub lone: bool,
-    /// Bytes of the disk that produce must leave free.
+    /// The disk space that produce requests must leave free.
     pub reserve_bytes: u64,
-    /// Bytes appended between two checkpoints, at most about 64 MiB: what a start may have to replay.
+    /// The bytes appended between two checkpoints, at most about 64 MiB. This bounds the replay at startup.
     pub checkpoint_bytes: u64,
-    /// How long a pass over all sealed segments takes, in search of rot.
+    /// The duration of one scan of all sealed segments for corruption.
     pub scrub_interval: Duration,
-    /// Opened to recover its cluster, not to serve: also where that was begun and interrupted.
+    /// Opens the directory for cluster recovery, which is allowed even after an interrupted recovery.
     pub recovers: bool,
     /// How the journal uses its files.
     pub journal: JournalConfig,
 }
 
 impl StorageConfig {
-    /// The usual settings.
+    /// The default settings.
     pub fn new(dir: PathBuf, node_id: i32) -> Self {
         Self {
             dir,
@@ -80,27 +80,27 @@ impl StorageConfig {
     }
 }
 
-/// What a new replica is.
+/// The kind of a new replica.
 #[derive(Debug, Clone, Copy)]
 pub enum ReplicaKind<'a> {
-    /// The only one of its partition.
+    /// The only replica of its partition.
     Solo,
-    /// One of the first voters of a group; each of them is made with the same list.
+    /// An initial voter of a new Raft group. All initial voters must be created with the same list.
     Voter {
-        /// What it is called.
+        /// The id of this member.
         node: NodeId,
-        /// All of them.
+        /// All initial voters.
         voters: &'a [NodeId],
     },
-    /// A member of a group that exists: it knows nothing until the leader sends it the log.
+    /// A new member of an existing Raft group. It is empty until the leader sends it the log.
     Learner {
-        /// What it is called.
+        /// The id of this member.
         node: NodeId,
     },
 }
 
 impl ReplicaKind<'_> {
-    /// What the log's first frame says of the group; none for a log that a leader fills.
+    /// The membership for the log's first frame, or `None` if the replica is not an initial voter.
     fn membership(&self) -> Option<Vec<u8>> {
         match self {
             Self::Voter { voters, .. } => Some(encode_membership(&of_voters(voters))),
@@ -109,7 +109,7 @@ impl ReplicaKind<'_> {
     }
 }
 
-/// A log, and the member that it belongs to. A member whose log cannot be read that far is not one.
+/// Opens the Raft state for a log. If the log cannot be read for that, the replica gets no Raft state.
 fn held(state: State, member: Option<&RecoveredMember>) -> (State, Option<Box<RaftMember>>) {
     let opened = match (&state, member) {
         (State::Open(log), Some(member)) => RaftMember::open(member, log),
@@ -121,10 +121,10 @@ fn held(state: State, member: Option<&RecoveredMember>) -> (State, Option<Box<Ra
     }
 }
 
-/// Which partition a replica is of.
+/// The topic id and partition of a replica.
 pub type ReplicaKey = (Uuid, i32);
 
-/// What every replica needs of the directory.
+/// The state that all replicas of the directory share.
 #[derive(Debug)]
 pub(in crate::raft) struct Shared {
     pub disk: SharedDisk,
@@ -132,10 +132,10 @@ pub(in crate::raft) struct Shared {
     pub journal: Journal,
     pub free_space: FreeSpace,
     pub keeper: Keeper,
-    /// Watched since the start; none where a failed write could go unnoticed.
+    /// A handle opened at startup for syncing the whole file system. `None` if such a sync could miss a failed write.
     pub file_system: Option<SharedFileSystem>,
-    /// Numbers directories for logs that come from other brokers. None comes again, not even after a restart: the journal may name
-    /// one that is in its place since.
+    /// Numbers the staging directories of snapshots. A number is never reused, even after a restart, because the
+    /// journal may refer to a directory that has since been renamed.
     pub installs: AtomicU64,
     /// Batches that leaders keep until they are applied.
     pub kept: KeptBytes,
@@ -143,7 +143,7 @@ pub(in crate::raft) struct Shared {
 }
 
 impl Shared {
-    /// The broker cannot go on; the first reason is the one that is told.
+    /// Signals that the broker must stop. Only the first reason is reported.
     pub fn fail(&self, reason: &str) {
         self.failure.send_if_modified(|known| {
             let first = known.is_none();
@@ -154,7 +154,7 @@ impl Shared {
         });
     }
 
-    /// Whether the broker can go on.
+    /// Fails if the storage has had a fatal error.
     pub fn check(&self) -> Result<(), StorageError> {
         match &*self.failure.borrow() {
             Some(reason) => Err(StorageError::Failed { reason: reason.clone() }),
@@ -162,12 +162,12 @@ impl Shared {
         }
     }
 
-    /// Writes a record to the journal. Where it has no room, a checkpoint frees the files that it needs no more.
+    /// Writes a journal record. If the disk is full, it requests a checkpoint to free old journal files.
     pub fn write_record(&self, record: &Record<'_>, on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         self.write_records(std::slice::from_ref(record), on_synced)
     }
 
-    /// The same with several at once.
+    /// Like [`Self::write_record`], for several records.
     pub fn write_records(&self, records: &[Record<'_>], on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         self.journal.append_all(records, on_synced).inspect_err(|error| {
             if matches!(error, JournalError::Full { .. }) {
@@ -177,7 +177,7 @@ impl Shared {
     }
 
     pub fn check_room(&self, bytes: usize) -> Result<(), ReplicaError> {
-        // journal and segment both take the bytes
+        // The bytes are written to both the journal and the segment.
         if self.free_space.take(2 * bytes as u64) {
             return Ok(());
         }
@@ -213,19 +213,19 @@ pub struct Storage {
 pub(in crate::raft) struct Replicas {
     pub by_id: BTreeMap<ReplicaId, Entry>,
     pub next_id: u64,
-    /// A directory was made since the last checkpoint: its name is not synced yet.
+    /// A directory was created since the last checkpoint, and its entry is not synced yet.
     pub unsynced_names: bool,
 }
 
-/// One replica with what a checkpoint says of it.
+/// A replica with its checkpoint state.
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct Entry {
     pub key: ReplicaKey,
     pub dir: String,
     pub replica: Arc<Replica>,
-    /// What the last checkpoint said; it stands for a replica whose log cannot be captured.
+    /// The state in the last checkpoint. It is reused if the log cannot be captured.
     pub last: Captured,
-    /// Its log could not be opened, and the journal has records for it.
+    /// The log could not be opened, and the journal has records for it.
     pub lacks_records: bool,
 }
 
@@ -237,11 +237,11 @@ impl Replicas {
 }
 
 impl Storage {
-    /// Opens the directory, making it if need be, and recovers what was acknowledged.
+    /// Opens or creates the directory and recovers all acknowledged data.
     ///
     /// # Errors
-    /// In use, not ours, newer than this program, or the disk's. A single damaged log does not fail the start: its replica
-    /// answers with a storage error.
+    /// Fails if the directory is in use, belongs to another broker or has a newer format, or on an I/O error. A single
+    /// damaged log does not fail the startup, but its replica returns storage errors.
     pub fn open(disk: SharedDisk, config: &StorageConfig, random: &Random) -> Result<Arc<Self>, StorageError> {
         let dir = &config.dir;
         StorageError::at(dir, disk.create_dir_all(dir))?;
@@ -256,7 +256,7 @@ impl Storage {
         if properties.recovering.is_some() && !config.recovers {
             return Err(StorageError::Recovering { path: dir.join("meta.properties") });
         }
-        // before anything is written, or a failure could come before the watch
+        // Open this before any write, because the handle only reports later write errors.
         let file_system = disk.file_system(dir);
         let circumstances = Circumstances { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
         let recovered = recovery::recover(&disk, dir, config.journal, random, circumstances)?;
@@ -280,7 +280,7 @@ impl Storage {
             let replica = Replica::new(id, recovered.boot_epoch, shared.clone(), held, durability);
             replica.checkpointed(found.last.kept_from());
             if let Some(member) = found.last.member.as_ref().filter(|_| replica.has_failed()) {
-                // its log cannot be read: it is a member all the same
+                // The replica is still a member, although its log is unreadable.
                 replica.set_role(Role::Follower { leader: None, epoch: member.epoch() });
                 if NodeId::from(member.kept.node) != NodeId::UNKNOWN {
                     replica.set_unreadable_member(NodeId::from(member.kept.node));
@@ -304,7 +304,7 @@ impl Storage {
         if recovered.mended {
             storage.checkpoint()?;
         }
-        // not before it lies on the disk what was lost
+        // Overwrite the boot state only after any data loss has been recorded durably.
         boot::begin(&storage.shared.disk, dir)?;
         if !config.journal.inline_sync {
             let (keeper, interval) = (storage.clone(), config.scrub_interval);
@@ -315,16 +315,15 @@ impl Storage {
         Ok(storage)
     }
 
-    /// Whose directory it is.
+    /// The contents of `meta.properties`.
     pub fn properties(&self) -> Arc<MetaProperties> {
         self.properties.load_full()
     }
 
-    /// Writes down which cluster the directory belongs to from now on, by the name that its brokers call it. Durable when it
-    /// returns.
+    /// Durably records the cluster that the directory belongs to, under the name that its brokers use.
     ///
     /// # Errors
-    /// The disk's: nothing changed.
+    /// On an I/O error, nothing has changed.
     pub fn join_cluster(
         &self,
         cluster_name: &str,
@@ -354,7 +353,7 @@ impl Storage {
         &self.shared.dir
     }
 
-    /// Bytes of the file system, all and free; `None` where it cannot tell.
+    /// The total and free bytes of the file system, if available.
     pub fn space(&self) -> Option<(u64, u64)> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         Some((disk.total_space(dir).ok()?, disk.free_space(dir).ok()?))
@@ -365,7 +364,7 @@ impl Storage {
         self.shared.journal.syncs()
     }
 
-    /// Resolves with the reason when the broker cannot go on: a write or a sync failed, and nothing may be retried.
+    /// Resolves with the reason when a write or sync has failed and the broker must stop.
     pub async fn failed(&self) -> Arc<str> {
         let mut failure = self.shared.failure.subscribe();
         match failure.wait_for(Option::is_some).await {
@@ -374,7 +373,7 @@ impl Storage {
         }
     }
 
-    /// Every replica that was recovered or made and is not in memory only.
+    /// All replicas except the volatile ones.
     pub fn replicas(&self) -> Vec<(ReplicaKey, Arc<Replica>)> {
         self.list().by_id.values().map(|entry| (entry.key, entry.replica.clone())).collect()
     }
@@ -384,10 +383,11 @@ impl Storage {
         self.list().by_id.values().any(|entry| entry.dir == name)
     }
 
-    /// A new, empty replica in the directory `name`. A directory of that name that no replica owns is set aside first.
+    /// Creates an empty replica in the directory `name`. An unowned directory of that name is renamed first.
     ///
     /// # Errors
-    /// The disk's, or the journal's: there is nothing of it, and it can be tried again where only room or descriptors lacked.
+    /// On a disk or journal error, no replica exists. The call can be retried if disk space or file descriptors ran
+    /// out.
     pub fn create_replica(
         &self,
         key: ReplicaKey,
@@ -395,7 +395,8 @@ impl Storage {
         config: LogConfig,
         kind: ReplicaKind<'_>,
     ) -> Result<Arc<Replica>, StorageError> {
-        // held to the end: a checkpoint must see the replica, or its record behind the place where replay will start
+        // Hold the lock throughout. A checkpoint must either include the replica or start its replay before the
+        // creation record.
         let mut list = self.list();
         let id = list.take_id();
         let shared = &self.shared;
@@ -418,14 +419,14 @@ impl Storage {
             ReplicaKind::Solo => Log::create(shared.disk.clone(), &path, identity, config),
             _ => Log::create_with(shared.disk.clone(), &path, identity, config, words.as_deref()),
         };
-        // the record comes last: a start makes what it names, and would find two of one that was tried twice
+        // Write the record last. Recovery creates a replica for each record, so a retried creation must not leave two.
         let made = made.map_err(StorageError::from).and_then(|log| Ok((log, shared.write_record(&record, None)?)));
         let (log, lsn) = made.inspect_err(|error| {
             if error.lacks_descriptors() {
-                // it closes files that wait to be synced
+                // A checkpoint closes the files that are waiting to be synced.
                 shared.keeper.ask();
             }
-            // whatever stays is set aside by the next try or the next start
+            // The next attempt or the next startup renames anything that is left.
             let _ = shared.disk.remove_dir_all(&path);
         })?;
         list.unsynced_names = true;
@@ -437,10 +438,10 @@ impl Storage {
         Ok(replica)
     }
 
-    /// A new replica in memory only.
+    /// Creates a replica that lives only in memory.
     ///
     /// # Errors
-    /// None that a disk in memory can have; the type is the log's.
+    /// Passes on the log's errors, which do not occur on the in-memory disk.
     pub fn create_volatile_replica(&self, key: ReplicaKey, config: LogConfig) -> Result<Arc<Replica>, StorageError> {
         let identity = LogIdentity { topic_id: key.0, partition: key.1 };
         let log = Log::create(Arc::new(MemoryDisk::new()), Path::new("/volatile"), identity, config)?;
@@ -448,10 +449,10 @@ impl Storage {
         Ok(Replica::new(ReplicaId(u64::MAX), self.boot_epoch, self.shared.clone(), held, Durability::Volatile))
     }
 
-    /// Lets replicas ack from the page cache, or through the journal again. Blocks on the disk.
+    /// Enables or disables write caching for these replicas. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The disk's: nothing may be retried.
+    /// An I/O error must not be retried.
     pub fn set_write_caching(&self, replicas: &[Arc<Replica>], on: bool) -> Result<(), ReplicaError> {
         if on {
             replicas.iter().try_for_each(|replica| replica.announce_write_caching(true))?;
@@ -475,23 +476,23 @@ impl Storage {
         Ok(entry)
     }
 
-    /// Waits until all that was written survives a power cut. Blocks.
+    /// Blocks until everything written to the journal is durable.
     ///
     /// # Errors
-    /// The journal's.
+    /// Fails if the journal has failed.
     pub fn sync(&self) -> Result<(), StorageError> {
         Ok(self.shared.journal.sync_blocking(self.shared.journal.written())?)
     }
 
-    /// Stops: a last checkpoint, so that the next start has nothing to replay, and the journal's end. Blocks.
+    /// Writes a final checkpoint, so that the next startup has nothing to replay, and closes the journal. This blocks.
     ///
     /// # Errors
-    /// The disk's; the next start recovers.
+    /// After an I/O error, the next startup runs recovery.
     pub fn close(&self) -> Result<(), StorageError> {
         self.compacting.close();
         self.shared.keeper.close();
         if let Some(handle) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // a panic there has ended the process already
+            // A panic on that thread has already ended the process.
             let _ = handle.join();
         }
         let written = self.checkpoint();

@@ -1,5 +1,4 @@
-//! What makes a replica's log survive a power cut: captures of what is unsynced, their syncs, `write.caching` on and off.
-//! Not here: when a checkpoint is made (`checkpoint`), the journal's syncs.
+//! Syncs a replica's segments, and switches `write.caching` on and off. `checkpoint` decides when checkpoints happen.
 
 use std::{
     io,
@@ -20,7 +19,7 @@ use crate::{
 };
 
 impl Replica {
-    /// `flush.messages` and `flush.ms`: a sync now, or one in time.
+    /// Counts unsynced records, and runs or schedules a sync as `flush.messages` and `flush.ms` require.
     pub(in crate::raft) fn count_unflushed(self: &Arc<Self>, records: i64) -> Result<(), ReplicaError> {
         let before = self.unflushed.fetch_add(records, Ordering::AcqRel);
         if before.saturating_add(records) >= self.flush_messages.load(Ordering::Relaxed) {
@@ -32,7 +31,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Once `flush.ms` has passed, if that is set.
+    /// Schedules a sync after `flush.ms`, if that is set.
     pub(in crate::raft) fn flush_later(self: &Arc<Self>) {
         let flush_ms = self.flush_ms.load(Ordering::Relaxed);
         if flush_ms != i64::MAX {
@@ -40,7 +39,7 @@ impl Replica {
         }
     }
 
-    /// Makes everything that was appended survive a power cut. Blocks.
+    /// Blocks until everything appended is durable.
     pub(in crate::raft) fn flush(&self) -> Result<(), ReplicaError> {
         self.unflushed.store(0, Ordering::Release);
         let synced = self.capture().and_then(|capturing| match capturing {
@@ -57,26 +56,27 @@ impl Replica {
         })
     }
 
-    /// Makes what bypasses the journal survive a power cut. That may have to wait for a checkpoint, which takes seconds on a slow disk:
-    /// on a thread of its own, as those that run tasks are few, and all groups need them.
+    /// Syncs the entries that bypass the journal. This may wait seconds for a checkpoint on a slow disk, so it uses a
+    /// separate thread and leaves the runtime's workers to the other Raft groups.
     pub(in crate::raft) async fn flush_unjournaled(self: &Arc<Self>) -> io::Result<()> {
         if self.durability() != Durability::WriteCaching {
             return Ok(());
         }
         let (replica, (sender, flushed)) = (Arc::clone(self), oneshot::channel());
-        // whoever waits may have gone
+        // The receiver may have been dropped.
         thread::spawn("flush", move || drop(sender.send(replica.flush())))?;
         flushed.await.map_err(io::Error::other)?.map_err(io::Error::other)
     }
 
-    /// Takes back what was captured and could not be synced, for want of descriptors alone.
+    /// Marks captured files as unsynced again after their sync failed for lack of file descriptors.
     pub(in crate::raft) fn take_back(&self, capturing: &Capturing<'_>) {
         if let State::Open(log) = &mut self.write().state {
             log.take_back(&capturing.capture);
         }
     }
 
-    /// Takes what has to be synced of the log, and what a checkpoint may say once it is. `None` for a replica without a log.
+    /// Captures the log's unsynced files and the state to checkpoint once they are synced. Returns `None` if there is
+    /// no log.
     pub(in crate::raft) fn capture(&self) -> Result<Option<Capturing<'_>>, LogError> {
         let syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();
@@ -85,7 +85,8 @@ impl Replica {
         let idle = !log.is_dirty();
         let capture = log.capture()?;
         log.close_files(idle);
-        // told under the same lock as the end: entries between a capture and a switch are in segments only
+        // Read this under the same lock as the log end. Entries between a capture and a switch of durability exist only
+        // in segments.
         let unjournaled = self.is_unjournaled();
         let member = member.as_deref().map(RaftMember::captured);
         let lsn = self.shared.journal.written();
@@ -93,33 +94,33 @@ impl Replica {
         Ok(Some(Capturing { capture, lsn, unjournaled, member, _syncing: syncing }))
     }
 
-    /// A checkpoint is on the disk under which a start needs segments from here on ([`Captured::kept_from`]). While it says that
-    /// entries bypass the journal, what follows its end lies in segments only, and a start that went on without them would not
-    /// know what producers wrote there.
+    /// Records that the durable checkpoint needs the segments from `kept_from` on ([`Captured::kept_from`]). Under
+    /// write caching, entries after the checkpoint exist only in those segments, and recovery needs them to rebuild the
+    /// producer state.
     pub(in crate::raft) fn checkpointed(&self, kept_from: i64) {
         if let State::Open(log) = &mut self.write().state {
             log.keep_from(kept_from);
         }
     }
 
-    /// What a checkpoint says of a replica without a log: what the last one said, and what it has promised since.
+    /// The checkpoint state of a replica without a log: the previous state with the current Raft state.
     pub(in crate::raft) fn not_captured(&self, last: &Captured) -> Captured {
         let member = self.read().member.as_deref().map(RaftMember::captured);
         Captured { member: member.or_else(|| last.member.clone()), ..last.clone() }
     }
 
-    /// Whether a checkpoint must say that entries bypass the journal.
+    /// Whether a checkpoint must record that entries bypass the journal.
     fn is_unjournaled(&self) -> bool {
         self.announced.load(Ordering::Acquire) || self.durability() == Durability::WriteCaching
     }
 
-    /// From now on entries may bypass the journal. A checkpoint that says so must lie on the disk.
+    /// Lets entries bypass the journal. A checkpoint that records this must already be durable.
     pub(in crate::raft) fn leave_journal(&self) {
         self.durability.store(Durability::WriteCaching as u8, Ordering::Release);
     }
 
-    /// Lets the next checkpoint say that entries bypass the journal, or not any more. From then on a start takes what lies
-    /// behind a checkpoint, so that one must lie on the disk as it is read here.
+    /// Sets whether the next checkpoint records that entries bypass the journal. Recovery then accepts the frames after
+    /// the checkpoint, so the file on disk must match what this process sees.
     pub(in crate::raft) fn announce_write_caching(&self, on: bool) -> Result<(), ReplicaError> {
         let mut held = self.write();
         if let (true, State::Open(log)) = (on, &mut held.state) {
@@ -129,8 +130,8 @@ impl Replica {
         Ok(())
     }
 
-    /// From now on entries go through the journal. What lies before the first of them is synced, or replay could find a
-    /// gap; nobody appends meanwhile.
+    /// Routes entries through the journal again. It first syncs the log while appends are blocked, so that replay finds
+    /// no gap.
     pub(in crate::raft) fn enter_journal(&self) -> Result<(), ReplicaError> {
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();

@@ -1,7 +1,7 @@
-//! Whether the disk has room: asked now and then, so that a full disk is refused before it is met.
+//! Checks the free disk space periodically, so that writes are rejected before the disk is full.
 //!
-//! Below the reserve, produce is refused; reads, deletes, retention and the metadata go on, and writing resumes by itself
-//! once there is room again. Not here: what the reserve is for.
+//! Below the reserve, produce requests fail, while reads, deletions, retention and metadata changes continue. Writing
+//! resumes automatically when space is available.
 
 use std::{
     path::PathBuf,
@@ -10,7 +10,7 @@ use std::{
 
 use crate::os::disk::SharedDisk;
 
-/// Bytes that may be written between two looks.
+/// The bytes that may be written between two checks.
 const LOOK_EVERY_BYTES: u64 = 4 << 20;
 
 /// Watches the free bytes of one file system.
@@ -19,7 +19,7 @@ pub(in crate::raft) struct FreeSpace {
     disk: SharedDisk,
     dir: PathBuf,
     reserve_bytes: u64,
-    /// Bytes that may still be written before the next look.
+    /// The bytes that may still be written before the next check.
     credit: AtomicU64,
     low: AtomicBool,
 }
@@ -29,13 +29,13 @@ impl FreeSpace {
         Self { disk, dir, reserve_bytes, credit: AtomicU64::new(0), low: AtomicBool::new(false) }
     }
 
-    /// Whether `bytes` more may be written. While room is low every call looks again.
+    /// Whether `bytes` more may be written. While space is low, every call queries the file system.
     pub fn take(&self, bytes: u64) -> bool {
         let enough = |credit: u64| credit.checked_sub(bytes);
         if !self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok() {
             return true;
         }
-        // a file system that cannot tell is taken to have room: the write itself will say
+        // If the free space is unknown, allow the write. It will fail by itself on a full disk.
         let free = self.disk.free_space(&self.dir).unwrap_or(u64::MAX);
         let low = free < self.reserve_bytes.saturating_add(bytes);
         if low != self.low.swap(low, Relaxed) {

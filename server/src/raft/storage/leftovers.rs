@@ -1,5 +1,6 @@
-//! Directories that no replica has any more: removed, or set aside under another name. One that cannot be cleared away takes room
-//! and stops nobody: the next start tries again. Not here: which replicas there should be.
+//! Deletes or renames directories that no longer belong to a replica.
+//!
+//! A directory that cannot be removed only wastes space, and the next startup tries again.
 
 use std::path::PathBuf;
 
@@ -17,15 +18,15 @@ use crate::{
 };
 
 impl Storage {
-    /// Removes a replica and its files. Readers that hold ranges of it go on reading.
+    /// Deletes a replica and its files. Reads in progress can finish.
     ///
     /// # Errors
-    /// The journal's.
+    /// Fails if the journal cannot be written.
     pub fn delete_replica(&self, replica: &Replica) -> Result<(), StorageError> {
         let entry = self.forget(replica.id())?;
         let state = replica.take();
         let Some(entry) = entry else { return Ok(()) };
-        // whole, as far as it goes: what its place was given for is elsewhere
+        // The files of a member that was given up can be deleted, because other replicas have its data.
         let is_given_up = entry.last.member.is_some_and(|member| member.kept.given_up);
         let cleared = match state {
             State::Open(_) => self.remove_dir(&entry.dir, replica.id()),
@@ -36,10 +37,10 @@ impl Storage {
         Ok(())
     }
 
-    /// Gives up a replica that the metadata does not know; its directory is renamed to `…-stray`, never deleted.
+    /// Drops a replica that is not in the metadata. Its directory is renamed to `…-stray` and never deleted.
     ///
     /// # Errors
-    /// The journal's.
+    /// Fails if the journal cannot be written.
     pub fn abandon_replica(&self, replica: &Replica) -> Result<(), StorageError> {
         drop(replica.take());
         if let Some(entry) = self.forget(replica.id())? {
@@ -48,11 +49,11 @@ impl Storage {
         Ok(())
     }
 
-    /// Directories left by an earlier process: removes those on their way out, those that were not ready, and logs of topics that
-    /// were deleted; sets aside others of no replica.
+    /// Cleans up after the previous process. Deletes half-deleted and half-created directories and the logs of deleted
+    /// topics, and renames other logs without a replica.
     ///
     /// # Errors
-    /// The data directory cannot be listed.
+    /// Fails if the data directory cannot be listed.
     pub fn clear_leftovers(&self, is_deleted: &dyn Fn(Uuid) -> bool) -> Result<(), StorageError> {
         let (disk, dir) = (&self.shared.disk, &self.shared.dir);
         let mut list = self.list();
@@ -67,7 +68,7 @@ impl Storage {
             let cleared = if entry.name.ends_with("-delete") || entry.name.ends_with("-install") {
                 StorageError::at(&path, disk.remove_dir_all(&path))
             } else if is_log && Log::topic_id_in(&**disk, &path).is_some_and(is_deleted) {
-                // the journal says so already, and the crash came before the directory had another name
+                // The deletion was journaled, but the broker crashed before renaming the directory.
                 self.remove_dir(&entry.name, list.take_id())
             } else if is_log {
                 self.set_aside(&entry.name, list.take_id())
@@ -79,7 +80,7 @@ impl Storage {
         Ok(())
     }
 
-    /// The directory gets another name first, so that a crash leaves no half of it under its own.
+    /// Renames a directory and then deletes it, so that a crash cannot leave a partial log under its original name.
     fn remove_dir(&self, name: &str, id: ReplicaId) -> Result<(), StorageError> {
         let (disk, from, to_delete) =
             (&self.shared.disk, self.shared.dir.join(name), self.place_beside(name, id, "delete"));
@@ -98,8 +99,8 @@ impl Storage {
         StorageError::at(&self.shared.dir, disk.sync_dir(&self.shared.dir))
     }
 
-    /// A free name for a directory that loses its own. A start that replays the same journal as the one before it comes with the same
-    /// number again.
+    /// Finds an unused name for a directory. The id alone is not enough, because replaying the same journal twice
+    /// yields the same id.
     fn place_beside(&self, name: &str, id: ReplicaId, what: &str) -> PathBuf {
         let place = |number| self.shared.dir.join(disk::with_ending(name, &format!(".{number}-{what}")));
         (id.0..).map(place).find(|place| !self.shared.disk.exists(place)).unwrap_or_else(|| place(id.0))

@@ -1,4 +1,4 @@
-//! `meta.properties`: whose data directory this is, and in which format. Kafka's keys, and one of our own.
+//! `meta.properties` records the owner and format of a data directory. It has Kafka's keys and some `tidemark.*` keys.
 
 use std::path::Path;
 
@@ -19,53 +19,54 @@ const FILE: &str = "meta.properties";
 /// The format of the directory as a whole: its layout, journal and segments. 1 was never released.
 const FORMAT: u32 = 2;
 
-/// What the file says.
+/// The contents of `meta.properties`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// 22 characters of base64url, as Kafka's; empty while the broker waits for its cluster to be formed.
+    /// The cluster id in Kafka's format (22 characters of base64url). Empty until the cluster is formed.
     pub cluster_id: String,
     /// The broker that owns the directory.
     pub node_id: i32,
-    /// This directory; 22 characters of base64url.
+    /// The id of this directory, as 22 characters of base64url.
     pub directory_id: String,
-    /// Voters of the metadata quorum as the cluster was formed, each with its directory then; empty for a lone broker.
+    /// The initial voters of the metadata quorum with their directory ids. Empty for a standalone broker.
     pub quorum: Vec<(i32, String)>,
-    /// Which replica of the metadata lies here: 0 for one that formed the cluster, more after a disk was lost.
+    /// The incarnation of the local metadata replica: 0 for an initial voter, and higher after a lost disk.
     pub incarnation: u32,
     /// How often an operator recovered the cluster after it had lost a majority.
     pub recovery: u32,
-    /// A recovery has begun, and not come to its end here: how many there will have been.
+    /// While a cluster recovery is unfinished, the value that `recovery` will have afterwards.
     pub recovering: Option<u32>,
 }
 
-/// Between a cluster's id and how often it was recovered.
+/// Separates the cluster id from the recovery count in a cluster name.
 const RECOVERY_MARK: char = '#';
 
-/// An id as Kafka writes it.
+/// Generates a random id in Kafka's format.
 pub fn random_id(random: &Random) -> String {
     URL_SAFE_NO_PAD.encode(random.uuid().as_bytes())
 }
 
-/// What a replica of the metadata is called that takes the place of another; 0 is the first one's.
+/// Generates the incarnation for a replacement metadata replica. It is never 0, which initial voters use.
 pub fn random_incarnation(random: &Random) -> u32 {
     (random.u64() as u32).max(1)
 }
 
 impl MetaProperties {
-    /// Reads what an existing directory says of itself.
+    /// Reads the properties of an existing directory.
     ///
     /// # Errors
-    /// The disk's, or a file that is none.
+    /// Fails on an I/O error or if the file is invalid.
     pub fn of(disk: &SharedDisk, dir: &Path) -> Result<Self, StorageError> {
         Self::read(disk, &dir.join(FILE))
     }
 
-    /// Whether there is a directory with such a file.
+    /// Whether `dir` contains a `meta.properties` file.
     pub fn are_in(disk: &SharedDisk, dir: &Path) -> bool {
         disk.exists(&dir.join(FILE))
     }
 
-    /// What brokers call their cluster among themselves: a copy of a directory from before a recovery is of another one.
+    /// The cluster name that brokers use among themselves. It includes the recovery count, so a directory from before a
+    /// recovery belongs to a different cluster.
     pub fn cluster_name(&self) -> String {
         match self.recovery {
             0 => self.cluster_id.clone(),
@@ -73,24 +74,24 @@ impl MetaProperties {
         }
     }
 
-    /// Whether that is the name of the same cluster after a recovery that did not know this directory.
+    /// Whether `name` is the same cluster after a recovery that did not include this directory.
     pub fn was_left_out_of(&self, name: &str) -> bool {
         let mut other = self.clone();
         other.set_cluster_name(name);
         other.cluster_id == self.cluster_id && other.recovery > self.recovery
     }
 
-    /// Belongs to the cluster of that name from now on.
+    /// Sets the cluster id and the recovery count from a cluster name.
     pub(in crate::raft) fn set_cluster_name(&mut self, name: &str) {
         let parts = name.split_once(RECOVERY_MARK).and_then(|(id, times)| Some((id, times.parse().ok()?)));
         let (id, recovery) = parts.unwrap_or((name, 0));
         (self.cluster_id, self.recovery) = (id.to_owned(), recovery);
     }
 
-    /// The directory's id as a number.
+    /// The directory id as a UUID.
     ///
     /// # Errors
-    /// It is none.
+    /// Fails if the id is malformed.
     pub fn directory_uuid(&self) -> Result<Uuid, StorageError> {
         let bytes = URL_SAFE_NO_PAD.decode(&self.directory_id).ok();
         bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok()).ok_or_else(|| StorageError::Properties {
@@ -99,10 +100,10 @@ impl MetaProperties {
         })
     }
 
-    /// Reads the file, or makes it in a directory that has none: for a lone broker, or for one that waits for its cluster.
+    /// Reads the file, or creates it for a standalone broker or for one that is waiting to join a cluster.
     ///
     /// # Errors
-    /// The disk's, another node's directory, a newer format, or a file that lacks a key.
+    /// Fails on an I/O error, for another node's directory, for a newer format, or if a key is missing.
     pub(in crate::raft) fn load_or_create(
         disk: &SharedDisk,
         dir: &Path,
@@ -145,7 +146,7 @@ impl MetaProperties {
             return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: FORMAT });
         }
         let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is no number".into()))?;
-        // absent in the directory of a lone broker
+        // A standalone broker does not have this key.
         let quorum = value("tidemark.quorum").unwrap_or_default();
         let quorum =
             parse_quorum(&quorum).ok_or_else(|| damaged("tidemark.quorum is no list of ID:DIRECTORY".into()))?;

@@ -1,8 +1,8 @@
-//! Putting replicas together at start: each log as its checkpoint left it, then the journal's records in their order.
+//! Restores the replicas at startup by opening each log at its checkpoint and replaying the journal in order.
 //!
-//! Frames are written again, never compared: after kill -9 or a failed sync the page cache can show bytes that the disk
-//! lacks. Only where the journal itself is damaged, or a log bypasses it, whole frames behind the checkpoint are kept.
-//! Not here: the journal's bytes, a log's files, how each is opened (`logs`).
+//! Frames are always rewritten, because after `kill -9` or a failed sync the page cache can show bytes that are not on
+//! disk. Complete frames after the checkpoint are kept only if the journal is damaged or the log bypasses it. `logs`
+//! opens the individual logs.
 
 mod logs;
 
@@ -24,36 +24,37 @@ use crate::{
     raft::{consensus::RecoveredMember, error::StorageError, node_id::NodeId, replica::State},
 };
 
-/// What a start finds.
+/// The result of recovery.
 pub(in crate::raft) struct Recovered {
     pub journal: Journal,
     pub boot_epoch: i32,
     pub next_replica_id: u64,
     pub replicas: BTreeMap<ReplicaId, Found>,
-    /// Bytes of the journal that were read. The next start reads them again, if no checkpoint comes before.
+    /// The number of journal bytes replayed. The next startup replays them again unless a checkpoint is written first.
     pub replayed: u64,
-    /// What was found is not what the last checkpoint leads to: another must make it last before anything is built on it. The
-    /// journal was damaged and segments stood in for it; or a log lost its end, and its start jumped over what is left.
+    /// The recovered state does not follow from the last checkpoint, so a new checkpoint must precede further writes.
+    /// Either segments stood in for a damaged journal, or a log lost its tail and its start offset passed the remaining
+    /// records.
     pub mended: bool,
 }
 
 impl Recovered {
-    /// Whether every log here is on this file system, and none on another disk that has its place in the directory.
+    /// Whether all logs are on this file system, with no other disk mounted inside the directory.
     pub fn lies_on(&self, file_system: &dyn FileSystem, dir: &Path) -> bool {
         let mut open = self.replicas.values().filter(|found| matches!(found.state, State::Open(_)));
         open.all(|found| file_system.holds(&dir.join(&found.dir)))
     }
 }
 
-/// One replica that was there.
+/// A recovered replica.
 pub(in crate::raft) struct Found {
     pub key: ReplicaKey,
     pub dir: String,
     pub state: State,
     pub last: Captured,
-    /// The journal has records for its log, which could not be opened, or did not take them.
+    /// The journal has records for this log that could not be applied.
     pub lacks_records: bool,
-    /// What the journal said of it before is known otherwise: from the checkpoint, or there was nothing.
+    /// Journal records before this position are covered by the checkpoint or predate the replica.
     since: Lsn,
 }
 
@@ -63,8 +64,8 @@ impl Found {
         Self { key, dir, state, last, lacks_records: false, since }
     }
 
-    /// Gives up a member whose promises may be lost. One that is its group's only voter promised nothing to others, and goes on, as
-    /// a replica that is alone does. Whether that is news.
+    /// Gives up a member that may have lost votes or acknowledged entries, and returns whether that changed anything. A
+    /// sole voter continues like a solo replica, because no other member relies on it.
     fn give_up(&mut self) -> bool {
         let Some(member) = self.last.member.as_mut().filter(|member| !member.kept.given_up) else { return false };
         member.kept.given_up = self.state.log_mut().map_or(true, |log| !member.is_sole_voter(log));
@@ -78,34 +79,35 @@ struct Rebuild<'a> {
     replicas: BTreeMap<ReplicaId, Found>,
     next_replica_id: u64,
     last_boot_epoch: i32,
-    /// Where the journal gives replicas another log for the last time.
+    /// The journal position of each replica's last snapshot installation.
     installs: BTreeMap<ReplicaId, Lsn>,
-    /// Where it lets them start in the end.
+    /// The final log start offsets in the journal.
     starts: BTreeMap<ReplicaId, i64>,
-    /// Where it takes back what their logs ended with.
+    /// The truncations in the journal.
     truncates: Truncates,
-    /// Whom it deletes in the end: nothing of them is opened or made, as another replica may have their directory.
+    /// The replicas that the journal deletes. They are neither opened nor created, because another replica may own
+    /// their directory.
     deletes: BTreeSet<ReplicaId>,
-    /// Where the journal begins. A log that was captured before this place was missing when the checkpoint was written.
+    /// The start of the replay. A log captured before this position was unavailable when the checkpoint was written.
     replay_from: Lsn,
-    /// The journal lacks records, or its newest checkpoint: whole frames in the segments are kept.
+    /// The journal has lost records or its newest checkpoint, so complete frames in the segments are kept.
     damaged: bool,
     mended: bool,
 }
 
-/// What a start knows of the one before, and what for it is.
+/// The context in which recovery runs.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::raft) struct Circumstances {
-    /// What became of the process before.
+    /// How the previous process ended.
     pub ended: Ended,
-    /// Members that were given up are opened all the same: an operator looks at them.
+    /// Also opens members that were given up, so that an operator can inspect them.
     pub opens_given_up: bool,
 }
 
-/// Reads journal and logs, and readies the journal to go on.
+/// Recovers the logs from the journal and opens the journal for writing.
 ///
 /// # Errors
-/// The disk's, a newer format, or a journal that cannot be read.
+/// Fails on an I/O error, a newer format or an unreadable journal.
 pub(in crate::raft) fn recover(
     disk: &SharedDisk,
     dir: &Path,
@@ -149,7 +151,7 @@ pub(in crate::raft) fn recover(
     let torn = recovery.torn();
     rebuild.doubt(torn, Lsn(u64::MAX));
     rebuild.give_up_members(recovery.damage());
-    // the newest checkpoint would say who was given up before
+    // The damaged checkpoint may have recorded that members were given up.
     if ended == Ended::Uncached || recovery.bad_checkpoint().is_some() {
         rebuild.give_up_uncached();
     }
@@ -162,22 +164,22 @@ pub(in crate::raft) fn recover(
     rebuild.report();
     let Rebuild { mut replicas, next_replica_id, last_boot_epoch, replay_from, mended, .. } = rebuild;
     for found in replicas.values_mut() {
-        // a damaged journal is left behind at once
+        // A damaged journal is discarded at once, so it cannot keep records for later.
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
     }
     let replayed = recovery.end().0.saturating_sub(replay_from.0);
     let boot_epoch = last_boot_epoch.saturating_add(1);
     let journal = recovery.start(boot_epoch, random.u64())?;
-    // it lies where the torn bytes lay: who knows of it knows of them
+    // This record overwrites the torn bytes, so it must carry the information that they existed.
     let started = journal.append(&Record::BootEpoch { epoch: boot_epoch, torn, nonce: random.u64() }, None)?;
-    // clients will see this epoch: it must not come again after a power cut
+    // Clients will see this epoch, so it must not be reused after a power cut.
     journal.sync_blocking(started)?;
     Ok(Recovered { journal, boot_epoch, next_replica_id, replicas, replayed, mended })
 }
 
 impl Rebuild<'_> {
-    /// A stretch of the journal that is lost may have held votes: whoever voted and does not know it would vote twice. And what
-    /// lies in no order that the others have is no log of the group any more. Such members come back under another name.
+    /// Gives up the members affected by journal damage. The lost range may have held a vote, which could then be cast
+    /// twice, and the log may no longer match the group's. These members rejoin with a new incarnation.
     fn give_up_members(&mut self, damage: &[Damage]) {
         for (id, found) in &mut self.replicas {
             let lost = |damage: &Damage| damage.to > found.since && damage.only.is_none_or(|only| only == *id);
@@ -189,8 +191,8 @@ impl Rebuild<'_> {
         }
     }
 
-    /// A torn end of the journal may have been a member's promise: the others must confirm its log before it promises more. What
-    /// its group's only voter lost was promised to nobody.
+    /// Marks members as unconfirmed, because the torn tail may have held a vote or an acknowledged entry. Sole voters
+    /// are exempt, since no other member relied on them.
     fn doubt(&mut self, torn: Option<Torn>, end: Lsn) {
         let Some(torn) = torn else { return };
         #[cfg(test)]
@@ -204,8 +206,8 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Under write caching a member acknowledges what the page cache alone has. Whoever may have lost that must not vote as if
-    /// it had it.
+    /// Gives up the members that use write caching. They may have lost acknowledged entries with the page cache, and
+    /// must not vote as if they had them.
     fn give_up_uncached(&mut self) {
         for found in self.replicas.values_mut().filter(|found| found.last.unjournaled) {
             if found.give_up() {
@@ -218,8 +220,8 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Whole frames behind the checkpoint are taken for logs that bypass the journal. What a start, this or an earlier one, cut off
-    /// there must be off the disk before anything else may lie in its place, or a power cut brings it back.
+    /// Ensures that truncations of write-caching logs reach the disk before new data is written there. Recovery accepts
+    /// complete frames after their checkpoint, so a power cut could otherwise resurrect truncated frames.
     fn distrust_cache(&mut self) -> Result<(), StorageError> {
         for found in self.replicas.values_mut().filter(|found| found.last.unjournaled) {
             if let State::Open(log) = &mut found.state {
@@ -230,7 +232,7 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Members that were given up, now or at an earlier start, serve nothing.
+    /// Marks the members that were given up, now or at an earlier startup, as failed.
     fn refuse_given_up(&mut self) {
         #[cfg(test)]
         if crate::os::planted::Bug::OldIncarnationRejoins.is_planted() {
@@ -245,7 +247,7 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Says what cannot be served.
+    /// Logs the offset ranges that cannot be served.
     fn report(&self) {
         for found in self.replicas.values() {
             let State::Open(log) = &found.state else { continue };
@@ -256,7 +258,7 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Takes in one record; `end` is the position behind it.
+    /// Replays one record, which ends at position `end`.
     fn take(&mut self, end: Lsn, record: OwnedRecord) -> Result<(), StorageError> {
         match record {
             OwnedRecord::BootEpoch { epoch, torn } => {
@@ -278,7 +280,7 @@ impl Rebuild<'_> {
                 }
             }
             OwnedRecord::DeleteReplica { replica } => {
-                // its directory may be there still, under its own name or another: `clear_leftovers` sees to it
+                // `clear_leftovers` removes the directory if it still exists.
                 self.replicas.remove(&replica);
             }
             OwnedRecord::Entry { replica, index, frame, base_offset, leader_epoch, opens_segment } => {
@@ -291,7 +293,8 @@ impl Rebuild<'_> {
                 if let Some(member) = self.member_behind(replica, end) {
                     member.truncate(next_index);
                 }
-                // of entries that bypass the journal it tells only that the checkpoint is not the end any more
+                // For a log that bypasses the journal, the record only means that the checkpointed end is no longer
+                // valid.
                 let unjournaled = self.replicas.get(&replica).is_some_and(|found| found.last.unjournaled);
                 if let Some(log) = self.log_behind(replica, end).filter(|_| !unjournaled) {
                     let truncated = log.truncate(next_index).map_err(AppendError::from);
@@ -326,7 +329,7 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// Gives a frame to the log that it belongs to.
+    /// Replays a frame into its log.
     fn take_frame(
         &mut self,
         (end, replica): (Lsn, ReplicaId),
@@ -344,7 +347,7 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// The log of a replica, if the record is not in its files yet.
+    /// The replica's log, unless its synced files already contain the record that ends at `end`.
     fn log_behind(&mut self, replica: ReplicaId, end: Lsn) -> Option<&mut Log> {
         let found = self.replicas.get_mut(&replica).filter(|found| end > found.last.lsn)?;
         match &mut found.state {
@@ -353,13 +356,13 @@ impl Rebuild<'_> {
         }
     }
 
-    /// What is known of a member of a group, if the record is not in its checkpoint yet.
+    /// The replica's Raft state, unless the checkpoint already covers the record that ends at `end`.
     fn member_behind(&mut self, replica: ReplicaId, end: Lsn) -> Option<&mut RecoveredMember> {
         let found = self.replicas.get_mut(&replica).filter(|found| end > found.last.lsn)?;
         found.last.member.as_mut()
     }
 
-    /// A log that does not take what the journal has for it is refused alone.
+    /// Marks only this replica as failed if its log rejected a journal record.
     fn judge(&mut self, replica: ReplicaId, result: Result<(), AppendError>) -> Result<(), StorageError> {
         let (Err(error), Some(found)) = (result, self.replicas.get(&replica)) else { return Ok(()) };
         let dir = found.dir.clone();
@@ -377,8 +380,8 @@ impl Rebuild<'_> {
     }
 }
 
-/// Goes to the place of a frame. Frames between it and the log's end are lost: void frames take their indexes, reads of their
-/// offsets are refused, and what comes after them is kept.
+/// Skips lost frames up to `index`. Void frames fill their indexes and their offsets are quarantined, so that later
+/// frames can be kept.
 fn skip_lost(log: &mut Log, index: u64, base_offset: i64) -> Result<(), AppendError> {
     if index > log.next_index() {
         let (from, epoch) = (log.log_end_offset(), log.last_leader_epoch().max(0));

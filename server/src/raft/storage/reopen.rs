@@ -1,5 +1,5 @@
-//! Taking a log as it lies on the disk, after an operator has accepted that its damaged end is lost. For the repair tool,
-//! on a directory that serves nobody. Not here: what was cut off, and who may decide that.
+//! Reopens a log as found on disk, after an operator has accepted the loss of its damaged tail. The repair tool uses
+//! this while the broker is stopped.
 
 use super::directory::Storage;
 use crate::{
@@ -8,11 +8,12 @@ use crate::{
 };
 
 impl Storage {
-    /// Opens the log in the directory `name` up to its last whole frame, whatever journal and checkpoint say of it. The
-    /// checkpoint that [`Self::close`] writes makes that last. Its end offset; `None` if no replica has that directory.
+    /// Opens the log in directory `name` up to its last complete frame, ignoring the journal and the checkpoint. The
+    /// checkpoint in [`Self::close`] makes this permanent. Returns the log end offset, or `None` if no replica has that
+    /// directory.
     ///
     /// # Errors
-    /// The disk's, or nothing whole is left.
+    /// Fails on an I/O error or if nothing intact is left.
     pub fn reopen_as_it_lies(&self, name: &str) -> Result<Option<i64>, StorageError> {
         let list = self.list();
         let Some(entry) = list.by_id.values().find(|entry| entry.dir == name) else { return Ok(None) };

@@ -1,6 +1,6 @@
-//! The scrub: reads all sealed segments in the background, so slowly that nobody notices, and so often that rot is found
-//! before the last copy of a record has it. On the checkpoint thread, between its checkpoints. Not here: what is bad and what
-//! becomes of it (`log`).
+//! The scrub reads all sealed segments in the background to find corruption while intact copies still exist.
+//!
+//! It runs on the checkpoint thread, slowly enough not to affect clients. `log::scrub` checks and quarantines the data.
 
 use std::{
     collections::VecDeque,
@@ -20,11 +20,11 @@ use crate::{
 
 /// Bytes read at once.
 const STEP_BYTES: u64 = 4 << 20;
-/// Never faster than 32 MiB a second, however much there is.
+/// Limits the scrub to 32 MiB per second.
 const PAUSE_MIN: Duration = Duration::from_millis(125);
-/// With little to read, a step an hour is enough; an idle broker wakes no oftener.
+/// With little data, one step per hour is enough, so an idle broker rarely wakes.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// A start has other things to do first.
+/// Delays the first step, so that it does not compete with the startup.
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Passes over all sealed segments, step by step.
@@ -35,7 +35,7 @@ pub(in crate::raft) struct Scrubber {
     due: Instant,
     pause: Duration,
     pass_ends: Instant,
-    /// What this pass has not read.
+    /// The segments that this pass has yet to read.
     ahead: VecDeque<(ReplicaId, ScrubMark)>,
 }
 
@@ -45,12 +45,12 @@ impl Scrubber {
         Self { interval, due, pause: PAUSE_MAX, pass_ends: due, ahead: VecDeque::new() }
     }
 
-    /// When the next step is.
+    /// The time of the next step.
     pub fn due(&self) -> Instant {
         self.due
     }
 
-    /// Reads one step's bytes, and says when the next is.
+    /// Runs one step and schedules the next.
     pub fn step(&mut self, storage: &Storage) {
         if self.is_through() {
             self.begin_pass(storage);
@@ -61,7 +61,7 @@ impl Scrubber {
         self.due = self.due.min(now + PAUSE_MAX.min(self.interval.max(PAUSE_MIN)));
     }
 
-    /// Whether this pass has read all.
+    /// Whether the current pass is complete.
     pub fn is_through(&self) -> bool {
         self.ahead.is_empty()
     }
@@ -79,7 +79,7 @@ impl Scrubber {
             bytes += sealed.iter().map(|(_, size)| u64::from(*size)).sum::<u64>();
             self.ahead.extend(sealed.into_iter().map(|(base_offset, _)| (id, ScrubMark::start(base_offset))));
         }
-        // a broker that is started anew every day would else read the same segments every time
+        // Vary the starting point, or a broker that restarts daily would always read the same segments.
         if !self.ahead.is_empty() {
             let first = (storage.boot_epoch as usize).wrapping_mul(0x9e37_79b1) % self.ahead.len();
             self.ahead.rotate_left(first);
@@ -118,7 +118,7 @@ impl Scrubber {
                     return None;
                 }
                 Some(Ok(Err(error))) => tracing::warn!(%error, "a segment cannot be checked"),
-                // deleted meanwhile, or nothing to hold it against
+                // The segment was deleted, or has no index to check it against.
                 _ => {}
             }
         }
@@ -127,12 +127,12 @@ impl Scrubber {
 }
 
 impl Storage {
-    /// Bytes of sealed segments that were read to look for rot since the start.
+    /// The bytes that the scrub has read since startup.
     pub fn scrubbed_bytes(&self) -> u64 {
         self.shared.keeper.scrubbed.load(Relaxed)
     }
 
-    /// Journaled replicas that cannot serve: offset ranges that are set aside, and logs that cannot be served at all.
+    /// The number of quarantined offset ranges and failed logs.
     pub fn damage_count(&self) -> usize {
         let of = |(_, replica): &(ReplicaKey, Arc<Replica>)| replica.look(|log| log.quarantined().len()).unwrap_or(1);
         self.replicas().iter().map(of).sum()
@@ -147,7 +147,7 @@ impl Storage {
 }
 
 impl Replica {
-    /// Reads one sealed segment through at once: something was found to be wrong with it.
+    /// Scrubs one suspect sealed segment immediately.
     pub(in crate::raft) fn scrub_segment(&self, segment: i64) {
         let mut mark = Some(ScrubMark::start(segment));
         while let Some(Ok(Ok(Some(scrub)))) = mark.take().map(|mark| self.look(|log| log.scrub(mark))) {
@@ -157,16 +157,16 @@ impl Replica {
         }
     }
 
-    /// The same with all sealed segments, on a thread of its own: another broker refuses what it was sent of this log.
+    /// Scrubs all sealed segments on a separate thread, after another broker has rejected a snapshot of this log.
     pub(in crate::raft) fn scrub_sealed(self: Arc<Self>) -> oneshot::Receiver<()> {
         let (sender, searched) = oneshot::channel();
         let search = move || {
             let sealed = self.look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
             sealed.into_iter().for_each(|(segment, _)| self.scrub_segment(segment));
-            // whoever waits may have gone
+            // The receiver may have been dropped.
             let _ = sender.send(());
         };
-        // without a thread the scrub finds it in its own time
+        // If the thread cannot start, the regular scrub finds the damage later.
         drop(thread::spawn("scrub", search));
         searched
     }
@@ -176,7 +176,7 @@ impl Replica {
         let (segment, (from, to)) = (bad.segment, bad.offsets);
         if self.set_aside(bad) {
             tracing::error!(log, segment, from, to, "rot in a sealed segment: reads of these offsets are refused");
-            // a start must know it too
+            // A checkpoint persists the quarantine.
             self.shared.keeper.ask();
         } else if from == to {
             tracing::error!(log, segment, offset = from, "rot in a sealed segment, in what is not for readers");
@@ -185,19 +185,20 @@ impl Replica {
 }
 
 impl Replica {
-    /// Looks at a place where a reader found something wrong, and refuses reads of what is bad there from now on. True if that is news.
+    /// Checks a location where a reader found a problem, and quarantines it if it is corrupt. Returns true if the
+    /// damage is new.
     pub fn suspect(&self, suspect: Suspect<'_>) -> bool {
         let mut held = self.write();
         let State::Open(log) = &mut held.state else { return false };
         let Some((from, to)) = log.set_aside_at(suspect) else { return false };
         let log = log.dir().display();
         tracing::error!(%log, from, to, "a segment cannot be read, or has rotted: reads of these offsets are refused");
-        // a start must know it too
+        // A checkpoint persists the quarantine.
         self.shared.keeper.ask();
         true
     }
 
-    /// Whether a segment of its log has this file open.
+    /// Whether `file` is an open segment of this replica.
     pub fn reads_from(&self, file: &SharedFile) -> bool {
         self.look(|log| log.reads_from(file)).unwrap_or(false)
     }

@@ -1,5 +1,6 @@
-//! A directory of a cluster that has lost a majority, under the hands of an operator: what its logs have, and how they become the
-//! only voters of their groups. It serves nobody meanwhile. Not here: which log is to survive, and who may decide that.
+//! Offline operations for recovering a cluster that has lost its majority: inspecting logs and making them sole voters.
+//!
+//! `node::recover` chooses the surviving logs.
 
 use std::sync::Arc;
 
@@ -11,64 +12,64 @@ use crate::raft::{
     replica::{Durability, Replica},
 };
 
-/// How one replica stands.
+/// The state of one replica on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Remains {
-    /// What it is called in its group; none for one that is alone.
+    /// The Raft node id, or `None` for a solo replica.
     pub node: Option<NodeId>,
-    /// Leader epoch and Raft index of its last frame; none for an empty log.
+    /// The leader epoch and Raft index of the last frame, or `None` for an empty log.
     pub last: Option<(i32, u64)>,
-    /// Its first offset.
+    /// The first offset in the log.
     pub log_start_offset: i64,
-    /// Offset behind its last record.
+    /// The offset that follows the last record.
     pub log_end_offset: i64,
-    /// Offset behind the last record that it knows was committed. Above the log's end, records were lost here.
+    /// The last known high watermark. If it exceeds the log end offset, this replica has lost records.
     pub high_watermark: i64,
-    /// The newest term it knows of.
+    /// The latest known term.
     pub epoch: i32,
-    /// Who votes, as its log says last; while that changes, each list needs a majority of its own.
+    /// The voter sets of the latest membership. During a change there are two, and each needs its own majority.
     pub voters: Vec<Vec<NodeId>>,
-    /// How many ranges of offsets are damaged and refused.
+    /// The number of quarantined offset ranges.
     pub damages: usize,
-    /// It may have lost what it promised: it has no vote under this name any more.
+    /// The member may have lost votes or acknowledged entries, and must not vote under this id again.
     pub given_up: bool,
-    /// Why its log cannot be used.
+    /// The reason why the log is unusable, if it is.
     pub failure: Option<String>,
 }
 
 /// A log that becomes its group's only voter.
 #[derive(Debug, Clone)]
 pub struct Sole {
-    /// Whose.
+    /// The partition.
     pub key: ReplicaKey,
-    /// What it is called from now on.
+    /// The member's node id from now on.
     pub node: NodeId,
-    /// Above all that any member of the group knows of.
+    /// The new epoch, which must exceed every epoch known to any member.
     pub epoch: i32,
-    /// A batch that is appended behind it, committed with all the rest.
+    /// A batch to append after the new membership and to commit with the rest of the log.
     pub batch: Option<Vec<u8>>,
 }
 
 impl Storage {
-    /// How every replica here stands.
+    /// The state of every replica in this directory.
     pub fn remains(&self) -> Vec<(ReplicaKey, Remains)> {
         self.list().by_id.values().map(|entry| (entry.key, remains(entry))).collect()
     }
 
-    /// Writes down that a recovery has begun, and how many there will have been: no broker starts over the directory before
-    /// it has ended.
+    /// Records that cluster recovery number `recovery` has begun. No broker can start on the directory until it has
+    /// ended.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn begin_recovery(&self, recovery: u32) -> Result<(), StorageError> {
         self.rewrite_properties(|properties| properties.recovering = Some(recovery))
     }
 
-    /// Writes down that it has ended: the directory is of the cluster that was recovered so many times, whose metadata are in
-    /// the directory `survivor`; `incarnation` is the metadata's replica here from now on.
+    /// Records that cluster recovery number `recovery` has ended. `survivor` is the directory with the surviving
+    /// metadata, and `incarnation` is that of the local metadata replica from now on.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn end_recovery(&self, recovery: u32, survivor: (i32, String), incarnation: u32) -> Result<(), StorageError> {
         self.sync()?;
         self.rewrite_properties(|properties| {
@@ -77,11 +78,12 @@ impl Storage {
         })
     }
 
-    /// Makes logs here the only voters of their groups: all that they hold will be committed, and who voted before counts no
-    /// more. Durable when it returns; interrupted, each is what it was or what it shall be, and it can be done again.
+    /// Makes each log the only voter of its Raft group, so that all its entries will be committed. The change is
+    /// durable on return. If it is interrupted, each log has either its old or its new state, and the call can be
+    /// repeated.
     ///
     /// # Errors
-    /// There is no such member, or the disk's.
+    /// Fails if a member does not exist, or on an I/O error.
     pub fn make_sole(&self, logs: &[Sole]) -> Result<(), StorageError> {
         let found = |log: &Sole| {
             let list = self.list();
@@ -93,15 +95,15 @@ impl Storage {
         let logs: Vec<(&Sole, Arc<Replica>)> = logs.collect::<Result<_, ReplicaError>>().map_err(refused)?;
         for (log, replica) in logs.iter().filter(|(log, replica)| replica.node() != Some(log.node)) {
             replica.forget_group();
-            // whoever waits looks at the journal itself
+            // The journal is synced below, so the receiver is not needed.
             drop(replica.join(log.node).map_err(refused)?);
         }
-        // votes first: a frame of an epoch that nobody voted in would be none
+        // Write the votes first, because a frame is invalid without a vote in its epoch.
         for (log, replica) in &logs {
             if replica.durability() == Durability::WriteCaching {
                 replica.flush().map_err(refused)?;
             }
-            // all of them are synced at once
+            // One sync covers all votes.
             drop(StorageError::at(self.dir(), consensus::vote_for_itself(replica, log.epoch))?);
         }
         self.sync()?;

@@ -1,5 +1,5 @@
-//! Storage against a disk that loses power or whose process dies at every step: what was acknowledged is there, in order,
-//! once; nothing is half there.
+//! Crashes the storage at every disk operation. Acknowledged batches must survive in order and exactly once, and no
+//! batch may be partial.
 
 use std::{
     path::Path,
@@ -36,7 +36,7 @@ mod replayed;
 mod rot;
 mod scrub;
 
-/// The seeds of a test that tells random stories: `SEEDS` of them in the environment, from `SEEDS_FROM` on, or as many as `usual`.
+/// The seeds for a randomised test: `$SEEDS` of them (default `usual`), starting at `$SEEDS_FROM`.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let from = number("SEEDS_FROM").unwrap_or(0);
@@ -63,7 +63,7 @@ fn fresh() -> SimDisk {
 }
 
 fn open(disk: &SimDisk) -> Result<Arc<Storage>, StorageError> {
-    // each start draws other numbers, as in life
+    // Each startup draws different random numbers, as in production.
     static STARTS: AtomicU64 = AtomicU64::new(1);
     Storage::open(Arc::new(disk.clone()), &config(), &Random::seeded(STARTS.fetch_add(1, Ordering::Relaxed)))
 }
@@ -85,7 +85,7 @@ fn append(replica: &Arc<Replica>, round: i64) -> Result<Appending, ReplicaError>
     replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0)
 }
 
-/// Rounds whose batches the log has, each checked to be whole and as it was sent.
+/// The round numbers of the log's batches. Also checks that each batch is unchanged.
 fn rounds(replica: &Replica) -> Vec<i64> {
     let end = replica.look(|log| log.log_end_offset()).unwrap();
     let mut offset = replica.look(|log| log.log_start_offset()).unwrap();
@@ -108,7 +108,7 @@ fn rounds(replica: &Replica) -> Vec<i64> {
 }
 
 impl Replica {
-    /// Appends a batch that is of no transaction.
+    /// Appends a non-transactional batch.
     pub(in crate::raft) fn append(
         self: &Arc<Self>,
         batch: &[u8],
@@ -130,7 +130,7 @@ impl CommitListener for Heard {
     fn on_role_change(&self, _: Role) {}
 }
 
-/// Appends with checkpoints between, until the disk refuses. What was committed, and what was written.
+/// Appends and checkpoints until the disk fails. Returns how much was committed and how much was written.
 fn run(disk: &SimDisk) -> (i64, i64) {
     let heard = Arc::new(Heard::default());
     let Ok(storage) = open(disk) else { return (0, 0) };
@@ -167,7 +167,7 @@ fn what_was_committed_survives_a_power_cut_at_every_step_and_what_was_written_su
     }
 }
 
-/// Opens what is left, twice: a start must not spoil the next.
+/// Recovers twice, because one recovery must not break the next.
 fn check(disk: &SimDisk, at_least: i64, at_most: i64, step: u64) {
     for _ in 0..2 {
         let storage = open(disk).unwrap();
@@ -380,7 +380,8 @@ fn rot_in_the_journal_is_mended_from_the_segments() {
             for _ in 0..2 {
                 let storage = open(&rotten).unwrap();
                 let found = rounds(&only_replica(&storage));
-                // rot in the last synced group looks like a torn tail: no later record knows that it was synced
+                // Corruption in the last synced records looks like a torn tail, because no later record shows that they
+                // were synced.
                 assert!(found.len() >= 11, "{} at {place}: {found:?}", entry.name);
                 assert_eq!(found, (0..found.len() as i64).collect::<Vec<_>>());
             }
@@ -406,7 +407,7 @@ fn directories_of_nobody_are_set_aside_and_never_deleted() {
     assert!(open(&disk.process_killed()).unwrap().replicas().is_empty());
 }
 
-/// Replay makes again what was deleted since the last checkpoint, at each start.
+/// Every startup recreates the replicas that were deleted since the last checkpoint.
 #[test]
 fn what_is_set_aside_again_and_again_never_stands_in_its_own_way() {
     let dir = tempfile::tempdir().unwrap();

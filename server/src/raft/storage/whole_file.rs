@@ -1,4 +1,4 @@
-//! Small files that are there whole or not at all: written beside, synced, renamed. Not here: what is in them.
+//! Replaces small files atomically by writing a temporary file, syncing it and renaming it.
 
 use std::{io::IoSlice, path::Path};
 
@@ -7,7 +7,7 @@ use crate::{
     raft::error::StorageError,
 };
 
-/// Puts these bytes in the place of the file, or makes it. Durable when it returns; a crash leaves what was there before.
+/// Creates or replaces a file durably. A crash leaves the previous contents.
 pub(in crate::raft) fn replace(disk: &SharedDisk, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_added_extension("tmp");
     let written = disk.open(&temporary, OpenMode::Create).and_then(|file| {

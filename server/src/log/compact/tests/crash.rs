@@ -1,8 +1,8 @@
-//! The power or the process goes at every step of a compaction: a start ends it or undoes it.
+//! Crashes at every step of a compaction. The next startup must complete it or roll it back.
 
 use super::*;
 
-/// Batches with few keys and tombstones, all of them synced; what the log holds, and where it ends.
+/// Writes and syncs batches with few keys and some tombstones. Returns the model and the log end.
 fn synced(disk: &SimDisk) -> (Story, super::super::super::LogEnd) {
     disk.create_dir_all(Path::new(DIR)).unwrap();
     let mut story = Story::new(Arc::new(disk.clone()));

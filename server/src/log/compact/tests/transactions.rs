@@ -1,5 +1,5 @@
-//! Compaction of a log with transactions: who reads committed records ends up with the same, nothing that was aborted stays, and no
-//! transaction that has ended is open again after a start without derived files.
+//! Compaction with transactions: `read_committed` consumers get the same values, aborted records are removed, and no
+//! finished transaction reopens after a restart without derived files.
 
 use tidemark_record::{EndTransactionMarker, TransactionResult};
 
@@ -77,8 +77,8 @@ impl Story {
         self.append(&EndTransactionMarker { result, coordinator_epoch: 1 }.batch(producer, 0, self.now_ms));
     }
 
-    /// Key → value for a reader of committed records, who knows which transactions were aborted as Kafka's clients do: one is on
-    /// from its first record until its marker comes by.
+    /// The final values for a `read_committed` consumer. Like Kafka's clients, it skips an aborted transaction from its
+    /// first record to its marker.
     fn read(&self) -> BTreeMap<u8, u8> {
         let (end, stable) = (self.log.log_end_offset(), self.log.last_stable_offset(self.log.log_end_offset()));
         let mut aborted = self.log.aborted_between(0, end).unwrap();
@@ -121,7 +121,7 @@ impl Story {
         check_files(&*self.disk, &self.log);
     }
 
-    /// From its segments alone.
+    /// Reopens the log without any derived files.
     fn reopen(&mut self) {
         self.log.capture().unwrap();
         let derived = [".index", ".txnindex", ".snapshot", "checkpoint"];
@@ -213,7 +213,7 @@ fn aborted_records_go_and_markers_once_they_are_not_needed() {
     story.now_ms = now_ms + 1000;
     fill(&mut story);
     story.compact(1000, LARGE_MAP);
-    // those of the last values, and of what keeps a producer's last sequence
+    // Only the latest values, the batches that preserve a producer's sequence, and their markers remain.
     assert_eq!(left(&story), (6, 5));
     story.check();
     story.reopen();

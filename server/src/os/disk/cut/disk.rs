@@ -1,4 +1,4 @@
-//! The disk as rooms use it: names and files put together.
+//! The `Disk` implementation that combines `names` and `file`.
 
 use std::{
     io,
@@ -16,7 +16,7 @@ use crate::os::{
     random::Random,
 };
 
-/// A disk over one directory of the machine's; clones share it.
+/// A disk backed by one real directory. Clones share it.
 #[derive(Debug, Clone)]
 pub struct CutDisk {
     names: Arc<Mutex<Names>>,
@@ -26,11 +26,11 @@ pub struct CutDisk {
 }
 
 impl CutDisk {
-    /// What a power cut left of the disk below `root`, which is made if need be. While the file `lies` says `bytes` or
-    /// `names`, syncs of these do nothing.
+    /// Opens or creates the disk in `root`, in the state that the last power cut left. While the file `lies` contains
+    /// `bytes` or `names`, syncs of files or directories respectively do nothing.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     pub fn over(root: &Path, lies: Option<PathBuf>) -> io::Result<Self> {
         let lies = Lies::told_in(lies);
         let names = Arc::new(Mutex::new(Names::load(root, lies.clone())?));
@@ -87,7 +87,7 @@ impl Disk for CutDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        // above the disk all is as the machine has it
+        // Directories above the root are not simulated.
         if self.root.starts_with(path) && self.root != path {
             return RealDisk.sync_dir(path);
         }
@@ -115,7 +115,7 @@ impl Disk for CutDisk {
         RealDisk.total_space(&self.root)
     }
 
-    /// Another with every process.
+    /// Every process gets a new boot id.
     fn boot_id(&self) -> io::Result<String> {
         Ok(self.boot_id.clone())
     }
@@ -128,7 +128,7 @@ impl Disk for CutDisk {
 #[derive(Debug)]
 struct CutFileSystem {
     disk: CutDisk,
-    /// None where the machine's cannot be trusted as a whole.
+    /// `None` if syncing the real file system as a whole is unreliable.
     real: Option<SharedFileSystem>,
 }
 
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(bytes_of(&disk, &kept).unwrap().len(), 300_004);
         let after = CutDisk::over(&root, None).unwrap();
         let left = bytes_of(&after, &kept).unwrap();
-        // a page in sixteen came early
+        // About one page in sixteen was written back early.
         assert!(left.starts_with(b"kept") && left.iter().filter(|byte| **byte == 7).count() < 290_000);
         assert_eq!(bytes_of(&after, &nameless), None);
         assert_ne!(disk.boot_id().unwrap(), after.boot_id().unwrap());
@@ -214,7 +214,7 @@ mod tests {
         disk.remove_dir_all(&root.join("log.old")).unwrap();
         let before = CutDisk::over(&root, None).unwrap();
         assert_eq!(listed(&before), "log log.old");
-        // one that is made, used and removed leaves nothing to be done, whatever is synced when
+        // A directory that is created, used and removed leaves no pending changes, whatever the order of syncs.
         let (before_dir, inner) = (root.join("log.old"), root.join("log.old/more"));
         before.create_dir_all(&inner).unwrap();
         put(&before, &inner.join("f"), b"2");
@@ -242,7 +242,7 @@ mod tests {
         assert!(bytes_of(&CutDisk::over(home.path(), None).unwrap(), &path).unwrap() == expected);
     }
 
-    /// Against a file that is only bytes.
+    /// Compares the file with a plain byte vector.
     #[test]
     fn random_writes_and_cuts_are_seen_as_they_were_done() {
         let home = tempfile::tempdir().unwrap();
@@ -283,7 +283,7 @@ mod tests {
             bytes_of(&CutDisk::over(&root, None).unwrap(), &path)
         };
         assert_eq!((left("names", "a"), left("truth", "b")), (None, Some(b"1".to_vec())));
-        // the page may have come early, and then it stays
+        // The page survives if it was written back early.
         assert!((0..20).any(|number| left("bytes", &number.to_string()) == Some(Vec::new())));
     }
 }

@@ -1,4 +1,4 @@
-//! One file: bytes on the real disk, and pages above them that are in memory only. Not here: its name.
+//! A file made of its bytes on the real disk and an overlay of unsynced pages in memory.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use super::lies::{Lie, Lies};
 use crate::os::{disk::File, random::Random};
 
 const PAGE: u64 = 4096;
-/// One page in so many gets to the real disk before anybody asks for it.
+/// One in this many pages is written back without a sync.
 const EARLY_ONE_IN: u64 = 16;
 
 /// A file.
@@ -22,7 +22,7 @@ const EARLY_ONE_IN: u64 = 16;
 pub(super) struct CutFile {
     real: fs::File,
     state: RwLock<State>,
-    /// Held by a sync from its begin to its end: who comes later must not return sooner.
+    /// Held for the whole of a sync, so that a later sync cannot return first.
     syncing: Mutex<()>,
     early: Random,
     lies: Lies,
@@ -34,24 +34,24 @@ pub(super) struct CutFile {
 /// ```
 #[derive(Debug)]
 struct State {
-    /// By their number; each is whole.
+    /// The unsynced pages by page number.
     pages: BTreeMap<u64, Box<[u8; PAGE as usize]>>,
     len: u64,
     shown: u64,
     real_len: u64,
-    /// The real disk has room up to here.
+    /// The length up to which real disk space is allocated.
     reserved: u64,
 }
 
 impl CutFile {
-    /// One that is as the real disk has it.
+    /// Wraps a real file, with no unsynced pages.
     pub(super) fn over(real: fs::File, early: Random, lies: Lies) -> io::Result<Self> {
         let len = real.metadata()?.len();
         let state = State { pages: BTreeMap::new(), len, shown: len, real_len: len, reserved: len };
         Ok(Self { real, state: RwLock::new(state), syncing: Mutex::new(()), early, lies })
     }
 
-    /// Brings all of it to the real disk, without a sync there.
+    /// Writes all pages to the real file without syncing it.
     pub(super) fn settle(&self) -> io::Result<()> {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let State { pages, len, shown, real_len, reserved } = &mut *state;
@@ -72,7 +72,7 @@ impl CutFile {
         Ok(())
     }
 
-    /// Without room on the real disk a write fails, as it would there.
+    /// Allocates real disk space, so that a write fails if the real disk is full.
     fn reserve(&self, state: &mut State, end: u64) -> io::Result<()> {
         if end > state.reserved {
             let end = end.next_multiple_of(16 * PAGE);
@@ -103,10 +103,10 @@ impl CutFile {
         Ok(())
     }
 
-    /// Brings one page to the real disk before its time.
+    /// Writes one page back early.
     fn write_back(&self, state: &mut State, number: u64) -> io::Result<()> {
         let at = number * PAGE;
-        // what was cut off must not come back between
+        // Skip this while a truncation is pending, or the truncated bytes could reappear.
         let Some(page) = state.pages.get(&number).filter(|_| state.shown == state.real_len) else { return Ok(()) };
         let end = (at + PAGE).min(state.len);
         self.real.write_all_at(&page[..(end - at) as usize], at)?;

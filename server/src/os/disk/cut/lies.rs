@@ -1,15 +1,15 @@
-//! A disk that says it synced and did not, from when the rig says so: what a rig that is worth its name must find.
+//! Makes syncs report success without doing anything. The fault rig uses this to prove that it detects lost data.
 
 use std::{fs, path::PathBuf, sync::Arc};
 
-/// What is not synced although it is said to be.
+/// The kind of sync that is skipped.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Lie {
     Bytes,
     Names,
 }
 
-/// The file in which the rig names the lie; without one all is true.
+/// The control file that names the kind of sync to skip. Without it, all syncs work.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lies(Option<Arc<PathBuf>>);
 
@@ -18,7 +18,7 @@ impl Lies {
         Self(file.map(Arc::new))
     }
 
-    /// Whether this one is told now.
+    /// Whether this kind of sync is currently skipped.
     pub(super) fn tell(&self, lie: Lie) -> bool {
         let name = match lie {
             Lie::Bytes => "bytes",

@@ -1,11 +1,11 @@
-//! A disk that loses power with its process: what was not synced is in this process's memory only, so that kill -9 of a
-//! broker is a power cut. For the fault rig; no build for users has it.
+//! A disk that keeps unsynced data in process memory, so that `kill -9` acts like a power cut. Only test builds include
+//! it, for the fault rig.
 //!
-//! The directory on the real disk is what a power cut leaves: a file's bytes get there with `sync_data`, its name with
-//! `sync_dir` of its directory, as POSIX at its strictest. Now and then a page gets there early, and in any order, as a kernel
-//! writes back. Files and directories without a durable name wait in `.staged`, which each start empties.
+//! The real directory holds what a power cut would leave. Under the strictest reading of POSIX, a file's bytes get
+//! there with `sync_data` and its name with `sync_dir`. Random pages get there early, like kernel writeback. Files and
+//! directories without a durable name are kept in `.staged`, which each startup empties.
 //!
-//! Not here: failing on demand (`sim`), syncs that take long (the rig has strace hold the real ones back).
+//! `sim` injects I/O errors, and the rig delays syncs with strace.
 
 mod disk;
 mod file;

@@ -1,4 +1,4 @@
-//! Names as programs see them, and the changes that the real disk does not have yet. Not here: bytes.
+//! The directory tree as the program sees it, and the changes that have not reached the real disk yet.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -11,15 +11,15 @@ use std::{
 use super::{file::CutFile, lies::Lies};
 use crate::os::random::Random;
 
-/// Where things without a durable name are.
+/// The directory for files and directories without a durable name.
 const STAGED: &str = ".staged";
-/// Of the lock, which is no file of this disk.
+/// The lock file, which is not simulated.
 const LOCK: &str = ".lock";
 
-/// The number of a directory; that above all is 0.
+/// The id of a directory. The root has id 0.
 pub(super) type DirId = u64;
 
-/// What a name stands for.
+/// The target of a directory entry.
 #[derive(Debug, Clone)]
 pub(super) enum Node {
     Dir(DirId),
@@ -42,7 +42,7 @@ struct Dir {
 /// A change of the names in one directory, to be done on the real disk when that is synced.
 #[derive(Debug)]
 enum Change {
-    /// Of what is staged there.
+    /// Gives a name to the node that is staged at this path.
     Link(PathBuf, String, Node),
     Rename(String, String, Node),
     Unlink(String, Node),
@@ -53,7 +53,7 @@ enum Change {
 pub(super) struct Names {
     root: PathBuf,
     dirs: HashMap<DirId, Dir>,
-    /// In the order in which they came.
+    /// The pending changes in order.
     changes: Vec<(DirId, Change)>,
     next_id: u64,
     early: Random,
@@ -66,7 +66,7 @@ fn not_found<T>() -> io::Result<T> {
 
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 impl Names {
-    /// Those that the real disk has below `root`, which is made if need be.
+    /// Loads the real tree below `root`, creating `root` if necessary.
     pub(super) fn load(root: &Path, lies: Lies) -> io::Result<Self> {
         let staged = root.join(STAGED);
         if staged.exists() {
@@ -117,7 +117,7 @@ impl Names {
         }
     }
 
-    /// Whether a directory is another one, or lies in it.
+    /// Whether directory `id` is `other` or is inside it.
     fn is_in(&self, id: DirId, other: DirId) -> bool {
         let mut at = Some(id);
         while let Some(id) = at {
@@ -132,7 +132,7 @@ impl Names {
         false
     }
 
-    /// What a path stands for; None above the root.
+    /// Resolves a path. Paths outside the root are not found.
     pub(super) fn find(&self, path: &Path) -> io::Result<Node> {
         let path = std::path::absolute(path)?;
         let Ok(below) = path.strip_prefix(&self.root) else { return not_found() };
@@ -154,13 +154,13 @@ impl Names {
         }
     }
 
-    /// The directory that a path lies in, and its last part.
+    /// Splits a path into its parent directory and file name.
     fn above(&self, path: &Path) -> io::Result<(DirId, String)> {
         let (Some(above), Some(name)) = (path.parent(), path.file_name()) else { return not_found() };
         Ok((self.dir(above)?, name.to_string_lossy().into_owned()))
     }
 
-    /// What a directory shows.
+    /// The visible entries of a directory.
     pub(super) fn shown(&self, id: DirId) -> impl Iterator<Item = (&String, &Node)> {
         self.dirs.get(&id).into_iter().flat_map(|dir| &dir.shown)
     }
@@ -223,7 +223,7 @@ impl Names {
         Ok(())
     }
 
-    /// Does on the real disk what was done to the names in these directories.
+    /// Applies the pending changes of the selected directories to the real disk.
     pub(super) fn settle(&mut self, of: impl Fn(DirId) -> bool) -> io::Result<()> {
         while let Some(place) = self.changes.iter().position(|(dir, _)| of(*dir)) {
             let (dir, change) = self.changes.remove(place);
@@ -239,7 +239,7 @@ impl Names {
             Change::Rename(from, to, node) => (dir.join(from), to, node),
             Change::Unlink(name, Node::File(_)) => return fs::remove_file(dir.join(name)),
             Change::Unlink(name, Node::Dir(gone)) => {
-                // what was to change in it is of no account any more
+                // Pending changes inside a removed directory no longer matter.
                 let below: Vec<_> = self.dirs.keys().copied().filter(|other| self.is_in(*other, gone)).collect();
                 self.changes.retain(|(of, _)| !below.contains(of));
                 self.dirs.retain(|of, _| !below.contains(of));

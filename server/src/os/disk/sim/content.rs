@@ -1,5 +1,5 @@
-//! The bytes of one simulated file: what programs see, what the platter has, and what a failed sync has dropped between the
-//! two. Not here: names, and which calls fail.
+//! The contents of a simulated file: the visible bytes, the durable bytes, and the ranges that a failed sync has
+//! dropped.
 
 use std::ops::Range;
 
@@ -11,14 +11,14 @@ const SECTOR: usize = 512;
 /// One file.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Content {
-    /// What programs see.
+    /// The bytes that reads return.
     bytes: Vec<u8>,
-    /// What the platter has for sure.
+    /// The bytes that are certainly on the medium.
     durable: Vec<u8>,
     /// Changes that no sync covers yet, in order.
     pending: Vec<Change>,
-    /// Stretches that a failed sync dropped. They look clean, so that no later sync writes them: only new writes bring them to
-    /// the platter. Apart from each other.
+    /// The disjoint ranges that a failed sync dropped. They look clean, so they become durable only if they are written
+    /// again.
     lost: Vec<Range<usize>>,
 }
 
@@ -52,7 +52,7 @@ impl Content {
         self.pending.push(change);
     }
 
-    /// Flips bits of a byte, as rot does: programs and the platter both see it.
+    /// Flips bits of a byte, both in the cache and on the medium.
     pub fn corrupt(&mut self, offset: usize, mask: u8) {
         self.bytes[offset] ^= mask;
         if let Some(byte) = self.durable.get_mut(offset) {
@@ -60,7 +60,7 @@ impl Content {
         }
     }
 
-    /// Brings to the platter what was written since the last sync.
+    /// Makes the writes since the last sync durable.
     pub fn sync(&mut self) {
         let before = std::mem::replace(&mut self.durable, self.bytes.clone());
         let mut end = self.bytes.len();
@@ -76,8 +76,8 @@ impl Content {
         self.pending.clear();
     }
 
-    /// As ext4, XFS and Btrfs do when the device refuses: the pages are marked clean, and their content is in the page cache
-    /// alone. A file's length is kept in the file system's journal, which has another chance.
+    /// Fails a sync like ext4, XFS and Btrfs: the pages are marked clean and exist only in the page cache. The file's
+    /// length is in the file system's journal and can still become durable.
     pub fn fail_sync(&mut self) {
         for change in std::mem::take(&mut self.pending) {
             match change {
@@ -109,7 +109,7 @@ impl Content {
     }
 }
 
-/// Takes one stretch out of others.
+/// Removes one range from a list of ranges.
 fn subtract(ranges: &mut Vec<Range<usize>>, gone: &Range<usize>) {
     let left = ranges
         .drain(..)

@@ -1,4 +1,4 @@
-//! The simulated disk does what the tests of others count on.
+//! Checks the behaviour of the simulated disk that other tests rely on.
 
 use super::*;
 

@@ -1,5 +1,5 @@
-//! Brokers in one process: each has a simulated disk, its storage, its groups and one replica of the partition. A carrier of
-//! channels joins them; it can cut a way, hold what passes, and lose answers.
+//! An in-process test cluster. Each broker has a simulated disk and one replica of the partition. The network between
+//! them can cut links, delay messages and lose responses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,29 +28,29 @@ use crate::{
     },
 };
 
-/// How long a test waits for what must happen.
+/// How long a test waits for an expected event.
 pub const SOON: Duration = Duration::from_secs(30);
 
-/// A member that answers nothing for so long hangs.
+/// A member that does not respond for this long counts as hung.
 const STALL: Duration = Duration::from_secs(1);
 
-/// Elections that a test does not have to wait for.
+/// Short timeouts for fast elections.
 const TIMING: RaftGroupTiming = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
 
-/// One start of a broker: its number, and what runs.
+/// One run of a broker: its unique number, its Raft groups and its replica.
 type Started = (u64, RaftGroups, Arc<Replica>);
 
 /// The network of one cluster.
 #[derive(Default)]
 pub struct Net {
-    /// By broker, with a number that each start has for itself.
+    /// The current run of each broker.
     brokers: Mutex<BTreeMap<i32, Started>>,
     starts: AtomicU64,
-    /// Ways (from, to) on which requests are lost.
+    /// The links (from, to) that drop requests.
     cut: Mutex<BTreeSet<(i32, i32)>>,
-    /// How many requests were lost on each way.
+    /// The number of dropped requests per link.
     lost: Mutex<BTreeMap<(i32, i32), usize>>,
-    /// Ways on which requests arrive and answers do not: the caller waits.
+    /// The links that deliver requests but hold back responses.
     hung: watch::Sender<BTreeSet<(i32, i32)>>,
 }
 
@@ -59,13 +59,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Net {
-    /// Which start of a broker runs.
+    /// The number of a broker's current run.
     fn start_of(&self, broker: i32) -> Option<u64> {
         lock(&self.brokers).get(&broker).map(|(start, ..)| *start)
     }
 
-    /// Proposes a batch at whoever leads, if anybody does, and waits a while for its commit. `None`: nobody knows what became of
-    /// it. An answer of a process that was killed is none.
+    /// Proposes a batch to the leader, if there is one, and waits briefly for the commit. Returns `None` if the outcome
+    /// is unknown. Responses from killed brokers are ignored.
     pub async fn propose(&self, batch: &Bytes) -> Option<Result<Appending, ReplicaError>> {
         let leads = |(_, (_, _, replica)): &(&i32, &Started)| replica.role().leads();
         let leader = lock(&self.brokers)
@@ -85,12 +85,12 @@ impl Net {
         (self.start_of(broker) == Some(start)).then_some(answer)
     }
 
-    /// How many requests from one broker to the other were lost because the way was cut.
+    /// The number of requests dropped on a cut link.
     pub fn lost(&self, from: i32, to: i32) -> usize {
         lock(&self.lost).get(&(from, to)).copied().unwrap_or(0)
     }
 
-    /// Nothing passes from one to the other any more, or again.
+    /// Cuts or restores a link in one direction.
     pub fn cut(&self, from: i32, to: i32, cut: bool) {
         let mut ways = lock(&self.cut);
         if cut {
@@ -100,7 +100,7 @@ impl Net {
         };
     }
 
-    /// A broker is alone, or back.
+    /// Isolates or reconnects a broker.
     pub fn isolate(&self, broker: i32, others: &[i32], cut: bool) {
         for other in others.iter().filter(|other| **other != broker) {
             self.cut(broker, *other, cut);
@@ -108,7 +108,7 @@ impl Net {
         }
     }
 
-    /// Answers from one to the other are held back, or let go.
+    /// Holds back or releases the responses on a link.
     pub fn hang(&self, from: i32, to: i32, hang: bool) {
         self.hung.send_modify(|ways| {
             if hang {
@@ -120,10 +120,10 @@ impl Net {
     }
 }
 
-/// What one broker calls the others through.
+/// The carrier of one broker.
 struct Wire {
     own: i32,
-    /// A process that was killed says nothing any more: what it would tell may not be on the disk that it leaves.
+    /// A killed broker must send nothing, because its later state may be missing from the disk it left behind.
     alive: Arc<AtomicBool>,
     net: Weak<Net>,
 }
@@ -150,7 +150,7 @@ impl Carrier for Wire {
         };
         async move {
             let answer = tokio::time::timeout(STALL, answered).await.map_err(|_| CarrierError::Timeout)?;
-            // a process that was killed answers nothing, whatever it still did
+            // A killed broker sends no response, even if it processed the request.
             if net.start_of(to) != Some(start) || lock(&net.cut).contains(&(to, own)) {
                 return Err(CarrierError::Lost("cut".to_owned()));
             }
@@ -160,7 +160,7 @@ impl Carrier for Wire {
     }
 }
 
-/// What a replica told its partition.
+/// The events that a replica has reported to its listener.
 #[derive(Debug)]
 pub struct Heard {
     pub high_watermark: watch::Sender<i64>,
@@ -177,7 +177,7 @@ impl CommitListener for Heard {
     }
 }
 
-/// One broker that runs.
+/// A running broker.
 pub struct Broker {
     alive: Arc<AtomicBool>,
     pub storage: Arc<Storage>,
@@ -195,7 +195,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// So many voters, all running, and a leader elected.
+    /// Starts `count` voters and waits for a leader.
     pub async fn of(count: i32) -> Self {
         let mut cluster = Self::empty();
         let voters: Vec<NodeId> = (1..=count).map(node).collect();
@@ -207,7 +207,7 @@ impl Cluster {
         cluster
     }
 
-    /// The same over real directories, with settings as in life.
+    /// Starts a cluster on real directories with production settings.
     pub async fn on_real_disks(dir: &Path, count: i32) -> Self {
         let mut cluster = Self::empty();
         let voters: Vec<NodeId> = (1..=count).map(node).collect();
@@ -227,7 +227,7 @@ impl Cluster {
         Self { net: Arc::default(), disks: BTreeMap::new(), gates: BTreeMap::new(), running: BTreeMap::new() }
     }
 
-    /// A new broker with a new replica, which runs.
+    /// Starts a new broker with a new replica.
     pub async fn add(&mut self, broker: i32, kind: ReplicaKind<'_>) {
         self.disks.insert(broker, fresh());
         let storage = self.open(broker);
@@ -258,7 +258,7 @@ impl Cluster {
         self.running.insert(broker, Broker { alive, storage, groups, replica, heard });
     }
 
-    /// A broker's process ends at once; `disk` says what its disk is then.
+    /// Kills a broker. `disk` computes the state in which its disk is left.
     pub async fn kill(&mut self, broker: i32, disk: impl FnOnce(&SimDisk) -> SimDisk) {
         let gone = self.running.remove(&broker).unwrap();
         lock(&self.net.brokers).remove(&broker);
@@ -267,18 +267,18 @@ impl Cluster {
         self.disks.insert(broker, left);
         self.gates[&broker].open();
         gone.groups.stop(&gone.replica).await.unwrap();
-        // what it still writes goes to a disk that nobody looks at any more
+        // Any further writes go to the discarded disk.
         drop(gone.storage.close());
     }
 
-    /// A broker starts over its disk.
+    /// Restarts a broker from its disk.
     pub async fn start(&mut self, broker: i32) {
         let storage = self.open(broker);
         let replica = storage.replicas().pop().unwrap().1;
         self.run(broker, storage, replica).await;
     }
 
-    /// Waits for a leader that another broker knows too, and gives it.
+    /// Waits until a leader is known to another broker too, and returns it.
     pub async fn leader(&self) -> i32 {
         let deadline = Instant::now() + SOON;
         loop {
@@ -305,7 +305,7 @@ impl Cluster {
         &self.running[&broker].replica
     }
 
-    /// Proposes one batch at a broker and waits for its commit. An answer of a process that was killed is none.
+    /// Proposes one batch on a broker and waits for the commit. Responses from killed brokers are ignored.
     pub async fn write(&self, broker: i32, round: i64) -> Result<Appending, ReplicaError> {
         let bytes = bytes_of(round);
         let header = batch::verify(&bytes).unwrap();
@@ -315,7 +315,7 @@ impl Cluster {
         }
     }
 
-    /// Writes one batch at whoever leads, trying again until it is committed.
+    /// Writes one batch to the current leader, retrying until it is committed.
     pub async fn write_somewhere(&self, round: i64) -> Appending {
         let deadline = Instant::now() + SOON;
         loop {
@@ -327,7 +327,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a broker's high watermark is there.
+    /// Waits until a broker's high watermark reaches `offset`.
     pub async fn committed(&self, broker: i32, offset: i64) {
         let mut seen = self.running[&broker].heard.high_watermark.subscribe();
         let wait = seen.wait_for(|high_watermark| *high_watermark >= offset);
@@ -335,8 +335,8 @@ impl Cluster {
         assert!(waited.is_ok(), "broker {broker} is not at {offset}:{}", self.ends());
     }
 
-    /// Why each member stopped, if it did, and what lies on its disk around the end of the shortest log: index, epoch, offset,
-    /// offset behind it.
+    /// Describes each member's failure, if any, and its frames around the end of the shortest log (index, epoch, base
+    /// offset, next offset).
     fn ends(&self) -> String {
         let disk_of = |broker: &i32| open_storage(Arc::new(self.disks[broker].process_killed()), *broker);
         let stored: Vec<_> = self.running.keys().map(disk_of).collect();
@@ -360,7 +360,7 @@ pub fn bytes_of(round: i64) -> Bytes {
     builder.build().unwrap()
 }
 
-/// Every batch from the log start up to the high watermark, whole.
+/// All batches from the log start offset to the high watermark.
 pub fn batches(replica: &Replica) -> Vec<Vec<u8>> {
     let end = replica.high_watermark();
     let mut offset = replica.look(|log| log.log_start_offset()).unwrap();
@@ -379,12 +379,12 @@ pub fn batches(replica: &Replica) -> Vec<Vec<u8>> {
     batches
 }
 
-/// Their headers.
+/// The headers of the committed batches.
 pub fn headers(replica: &Replica) -> Vec<BatchHeader> {
     batches(replica).iter().map(|bytes| BatchHeader::parse(bytes).unwrap()).collect()
 }
 
-/// Rounds below the high watermark, each checked to be as it was sent.
+/// The round numbers of the committed batches. Also checks that each batch is unchanged.
 pub fn rounds(replica: &Replica) -> Vec<i64> {
     let round_of = |bytes: Vec<u8>| {
         let round = BatchHeader::parse(&bytes).unwrap().base_timestamp / 10;
@@ -394,7 +394,7 @@ pub fn rounds(replica: &Replica) -> Vec<i64> {
     batches(replica).into_iter().map(round_of).collect()
 }
 
-/// Waits for what must come true.
+/// Waits until a condition holds.
 pub async fn until(what: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + SOON;
     while !holds() {

@@ -1,4 +1,5 @@
-//! Members whose journal was torn: rot of what they acknowledged last is not voted over, and a power cut of all is no end.
+//! Members with a torn journal: a corrupted last acknowledgement loses no data, and the group survives a power cut on
+//! all brokers.
 
 use std::{io::IoSlice, path::PathBuf, time::Duration};
 
@@ -8,7 +9,7 @@ use crate::{
     raft::{NodeId, Role, Sole},
 };
 
-/// The journal's file that was written last.
+/// The newest journal file.
 fn newest_file(disk: &SimDisk) -> PathBuf {
     let dir = Path::new("/data/broker/journal");
     let names = disk.read_dir(dir).unwrap().into_iter().map(|file| file.name);
@@ -16,7 +17,7 @@ fn newest_file(disk: &SimDisk) -> PathBuf {
     files.filter(|file| !records(disk, file).is_empty()).max().unwrap()
 }
 
-/// The disk of a process that was killed, with rot in its journal's last record.
+/// The disk of a killed process, with the last journal record corrupted.
 fn rotten(disk: &SimDisk) -> SimDisk {
     let (left, file) = (disk.process_killed(), newest_file(disk));
     let (at, _, len) = *records(&left, &file).last().unwrap();
@@ -24,7 +25,7 @@ fn rotten(disk: &SimDisk) -> SimDisk {
     left
 }
 
-/// The same with a piece of a write behind that record.
+/// The disk of a killed process, with a partial write after the last journal record.
 fn torn(disk: &SimDisk) -> SimDisk {
     let (left, path) = (disk.process_killed(), newest_file(disk));
     let (at, _, len) = *records(&left, &path).last().unwrap();
@@ -68,7 +69,7 @@ async fn a_torn_tail_is_known_until_it_is_confirmed() {
             assert!(is_unconfirmed(&open_storage(Arc::new(left.clone()), follower)), "start {start}");
         }
         for start in 0..2 {
-            // a checkpoint says it too
+            // The checkpoint preserves the unconfirmed state.
             left = left.process_killed();
             let storage = open_storage(Arc::new(left.clone()), follower);
             assert!(is_unconfirmed(&storage), "start {start} after a clean end");
@@ -93,7 +94,7 @@ async fn a_group_of_one_member_needs_nobody() {
     assert_eq!(rounds(cluster.replica(1)), [0, 1]);
 }
 
-/// Those that only follow can confirm nothing, and are not needed.
+/// Learners cannot confirm a log, and a sole voter does not need them to.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_only_voter_needs_no_learner() {
     let mut cluster = Cluster::of(1).await;
@@ -114,7 +115,7 @@ async fn the_only_voter_needs_no_learner() {
     assert_eq!(agree(&cluster, end).await, [0, 1]);
 }
 
-/// What `tidemark cluster recover` does with a log that survives.
+/// Repeats the steps that `tidemark cluster recover` applies to a surviving log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_torn_member_that_an_operator_makes_the_only_voter_is_confirmed() {
     let mut cluster = Cluster::of(3).await;
@@ -152,8 +153,8 @@ async fn a_leader_confirms_and_refills_a_torn_member() {
     assert_eq!(agree(&cluster, end).await, (0..=10).collect::<Vec<_>>());
 }
 
-/// An entry is acknowledged by two of three. One of them is away, the other's copy is rotten and looks like a torn write: with the
-/// third, which never had it, it must not elect a leader that lacks it.
+/// Two of three members acknowledge an entry. One goes down, and the other's copy is corrupted so that it looks like a
+/// torn write. That member and the third must not elect a leader that lacks the entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rot_that_looks_like_a_torn_write_loses_nothing() {
     let mut cluster = Cluster::of(3).await;
@@ -168,7 +169,7 @@ async fn rot_that_looks_like_a_torn_write_loses_nothing() {
     cluster.net.isolate(third, &[1, 2, 3], false);
     cluster.start(second).await;
     let epochs = [second, third].map(|broker| cluster.replica(broker).leader_epoch());
-    // far longer than an election takes, far shorter than others are waited for
+    // This is much longer than an election and much shorter than the wait for absent voters.
     tokio::time::sleep(Duration::from_millis(2500)).await;
     assert_eq!(leader_of(&cluster), None);
     assert_eq!(epochs, [second, third].map(|broker| cluster.replica(broker).leader_epoch()), "no vote was given");
@@ -178,7 +179,7 @@ async fn rot_that_looks_like_a_torn_write_loses_nothing() {
     assert_eq!(agree(&cluster, end).await, [0, 1, 2]);
 }
 
-/// All were torn, and one lost its last entry to rot: what the others hold stays.
+/// All journals are torn, and one has lost its last entry to corruption. The entry survives on the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_of_all_is_followed_by_an_election() {
     for spoilt in 1..=3 {
@@ -220,7 +221,7 @@ async fn a_majority_elects_when_the_others_stay_away() {
     }
 }
 
-/// A learner has no vote to give, and acknowledges nothing either before a leader has spoken.
+/// An unconfirmed learner acknowledges nothing until a leader has reported its log end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_torn_learner_is_confirmed_by_whoever_calls_it() {
     let mut cluster = Cluster::of(1).await;

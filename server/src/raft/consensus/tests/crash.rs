@@ -1,4 +1,4 @@
-//! A member whose power goes at any disk call while a snapshot takes the place of its log; damage of the journal; write caching.
+//! Crash tests: a power cut at every disk call of a snapshot installation, a damaged journal, and write caching.
 
 use super::{cluster::*, members::agree, *};
 use crate::{
@@ -39,7 +39,7 @@ pub async fn source() -> Cluster {
     cluster
 }
 
-/// A learner that has the first frames of the source, and installs all of it. Whether it came to the end.
+/// Creates a learner with the source's first frames and installs the source's snapshot. Returns whether that finished.
 fn install(disk: &SimDisk, source: &Arc<Replica>) -> bool {
     let Ok(storage) = open_inline(disk) else { return false };
     let Ok(replica) = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Learner { node: node(1) }) else {
@@ -57,7 +57,8 @@ fn install(disk: &SimDisk, source: &Arc<Replica>) -> bool {
     replica.install_snapshot(&meta, snapshot.snapshot).is_ok()
 }
 
-/// What a start finds: the log before, or all of the other. A member never claims an index whose bytes it lacks.
+/// Checks that recovery finds either the old log or the complete snapshot. A member must never claim an index whose
+/// bytes it lacks.
 fn check(disk: &SimDisk, source: &Arc<Replica>, about: &str) -> bool {
     let storage = open_inline(disk).unwrap_or_else(|error| panic!("{about}: {error}"));
     let Some((_, replica)) = storage.replicas().pop() else { return false };
@@ -97,7 +98,7 @@ async fn a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hit
         for seed in 0..3 {
             let left = disk.power_cut(seed * 7919 + step);
             let installed = check(&left, source, &format!("step {step} seed {seed}"));
-            // what one start found, the next finds too
+            // A second recovery must give the same result.
             assert_eq!(check(&left, source, &format!("step {step} seed {seed} again")), installed);
             if installed { after += 1 } else { before += 1 }
         }
@@ -106,8 +107,8 @@ async fn a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hit
     assert!(before > 0 && after > 0, "{before} before, {after} after");
 }
 
-/// A partition that goes to another broker and comes back: replay meets the member that was there before, and its directory is the
-/// one of the member that is there now, whose bytes came from another broker and are in no journal.
+/// A partition moves to another broker and back. Replay sees the records of the old replica, but the directory now
+/// belongs to the new one, whose data came from a snapshot and is not in the journal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_was_there_before_takes_nothing_from_the_one_that_is() {
     let cluster = source().await;
@@ -150,7 +151,7 @@ async fn a_member_whose_votes_may_be_lost_does_not_come_back() {
     let files = disk.read_dir(Path::new("/data/broker/journal")).unwrap();
     let name = files.iter().find(|file| file.name.ends_with(".journal")).unwrap().name.clone();
     disk.corrupt(&Path::new("/data/broker/journal").join(name), 64 + 700, 0xff);
-    // the start after it does not see the damage any more, and knows all the same
+    // Later startups no longer see the damage, but must remember it.
     for _ in 0..3 {
         let storage = open_inline(&disk).unwrap();
         let (_, replica) = storage.replicas().pop().unwrap();
@@ -184,7 +185,7 @@ async fn what_was_taken_back_does_not_come_back() {
     assert_eq!(ends(&disk.power_cut(2)), (4, 2));
 }
 
-/// A leader that was cut off wrote a checkpoint, and took back a part of what it tells of when it came back to the others.
+/// An isolated leader writes a checkpoint, and truncates some of the checkpointed frames when it rejoins.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_comes_back_that_took_back_what_a_checkpoint_has() {
     let cluster = source().await;
@@ -219,7 +220,7 @@ async fn a_member_comes_back_that_took_back_what_a_checkpoint_has() {
     }
 }
 
-/// After a torn journal each start asks it of every log there is.
+/// After a torn journal, recovery makes this check for every log, so it must be cheap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whether_others_vote_is_known_without_a_look_at_its_batches() {
     let cluster = source().await;
@@ -228,7 +229,7 @@ async fn whether_others_vote_is_known_without_a_look_at_its_batches() {
     let identity = cluster.replica(9).look(Log::identity).unwrap();
     let opened = Log::open(Arc::new(disk.clone()), dir, identity, LogConfig::default(), Extent::AllSegments);
     let mut log = opened.unwrap().0;
-    // the first batch behind a segment's header
+    // Make the first batch after a segment header unreadable.
     let second = segments_in(&disk, dir).unwrap()[1];
     disk.fail(Fault::Read(dir.join(format!("{second:020}.log")), 110));
     assert!(log.frames(0, u64::MAX, FrameBytes::Headers).is_err());
@@ -258,7 +259,7 @@ async fn a_member_that_lacks_a_part_of_its_log_does_not_come_back() {
     }
 }
 
-/// The places of a journal file's records: where each begins, whose it is, and its bytes behind the header.
+/// The position, replica id and payload length of each record in a journal file.
 pub fn records(disk: &SimDisk, path: &Path) -> Vec<(usize, u64, usize)> {
     let file = disk.open(path, crate::os::disk::OpenMode::Read).unwrap();
     let mut bytes = vec![0; file.size().unwrap() as usize];
@@ -296,7 +297,7 @@ async fn damage_of_the_journal_takes_the_votes_of_those_whom_it_concerns() {
     let journal = Path::new("/data/broker/journal/00000000000000000001.journal");
     let records = records(&disk, journal);
     let (mut one, mut all, mut nameless) = (0, 0, 0);
-    // the first is this start's, and no later one knows of the last that it was synced
+    // Skip the first record, which marks the startup, and the last, which no later record shows to be synced.
     for (at, replica, len) in &records[1..records.len() - 1] {
         for (place, whole) in [(at + 20, false), (at + 72 + len / 2, true)] {
             let rotten = disk.process_killed();
@@ -312,12 +313,13 @@ async fn damage_of_the_journal_takes_the_votes_of_those_whom_it_concerns() {
                     failed.extend(replica.has_failed().then_some(partition));
                 }
                 failed.sort_unstable();
-                // whoever has no others lost no promise; where its making is lost nobody knows that
+                // A replica without peers has broken no promise, but recovery cannot know that if its creation record
+                // is lost.
                 failed.retain(|partition| *partition < 2);
                 match (whole, *replica) {
                     (true, 2) => assert_eq!(failed, [0; 0], "{about}"),
                     (true, replica) => assert_eq!(failed, [replica as i32], "{about}"),
-                    // it may be a record of whoever was there
+                    // The record could belong to any replica that existed at that point.
                     (false, _) => {
                         let made = |of: &i32| records.iter().any(|(place, id, _)| *id == *of as u64 && place <= at);
                         assert_eq!(failed, (0..2).filter(made).collect::<Vec<_>>(), "{about}");
@@ -405,7 +407,7 @@ async fn a_write_caching_group_survives_kills_and_truncations() {
             cluster.write_somewhere(life * 100 + round).await;
             sent.push(life * 100 + round);
         }
-        // a leader alone appends what nobody else has, and must take it back
+        // An isolated leader appends entries that it must truncate later.
         let old = cluster.leader().await;
         cluster.running[&old].storage.checkpoint().unwrap();
         cluster.net.isolate(old, &[1, 2, 3], true);
@@ -460,7 +462,7 @@ async fn only_the_end_of_the_machine_takes_the_vote_of_who_acknowledges_from_the
     let storage = caching(&disk, &[node(1), node(2)]);
     assert!(!distrusted(&disk.process_killed()));
     let cut = disk.power_cut(1);
-    // what one start knows, the next must know: its page cache is the one that the machine has now
+    // Later startups must remember the power cut, even though the machine has not rebooted again.
     for _ in 0..3 {
         assert!(distrusted(&cut.process_killed()) && distrusted(&cut));
     }

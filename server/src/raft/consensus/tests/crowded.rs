@@ -1,5 +1,5 @@
-//! More than a group commits, or before it can: who asks is slowed down before anything is refused, and all keep their turn. And more
-//! than a member has: it comes in pieces.
+//! Backpressure: proposers are slowed down before they are rejected and keep their order, and a lagging member catches
+//! up in small requests.
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -42,7 +42,7 @@ async fn there_is_room_again_once_less_is_on_its_way() {
         }
     }
     assert!(replica.wait_for_capacity().now_or_never().is_none());
-    // there is room for those who did not ask
+    // Capacity is left for callers that do not check first.
     assert!(replica.propose(one, &header, Condition::default(), 0).is_ok());
     others().for_each(|broker| cluster.net.hang(broker, leader, false));
     replica.wait_for_capacity().await;
@@ -75,7 +75,7 @@ async fn what_is_proposed_without_a_lease_keeps_its_turn() {
     assert!(offsets.is_sorted(), "{offsets:?}");
 }
 
-/// A producer that is refused sends the batch again, behind what it sent later.
+/// A rejected batch would be resent after its producer's later batches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
     let cluster = Cluster::of(3).await;
@@ -83,7 +83,7 @@ async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
     let replica = cluster.replica(leader);
     let others: Vec<i32> = (1..=3).filter(|broker| *broker != leader).collect();
     let group_of = |broker: i32| cluster.replica(broker).group.load_full().unwrap();
-    // who is not asked has no say
+    // Keep the followers from starting elections on their own.
     others.iter().for_each(|broker| group_of(*broker).raft.runtime_config().elect(false));
     let epoch = replica.role().epoch();
     cluster.net.isolate(leader, &[1, 2, 3], true);
@@ -109,7 +109,7 @@ async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
     assert!(replica.role().leads() && replica.role().epoch() > epoch, "{:?}", replica.role());
 }
 
-/// Behind a slow line, what others have to say waits for each piece.
+/// On a slow link, each request delays the traffic of other Raft groups.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_request_carries_little_of_a_long_log_and_any_batch() {
     let cluster = Cluster::of(1).await;
@@ -130,7 +130,7 @@ async fn one_request_carries_little_of_a_long_log_and_any_batch() {
     }
 }
 
-/// Others get the same bytes, whether the leader still has them in memory or reads them.
+/// Followers get the same bytes from the leader's cache as from its log.
 #[tokio::test]
 async fn what_is_not_applied_is_sent_from_memory() {
     let storage = open_storage(Arc::new(fresh()), 1);

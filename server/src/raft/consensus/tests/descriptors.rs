@@ -1,4 +1,4 @@
-//! No more files can be open: what a group cannot do then it does later, and its broker goes on.
+//! When file descriptors run out, a Raft group postpones its work and the broker keeps running.
 
 use futures_util::FutureExt;
 
@@ -27,20 +27,20 @@ async fn old_segments_go_once_there_are_descriptors_again() {
         cluster.write(leader, round).await.unwrap();
     }
     agree(&cluster, 300).await;
-    // the segment at which the log will start
+    // Find the segment in which the log will start.
     let bases = cluster.replica(leader).look(|log| log.sealed_segments().map(|(base, _)| base).collect::<Vec<_>>());
     let first = bases.unwrap().into_iter().rfind(|base| *base <= 150).unwrap();
     let name: &'static str = format!("{first:020}.log").leak();
-    // a leader reads that segment for others
+    // Use a follower, because the leader reads that segment for replication.
     let follower = leader % 3 + 1;
     let Broker { storage, replica, .. } = &cluster.running[&follower];
-    // an idle log keeps no file open
+    // An idle log closes its files.
     (0..2).for_each(|_| storage.checkpoint().unwrap());
     cluster.disks[&follower].fail(Fault::Open(name, EMFILE));
     let (_, durable) = cluster.replica(leader).move_log_start(150).unwrap();
     tokio::time::timeout(SOON, durable).await.unwrap().unwrap();
     until("log start", || replica.look(|log| log.log_start_offset()).unwrap() == 150).await;
-    // what that move of the log start has begun, too
+    // The purge that the new log start offset triggered fails in the same way.
     assert!(replica.purgeable().is_err(), "it has no descriptor for it");
     goes_on(storage);
     cluster.disks[&follower].mend();

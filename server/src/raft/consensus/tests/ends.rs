@@ -1,4 +1,4 @@
-//! A member whose group ends while its broker goes on: it comes back by itself where that helps, and is given up where not.
+//! A member whose Raft group stops is restarted if the fault is temporary, and given up otherwise.
 
 use std::time::Duration;
 
@@ -21,16 +21,16 @@ fn still_runs(storage: &Storage) {
     assert!(storage.failed().now_or_never().is_none(), "the broker ends");
 }
 
-/// That every member has the first so many rounds, perhaps one twice whose answer was lost.
+/// Asserts that every member has the first `rounds` rounds. A round whose response was lost may appear twice.
 async fn all_have(cluster: &Cluster, rounds: i64, end: i64) {
     let mut found = agree(cluster, end).await;
     found.dedup();
     assert_eq!(found, (0..rounds).collect::<Vec<_>>());
 }
 
-/// Writes until the member on that broker has ended; how many rounds are committed then.
+/// Writes until the member on `broker` has stopped, and returns the number of committed rounds.
 async fn write_until_down(cluster: &Cluster, broker: i32, mut rounds: i64) -> i64 {
-    // a member whose syncs wait takes little at a time
+    // A member with blocked syncs accepts only a little data at a time.
     let deadline = tokio::time::Instant::now() + SOON;
     while !cluster.replica(broker).is_down() {
         cluster.write_somewhere(rounds).await;
@@ -45,7 +45,7 @@ async fn write_until_down(cluster: &Cluster, broker: i32, mut rounds: i64) -> i6
 async fn a_member_whose_disk_was_full_goes_on_once_there_is_room() {
     let cluster = Cluster::of(3).await;
     let mut rounds = 0;
-    // a follower, and then whoever leads
+    // Test a follower first and then the leader.
     for of_leader in [false, true] {
         let leader = cluster.leader().await;
         let full = if of_leader { leader } else { leader % 3 + 1 };
@@ -56,7 +56,7 @@ async fn a_member_whose_disk_was_full_goes_on_once_there_is_room() {
             cluster.write_somewhere(rounds).await;
             rounds += 1;
         }
-        // it tries again now and then, and meets the same disk
+        // The member retries periodically and finds the disk still full.
         until("the member is down again", || cluster.replica(full).is_down()).await;
         assert!(!cluster.replica(full).has_failed());
         cluster.disks[&full].limit_free_space(None);
@@ -71,16 +71,16 @@ async fn a_member_whose_disk_was_full_goes_on_once_there_is_room() {
 async fn what_a_member_took_before_it_ended_is_durable_when_it_is_counted() {
     let cluster = Cluster::of(3).await;
     let follower = cluster.leader().await % 3 + 1;
-    // its vote must not be what waits
+    // Let the vote become durable before syncs are blocked.
     let end = cluster.write_somewhere(0).await.last_offset + 1;
     cluster.committed(follower, end).await;
-    // room for one frame or two
+    // Leave space for one or two frames.
     cluster.disks[&follower].limit_free_space(Some(600));
-    // what it takes from here on is in the page cache only
+    // From here on, appended frames are only in the page cache.
     cluster.gates[&follower].close();
     let rounds = write_until_down(&cluster, follower, 1).await;
     cluster.disks[&follower].limit_free_space(None);
-    // longer than it waits before it tries
+    // Wait longer than the retry delay.
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(cluster.replica(follower).is_down(), "openraft would count its end as durable");
     cluster.gates[&follower].open();
@@ -102,7 +102,7 @@ async fn a_member_without_descriptors_goes_on_once_there_are_some() {
     all_have(&cluster, rounds + 1, end).await;
 }
 
-/// Its partition is served around what is damaged; a new replica has to wait until that is gone.
+/// The partition serves its undamaged records. A new replica must wait until the damaged range is deleted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_only_voter_is_not_given_up_for_what_a_learner_cannot_be_sent() {
     let mut cluster = Cluster::of(1).await;
@@ -119,7 +119,7 @@ async fn the_only_voter_is_not_given_up_for_what_a_learner_cannot_be_sent() {
     let end = cluster.write(1, 40).await.unwrap().last_offset + 1;
     cluster.disks[&1].mend();
     cluster.committed(2, end).await;
-    // a start that knows of a bad range
+    // Simulate a startup that knows of a damaged range.
     let first = &cluster.running[&1];
     first.replica.write().state.log_mut().unwrap().quarantine(3, 6);
     assert!(store.limited_get_log_entries(0, 99).now_or_never().is_none(), "nothing damaged is sent");
@@ -145,7 +145,7 @@ async fn a_member_whose_log_is_another_one_is_given_up_for_good() {
     cluster.write_somewhere(2).await;
     let groups = &cluster.running[&follower].groups;
     until("the leader calls it, whom another can be asked of", || groups.is_missed(&KEY, node(follower))).await;
-    // a start does not bring it back, once a checkpoint has freed what the journal had of it
+    // A restart cannot restore the data once a checkpoint has freed its journal records.
     cluster.running[&follower].storage.checkpoint().unwrap();
     cluster.kill(follower, SimDisk::process_killed).await;
     let storage = open_storage(Arc::new(cluster.disks[&follower].clone()), follower);

@@ -1,4 +1,4 @@
-//! A disk whose syncs come late, or not before a gate opens: an append has returned long before it is durable.
+//! A disk that delays syncs or blocks them until a gate opens, so that appends return long before they are durable.
 
 use std::{
     io::{self, IoSlice},
@@ -10,7 +10,7 @@ use std::{
 use super::cluster::SOON;
 use crate::os::disk::{DirEntry, Disk, DiskLock, File, OpenMode, SharedFile, SharedFileSystem, sim::SimDisk};
 
-/// Where syncs of files wait.
+/// Blocks file syncs while it is closed.
 #[derive(Debug, Default)]
 pub struct Gate {
     closed: Mutex<bool>,
@@ -35,7 +35,7 @@ impl Gate {
     #[allow(clippy::disallowed_methods, reason = "the device is slow; nothing waits for it but the sync thread")]
     fn pass(&self) {
         std::thread::sleep(self.delay);
-        // what would hang fails instead
+        // The timeout turns a hang into a test failure.
         drop(self.opened.wait_timeout_while(self.closed.lock().unwrap(), SOON, |closed| *closed).unwrap());
     }
 }

@@ -1,4 +1,4 @@
-//! Requests that are not what they claim: refused, and the group goes on as if they had not come.
+//! Malformed requests are rejected and do not affect the Raft group.
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -47,7 +47,7 @@ async fn hostile_requests_change_nothing() {
     topic[0] ^= 1;
     assert_eq!(refused(Bytes::from(topic)), ServeError::NoSuchMember);
 
-    // an append that claims more than it has, and frames that are bad in each byte
+    // Send an append with too high a count, and frames with each byte corrupted in turn.
     let frames = broker.replica.look(|log| log.frames(2, 3, crate::log::FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     let append = |count: u32, frame: &[u8]| {
         let request = openraft::raft::AppendEntriesRequest {
@@ -70,11 +70,11 @@ async fn hostile_requests_change_nothing() {
         let mut bad = frame.to_vec();
         bad[at] ^= 0x40;
         let refused = refused(append(1, &bad));
-        // rot of what a frame holds is its log's matter, not the connection's
+        // A corrupt payload is blamed on the leader's log, and the connection stays usable.
         let of_the_log = matches!(refused, ServeError::DamagedFrame { index: 0 });
         assert!(of_the_log || at < HEADER_LEN && matches!(refused, ServeError::Malformed(_)), "byte {at}: {refused}");
     }
-    // a whole frame that says what only a newer version knows, where a leader's first stood
+    // Replace a leader's blank entry with a valid frame of an unknown kind.
     let blank = broker.replica.look(|log| log.internal_frame(crate::log::InternalKind::Blank, b"", 1)).unwrap();
     let mut newer = blank.to_vec();
     newer[HEADER_LEN] = 99;
@@ -87,7 +87,7 @@ async fn hostile_requests_change_nothing() {
         let mut body = whole[..29].to_vec();
         body[20] = random.below(9) as u8;
         body.extend(bytes);
-        // most are refused; one that happens to be whole is judged by openraft
+        // Most of these are rejected. openraft handles any that happen to be well-formed.
         drop(broker.groups.serve(other, Bytes::from(body)).await);
     }
     let mut fields = Fields(Bytes::from_static(&[0; 3]));

@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// Every broker has the same rounds below its high watermark, once that is at `end`.
+/// Waits until all high watermarks reach `end`, and asserts that all brokers have the same rounds.
 pub async fn agree(cluster: &Cluster, end: i64) -> Vec<i64> {
     for broker in cluster.running.keys() {
         cluster.committed(*broker, end).await;
@@ -45,7 +45,7 @@ async fn three_members_elect_a_leader_and_commit_what_it_is_given() {
     let follower = (1..=3).find(|broker| *broker != leader).unwrap();
     let refused = cluster.write(follower, 20).await;
     assert!(matches!(refused, Err(ReplicaError::NotLeader { leader: Some(known), .. }) if known == node(leader)));
-    // one that starts again knows at once whom to name
+    // A restarted follower knows the leader immediately.
     let mut cluster = cluster;
     cluster.kill(follower, SimDisk::process_killed).await;
     cluster.start(follower).await;
@@ -55,7 +55,7 @@ async fn three_members_elect_a_leader_and_commit_what_it_is_given() {
     assert!(matches!(roles.last(), Some(Role::Leader { .. })), "{roles:?}");
 }
 
-/// The others' logs are made later than its own, and by then their election timeouts would be over.
+/// The other replicas are created so late that their election timeouts would have expired.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_member_that_is_named_leads_a_new_group_first() {
     for named in 1..=3 {
@@ -71,7 +71,7 @@ async fn the_member_that_is_named_leads_a_new_group_first() {
     }
 }
 
-/// Election timeouts are off here: who is told that the leader's broker is gone does not wait for them.
+/// Election timeouts are disabled, so only the notification about the lost broker can cause the election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
     let mut cluster = Cluster::of(3).await;
@@ -82,7 +82,7 @@ async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
     }
     cluster.kill(leader, SimDisk::process_killed).await;
     let told = cluster.running.values().map(|broker| async {
-        // a loaded machine may need more than one succession has in it
+        // A loaded machine may need more attempts than one call makes.
         while !cluster.running.values().any(|broker| broker.replica.role().leads()) {
             broker.groups.succeed(leader).await;
             tokio::task::yield_now().await;
@@ -93,7 +93,8 @@ async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
     assert_eq!(cluster.write_somewhere(2).await.base_offset, end);
 }
 
-/// A start applies its log anew from an early frame on; a replica that was refilled finds members there that it was none of.
+/// After a restart the log is applied again from an early frame. A replacement replica then sees memberships that did
+/// not include it.
 #[tokio::test]
 async fn a_leader_that_applies_memberships_of_the_past_goes_on_leading() {
     let storage = open_storage(Arc::new(fresh()), 3);
@@ -207,7 +208,7 @@ async fn the_leadership_is_handed_over() {
     assert_eq!(agree(&cluster, end).await, [0, 10, 1, 11, 2, 12, 3, 13]);
 }
 
-/// Until then a broker that is no member by the newest list may be needed to elect a leader.
+/// Until the commit, a broker that the latest membership excludes may still be needed for an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_settled_once_their_list_is_committed() {
     let mut cluster = Cluster::of(3).await;
@@ -220,7 +221,7 @@ async fn members_are_settled_once_their_list_is_committed() {
     groups.learn(replica, node(4)).await.unwrap();
     cluster.net.isolate(leader, &[1, 2, 3], true);
     let forgetting = async {
-        // nobody can commit it
+        // The change cannot be committed.
         drop(groups.forget(replica, &[node(4)]).await);
         std::future::pending().await
     };
@@ -266,7 +267,7 @@ async fn a_leader_that_lacks_descriptors_leaves_it_to_the_others_and_its_broker_
     assert_eq!(found, (0..40).collect::<Vec<_>>());
 }
 
-/// Moves the log start at the leader, and waits until every broker's log starts there and has as many segments as is said.
+/// Advances the log start offset on the leader, and waits until every broker has followed and deleted its old segments.
 pub async fn move_start(cluster: &Cluster, to: i64) {
     let leader = cluster.leader().await;
     let (start, durable) = cluster.replica(leader).move_log_start(to).unwrap();
@@ -302,7 +303,7 @@ async fn every_member_moves_its_log_start_and_gives_up_what_lies_below() {
     assert_eq!(agree(&cluster, end).await, [101]);
 }
 
-/// A cluster with a member that comes back when the others have 100 rounds, and have given up the first 50.
+/// A cluster with a member that returns after the others have written 100 rounds and purged the first 50.
 async fn one_too_far_behind() -> (Cluster, i32) {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
@@ -323,7 +324,7 @@ async fn a_member_that_is_too_far_behind_gets_the_log_itself() {
     let (mut cluster, late) = one_too_far_behind().await;
     let end = cluster.write_somewhere(100).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=100).collect::<Vec<_>>());
-    // what it installed, and what followed, is there after a power cut
+    // The snapshot and the entries after it survive a power cut.
     for (seed, checkpoint) in [(1, false), (2, true)] {
         if checkpoint {
             cluster.running[&late].storage.checkpoint().unwrap();
@@ -334,7 +335,7 @@ async fn a_member_that_is_too_far_behind_gets_the_log_itself() {
     }
     let end = cluster.write_somewhere(101).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=101).collect::<Vec<_>>());
-    // and it can lead
+    // The member can also become the leader.
     let broker = &cluster.running[&cluster.leader().await];
     if broker.replica.role() != cluster.replica(late).role() {
         broker.groups.transfer(&broker.replica, node(late)).await.unwrap();
@@ -343,7 +344,7 @@ async fn a_member_that_is_too_far_behind_gets_the_log_itself() {
     assert_eq!(agree(&cluster, end).await, (50..=102).collect::<Vec<_>>());
 }
 
-/// The frames are gone everywhere: what the producer wrote last comes with the log.
+/// The frames are purged on all members, so the producer state must come from the snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_got_the_log_itself_knows_a_repeat() {
     let mut cluster = Cluster::of(3).await;
@@ -377,7 +378,8 @@ async fn a_member_that_got_the_log_itself_knows_a_repeat() {
     }
 }
 
-/// Its first batch may be on its way back from who led before, and librdkafka takes it for written with the second.
+/// The previous leader may just have rejected the first batch, and librdkafka would treat it as written once the second
+/// is acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unknown_producer_that_does_not_begin_at_0_is_sent_back_once() {
     let cluster = Cluster::of(3).await;
@@ -390,7 +392,7 @@ async fn an_unknown_producer_that_does_not_begin_at_0_is_sent_back_once() {
     let is_sent_back = |answer| matches!(answer, Err(ReplicaError::Sequence(SequenceError::Unknown { .. })));
     assert!(is_sent_back(propose(7, 1).await));
     assert!(propose(7, 0).await.is_ok() && propose(7, 1).await.is_ok() && propose(7, 2).await.is_ok());
-    // one that was silent for too long
+    // This producer's state has expired.
     assert!(is_sent_back(propose(8, 5).await));
     assert!(propose(8, 5).await.is_ok() && propose(8, 6).await.is_ok());
 }
@@ -513,7 +515,7 @@ async fn a_replica_that_is_alone_becomes_a_group_and_is_alone_again() {
     assert_eq!(cluster.leader().await, 1);
     assert!(broker.replica.role().epoch() > solo_epoch);
     assert_eq!(cluster.write(1, 31).await.unwrap().base_offset, 93);
-    // it starts as what it became
+    // The replica keeps its new kind after a restart.
     cluster.kill(1, |disk| disk.power_cut(1)).await;
     cluster.start(1).await;
     assert_eq!(cluster.leader().await, 1);
@@ -529,7 +531,7 @@ async fn a_replica_that_is_alone_becomes_a_group_and_is_alone_again() {
     broker.groups.change(&broker.replica, &[node(1)]).await.unwrap();
     let group_epoch = broker.replica.role().epoch();
     broker.groups.into_solo(&broker.replica).await.unwrap();
-    // what openraft still had in hand comes late, and finds no member
+    // A late error from openraft must not affect the solo replica.
     broker.replica.group_ends(&std::io::Error::other("late"));
     assert!(matches!(broker.replica.role(), Role::Solo { .. }));
     for gone in [2, 3] {

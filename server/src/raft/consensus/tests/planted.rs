@@ -1,5 +1,5 @@
-//! Bugs are planted, one after the other, and tests that are there anyway must fail of them: else those prove nothing. Each runs in a
-//! process of its own, also without any bug. `.ci/long` runs it; it prints a table.
+//! Mutation tests: each planted bug must make an existing test fail. Every test runs in its own process, with and
+//! without the bug. `.ci/long` runs this and prints a table.
 
 use std::process::{Command, Output};
 
@@ -52,7 +52,7 @@ fn run(test: &str, bug: Option<Bug>) -> Output {
     command.output().unwrap()
 }
 
-/// Why it failed: the first words of the panic.
+/// The start of the panic message.
 fn reason(output: &Output) -> String {
     let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     let mut lines = said.lines().skip_while(|line| !line.contains("panicked at"));

@@ -1,4 +1,4 @@
-//! Groups of two that lose one member for good: the other goes on alone, and the group grows again.
+//! When a Raft group of two loses a member permanently, the survivor continues alone and the group grows again.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ async fn go_on_alone(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> Result<
     broker.groups.go_on_alone(&broker.replica, |node| gone.contains(&node)).await
 }
 
-/// Ten rounds in a group of two; who shall be gone, and who stays.
+/// Writes ten rounds to a group of two. Returns the cluster, the broker to remove and the survivor.
 async fn pair(leader_goes: bool) -> (Cluster, i32, i32) {
     let cluster = Cluster::of(2).await;
     for round in 0..10 {
@@ -28,7 +28,7 @@ async fn the_last_of_two_goes_on_and_has_company_again() {
         assert!(!go_on_alone(&cluster, stays, &[]).await.unwrap(), "the other may come back");
         assert!(!go_on_alone(&cluster, stays, &[node(1), node(2)]).await.unwrap(), "it is gone itself");
         if leader_goes {
-            // what it lacks then was acknowledged to nobody
+            // The entry that the survivor misses is never acknowledged.
             cluster.net.isolate(stays, &[1, 2], true);
             let unknown = tokio::time::timeout(Duration::from_millis(300), cluster.write(gone, 99)).await;
             assert!(!matches!(unknown, Ok(Ok(_))), "{unknown:?}");
@@ -41,7 +41,7 @@ async fn the_last_of_two_goes_on_and_has_company_again() {
         cluster.start(stays).await;
         cluster.write_somewhere(11).await;
 
-        // the old one turns up: it gets no vote, and nothing is committed by it
+        // The removed member returns. It gets no vote and commits nothing.
         cluster.net.isolate(stays, &[1, 2], false);
         cluster.start(gone).await;
         let old = &cluster.running[&gone];
@@ -61,7 +61,7 @@ async fn the_last_of_two_goes_on_and_has_company_again() {
     }
 }
 
-/// A change of members that the loss has stopped halfway is no obstacle.
+/// A membership change that the loss interrupted does not block the survivor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_was_about_to_be_replaced_is_not_waited_for() {
     let (mut cluster, gone, stays) = pair(false).await;
@@ -92,7 +92,7 @@ async fn one_of_three_never_goes_on_alone() {
     assert!(matches!(cluster.replica(1).role(), Role::Follower { .. } | Role::Leader { .. }));
 }
 
-/// Wherever it is interrupted, all that was acknowledged is there, and it can be done again.
+/// After a power cut at any step, all acknowledged records exist and the operation can be repeated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_on_the_way_loses_nothing() {
     let (mut cluster, gone, stays) = pair(false).await;
@@ -108,7 +108,7 @@ async fn a_power_cut_on_the_way_loses_nothing() {
         let done = go_on_alone(&cluster, stays, &[node(gone)]).await;
         cluster.kill(stays, |disk| disk.power_cut(step)).await;
         cluster.start(stays).await;
-        // whether it has happened or not
+        // Repeating the operation works whether or not the first attempt took effect.
         go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap();
         cluster.write_somewhere(10).await;
         assert_eq!(rounds(cluster.replica(stays)), (0..=10).collect::<Vec<_>>(), "step {step}");

@@ -1,4 +1,4 @@
-//! What a log has beyond a snapshot stays, and a log with a damaged range is not sent.
+//! Entries after a snapshot are kept, and a log with a damaged range is not sent.
 
 use std::{
     future::pending,
@@ -35,7 +35,7 @@ fn follower(disk: &SimDisk, source: &Replica) -> (Arc<Storage>, Arc<Replica>) {
     (storage, replica)
 }
 
-/// openraft goes on behind the snapshot's last frame, and the leader may count on what was acknowledged there.
+/// openraft continues after the snapshot's last frame, and the leader may rely on entries acknowledged there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_goes_on_behind_a_snapshot_keeps_what_it_has() {
     let source = source().await;
@@ -61,7 +61,7 @@ async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
     let mut sent = source.replica(9).take_snapshot().unwrap();
     let last = sent.meta.last_log_id.unwrap();
     let (_storage, replica) = follower(&fresh(), source.replica(9));
-    // the same place in a later term
+    // Write the same index in a later term.
     replica.truncate_frames(last.index).await.unwrap();
     let other = Entry::new(log_id(3, last.index), Payload::Blank);
     replica.append_entries([other], Box::new(|_| ())).unwrap();
@@ -82,7 +82,7 @@ impl Carrier for Counted {
     }
 }
 
-/// Whoever gets it finds the damage once all of it is there, and would be sent it again.
+/// The receiver would detect the damage only after the whole transfer, which would then repeat.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_with_a_damaged_range_is_not_sent() {
     let source = source().await;
@@ -101,7 +101,7 @@ async fn rot_that_a_new_member_finds_is_set_aside_where_it_lies() {
     for round in 0..100 {
         cluster.write(1, round).await.unwrap();
     }
-    // a new member needs the log itself then
+    // After this, a new member needs a snapshot.
     move_start(&cluster, 90).await;
     let sealed = cluster.replica(1).look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
     let (base, size) = sealed[sealed.len() - 1];

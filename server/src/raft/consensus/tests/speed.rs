@@ -1,4 +1,4 @@
-//! How fast three members in one process are over real files: not a test of anything, run by hand with `--ignored`.
+//! Measures the throughput of three in-process members on real files. Run it manually with `--ignored`.
 
 use std::time::Duration;
 

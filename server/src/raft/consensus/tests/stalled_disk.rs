@@ -1,4 +1,4 @@
-//! A disk that stalls: a member that waits for it lets the others of its broker go on.
+//! A member that waits for a stalled disk does not block the broker's other Raft groups.
 
 use std::{io, time::Duration};
 
@@ -30,7 +30,7 @@ async fn so_does_whoever_waits_under_write_caching() {
     wait_for_the_disk(true).await;
 }
 
-/// All tasks of a test have one thread: what blocks it is done before it can be asked about.
+/// The test has a single thread, so an operation that blocked it could never be observed as pending.
 async fn wait_for_the_disk(caching: bool) {
     let gate = Gate::new(Duration::ZERO);
     let storage = open_storage(Arc::new(GatedDisk { disk: fresh(), gate: gate.clone() }), 1);
@@ -63,7 +63,7 @@ async fn wait_for_the_disk(caching: bool) {
     storage.close().unwrap();
 }
 
-/// A start looks at nothing that a checkpoint has already: it must not have what is about to be taken back.
+/// Recovery skips journal records that a checkpoint covers, so a checkpoint must not hide a pending truncation.
 #[tokio::test]
 async fn a_checkpoint_may_come_while_a_truncation_waits() {
     let (disk, gate) = (fresh(), Gate::new(Duration::ZERO));

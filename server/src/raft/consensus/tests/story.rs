@@ -1,6 +1,8 @@
-//! Random stories: writers that never stop while brokers are killed, lose power alone or all at once, are cut off, hang, hand over
-//! the leadership, write checkpoints and give up old records. In the end every member has the same, each acknowledged batch where
-//! it was said to be, and those of idempotent producers once and in order.
+//! Randomised fault tests. Writers run continuously while brokers are killed, lose power, are isolated, hang, transfer
+//! the leadership, write checkpoints and purge records.
+//!
+//! In the end all members must agree, every acknowledged batch must be at its reported offset, and the batches of
+//! idempotent producers must appear once and in order.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +20,7 @@ use crate::{os::random::Random, raft::ReplicaError};
 const WRITERS: i64 = 4;
 const STEPS: u64 = 12;
 
-/// What a writer was told: base offset of each of its batches, by number.
+/// The acknowledged base offset of each batch, by batch number.
 type Acked = BTreeMap<i64, i64>;
 
 fn batch_of(writer: i64, number: i64) -> Bytes {
@@ -75,7 +77,7 @@ async fn disturb(cluster: &mut Cluster, random: &Random) {
             cluster.start(one).await;
         }
         2 => {
-            // one after the other, so that the last ones to go may still have acknowledged something
+            // Kill the brokers one by one, so that the last ones may still acknowledge writes.
             for broker in 1..=3 {
                 let seed = random.u64();
                 cluster.kill(broker, |disk| disk.power_cut(seed)).await;
@@ -112,7 +114,7 @@ async fn disturb(cluster: &mut Cluster, random: &Random) {
         _ => {
             let replica = cluster.replica(one);
             if let Ok((_, durable)) = replica.move_log_start(replica.high_watermark() * 2 / 3) {
-                // it may lose the leadership meanwhile
+                // The broker may lose the leadership meanwhile.
                 let _ = tokio::time::timeout(Duration::from_secs(2), durable).await;
             }
         }

@@ -1,4 +1,4 @@
-//! openraft's own suite for log stores and state machines, over our log and journal; also with syncs that come late.
+//! Runs openraft's storage test suite on the log and the journal, with and without delayed syncs.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Frames that a leader sent together are written together; without room for all of them, the log has what the journal has.
+//! Frames from one request are written together. If the disk fills up partway, the log still matches the journal.
 
 use openraft::entry::RaftEntry;
 

@@ -1,5 +1,4 @@
-//! Snapshots on their way: to a member whose disk is slow, once more after an attempt that was given up, and many at once. Old entries
-//! for many members of a broker at once.
+//! Snapshot transfers to a slow disk, after an abandoned attempt and in parallel, and the limit on catch-up appends.
 
 use std::{
     future::pending,
@@ -35,12 +34,13 @@ type Snapshots = openraft::type_config::alias::SnapshotOf<super::super::config::
 /// A call that takes longer ends its connection.
 const CALL_WITHIN: Duration = Duration::from_secs(10);
 
-/// The way to a member whose disk hangs from the first end of a snapshot on.
+/// A link to a member whose disk stalls when the first snapshot transfer ends.
 struct Way {
     groups: RaftGroups,
     gate: Arc<Gate>,
     ends: AtomicU32,
-    /// Whether the answer to that end is lost. The disk goes on with the next piece then, else with the next end.
+    /// Whether the response to that end request is lost. If so, the disk resumes at the next chunk, and otherwise at
+    /// the next end request.
     loses: bool,
 }
 
@@ -91,7 +91,7 @@ async fn a_member_whose_disk_is_slow_is_filled_all_the_same() {
     }
 }
 
-/// Answers nothing, and notes whom it was to carry something to.
+/// A carrier that records the recipients and never responds.
 #[derive(Default)]
 struct Silent(Mutex<Vec<i32>>);
 
@@ -126,7 +126,7 @@ async fn groups_fill_a_few_members_of_a_broker_at_once() {
     assert_eq!(begun(), AT_ONCE + 2);
 }
 
-/// An append of one full entry, of which a majority has all up to `committed`.
+/// An append of one maximum-size entry with the given commit index.
 fn append(index: u64, committed: u64) -> AppendEntriesRequest<super::super::config::RaftTypes> {
     let id = |index| LogId::new_term_index(1, index);
     let frame = Frame { size: REQUEST_BYTES_MAX, effect: Effect::Batch, ..Frame::default() };

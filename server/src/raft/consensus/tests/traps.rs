@@ -1,5 +1,5 @@
-//! The five traps of openraft under a store like ours, to be run on every new version of it; and what the store must keep for
-//! them: votes behind entries, completions in order.
+//! Five pitfalls of running openraft on this store, and the ordering guarantees that the store must provide. Run these
+//! tests after every openraft upgrade.
 
 use std::{sync::Mutex, time::Duration};
 
@@ -31,7 +31,7 @@ fn first_offset(cluster: &Cluster, broker: i32) -> i64 {
     cluster.replica(broker).look(Log::first_offset).unwrap()
 }
 
-/// 1: a leader whose followers committed an entry that its own disk lost must not give that entry's index to another.
+/// Pitfall 1: a leader must not reuse the index of an entry that its followers committed but its own disk lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_restarts_does_not_go_on_in_its_term() {
     for seed in 0..3 {
@@ -39,7 +39,7 @@ async fn a_leader_that_restarts_does_not_go_on_in_its_term() {
         let leader = cluster.leader().await;
         cluster.write(leader, 1).await.unwrap();
         cluster.gates[&leader].close();
-        // committed by the two others
+        // The two followers commit this entry.
         let acked = cluster.write(leader, 2).await.unwrap();
         cluster.kill(leader, |disk| disk.power_cut(seed)).await;
         cluster.start(leader).await;
@@ -49,7 +49,7 @@ async fn a_leader_that_restarts_does_not_go_on_in_its_term() {
     }
 }
 
-/// 2: a vote is durable only behind all that was appended before it.
+/// Pitfall 2: a vote must not become durable before the entries that precede it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vote_does_not_overtake_an_entry() {
     for seed in 0..8 {
@@ -73,7 +73,7 @@ async fn a_vote_does_not_overtake_an_entry() {
         let early = tokio::time::timeout(Duration::from_millis(20), &mut saving).await;
         assert!(early.is_err(), "the vote is durable before the entries are");
         assert!(order.lock().unwrap().is_empty());
-        // what a power cut leaves: never the vote without the entries before it
+        // A power cut never leaves the vote without the earlier entries.
         let left = open_storage(Arc::new(disk.power_cut(seed)), 1);
         if let Some((_, replica)) = left.replicas().pop() {
             let voted = replica.read().member.as_ref().and_then(|member| member.vote);
@@ -82,13 +82,13 @@ async fn a_vote_does_not_overtake_an_entry() {
         }
         gate.open();
         saving.await.unwrap();
-        // completions came in order, and all of them before the vote's
+        // The callbacks ran in order, and all before that of the vote.
         assert_eq!(*order.lock().unwrap(), (0..20).collect::<Vec<_>>());
         storage.close().unwrap();
     }
 }
 
-/// 3: a follower that lost what it had acknowledged is sent it again; and it may come back as another member.
+/// Pitfall 3: a follower that lost acknowledged entries must receive them again, possibly as a new member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_lost_what_it_acknowledged_is_mended() {
     let mut cluster = Cluster::of(3).await;
@@ -107,7 +107,7 @@ async fn a_follower_that_lost_what_it_acknowledged_is_mended() {
     let end = cluster.write_somewhere(30).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (0..=30).collect::<Vec<_>>());
 
-    // under a new incarnation: a learner first, then a voter in the place of the old one
+    // A new incarnation joins as a learner and then replaces the old voter.
     cluster.kill(follower, |_| fresh()).await;
     let again = NodeId::new(follower, 2);
     cluster.add(follower, ReplicaKind::Learner { node: again }).await;
@@ -119,7 +119,7 @@ async fn a_follower_that_lost_what_it_acknowledged_is_mended() {
     assert_eq!(agree(&cluster, end).await, (0..=31).collect::<Vec<_>>());
 }
 
-/// 4: a member that hangs without an error does not keep the others from giving up what is old.
+/// Pitfall 4: a member that hangs without an error must not block the purge on the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_hangs_does_not_stop_the_purge() {
     let cluster = Cluster::of(3).await;
@@ -138,7 +138,7 @@ async fn a_member_that_hangs_does_not_stop_the_purge() {
     move_start(&cluster, 210).await;
 }
 
-/// 5: a leader that may not write yet is asked again inside; its client hears of nothing.
+/// Pitfall 5: a new leader that may not write yet must not return an error to the client.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_takes_writes_at_once() {
     let mut cluster = Cluster::of(3).await;

@@ -1,6 +1,7 @@
-//! The logs of a start: opened where their checkpoint left them, made where the journal says so, or taken as they lie. One that cannot
-//! be had is refused alone: the others are served, and the journal keeps what it lacks (`checkpoint`). Only a machine that has no
-//! room or no descriptors ends the start. Not here: what the journal tells of them.
+//! Opens each log during recovery: at its checkpoint, newly created from the journal, or as found on disk.
+//!
+//! A log that cannot be opened fails on its own, and the journal keeps its records (see `checkpoint`). A shortage of
+//! disk space or file descriptors fails the whole startup.
 
 use std::path::Path;
 
@@ -21,17 +22,17 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    /// Opens a log where its checkpoint says.
+    /// Opens a log at its checkpointed end.
     pub(super) fn open(&mut self, replica: &ReplicaCheckpoint) -> Result<(), StorageError> {
         if self.deletes.contains(&replica.replica) {
             return Ok(());
         }
         let key = (Uuid::from_bytes(replica.topic_id), replica.partition);
         let (id, dir, since) = (replica.replica, replica.dir.clone(), replica.captured);
-        // it could not be captured when the checkpoint was written, and the journal has let go of its records
+        // The log was unavailable at the last checkpoint, and the journal has discarded its records.
         let missed = since < self.replay_from;
         if replica.end == LogEnd::default() && replica.member.is_none() {
-            // nor could it be made
+            // The log could not even be created.
             if missed && self.keep((since, id), key, &dir, None) {
                 return Ok(());
             }
@@ -68,7 +69,7 @@ impl Rebuild<'_> {
         let taken_back = self.truncates.lowest_since(replica.replica, replica.captured);
         let extent = match taken_back.filter(|(next_index, _)| *next_index < end.next_index) {
             Some(_) if replica.unjournaled => Extent::LastSegment,
-            // replay writes what came after it
+            // Replay writes the frames after the truncation.
             Some((next_index, next_offset)) => {
                 end = LogEnd { next_index, next_offset, ..end };
                 Extent::Before(next_index)
@@ -76,10 +77,10 @@ impl Rebuild<'_> {
             None if keep_tail => Extent::Beyond(&replica.end),
             None => Extent::Checkpoint(&replica.end),
         };
-        // moved before the checkpoint, or after it
+        // The log start offset may have advanced before or after the checkpoint.
         let moved_start = self.moved_start(replica.replica).max(replica.log_start_offset);
         let (mut log, report) = match Log::open(self.disk.clone(), &path, identity, LogConfig::default(), extent) {
-            // retention deleted what the checkpoint knew
+            // Retention has deleted the checkpointed segments.
             Err(LogError::Missing { .. }) if moved_start >= end.next_offset => {
                 self.mended = true;
                 self.open_behind(&path, identity, &end, keep_tail)?
@@ -97,10 +98,10 @@ impl Rebuild<'_> {
         Ok(log)
     }
 
-    /// What becomes of a log that cannot be had.
+    /// Converts an error from opening a log into a failed replica.
     ///
     /// # Errors
-    /// It says nothing about the log: the machine lacks something, or it is of a newer program.
+    /// Returns errors that do not indicate damage: a shortage of resources or a newer format.
     pub(super) fn refuse(&self, dir: &str, error: LogError) -> Result<State, StorageError> {
         match error {
             LogError::NewerVersion { .. } => Err(error.into()),
@@ -112,8 +113,8 @@ impl Rebuild<'_> {
         }
     }
 
-    /// A log that comes back after a start without it: whole frames behind its last known end are kept. Others must confirm those of a
-    /// member, as it cannot know whether they are all that it had.
+    /// Handles a log that is back after a startup without it. Complete frames after its last known end are kept. A Raft
+    /// member needs confirmation, because it cannot know whether frames are missing.
     fn note_kept(&mut self, found: &mut Found) {
         let State::Open(log) = &mut found.state else { return };
         self.mended = true;
@@ -132,7 +133,8 @@ impl Rebuild<'_> {
         self.starts.get(&replica).copied().unwrap_or(0)
     }
 
-    /// A log whose segments up to the checkpoint's end are gone: what follows is taken as it lies, or comes from the journal.
+    /// Opens a log whose checkpointed segments are gone. Later frames are either kept as found or replayed from the
+    /// journal.
     fn open_behind(
         &self,
         path: &Path,
@@ -150,7 +152,7 @@ impl Rebuild<'_> {
         Ok((emptied, OpenReport::default()))
     }
 
-    /// Opens the log that came from another member, in the place of the one before it; the last such record of a replica.
+    /// Replays a snapshot installation. Only a replica's last installation opens the received log.
     pub(super) fn install(&mut self, end: Lsn, replica: ReplicaId, installed: &Installed) -> Result<(), StorageError> {
         let last = self.installs.get(&replica) == Some(&end);
         let Some(found) = self.replicas.get_mut(&replica).filter(|found| last && end > found.last.lsn) else {
@@ -186,7 +188,7 @@ impl Rebuild<'_> {
     ) -> Result<Log, LogError> {
         let (from, place) = (self.dir.join(&installed.dir), self.dir.join(dir));
         if self.disk.exists(&from) {
-            // the doomed one is cleared away with the other leftovers
+            // `clear_leftovers` deletes the replaced directory.
             let taken = take_place(&**self.disk, &from, &place);
             taken.map_err(|cause| LogError::Io { path: place.clone(), cause })?;
         }
@@ -197,7 +199,7 @@ impl Rebuild<'_> {
             false => Extent::Checkpoint(&installed.end),
         };
         let (mut log, _) = match Log::open(self.disk.clone(), &place, identity, LogConfig::default(), extent) {
-            // what came from the other member has been given up since
+            // The snapshot's segments have been purged since.
             Err(LogError::Missing { .. }) if self.moved_start(replica) >= installed.end.next_offset => {
                 self.mended = true;
                 self.open_behind(&place, identity, &installed.end, keep_tail)?
@@ -208,13 +210,13 @@ impl Rebuild<'_> {
         Ok(log)
     }
 
-    /// Notes a replica whose log is known from a later record only.
+    /// Registers a replica whose log comes from a later snapshot installation.
     fn await_install(&mut self, replica: ReplicaId, found: Found) {
         let state = State::Failed("the log that takes its place was not found".into());
         self.replicas.insert(replica, Found { state, ..found });
     }
 
-    /// Makes the log of a replica that the journal tells of.
+    /// Creates the log for a replica's creation record.
     pub(super) fn create(
         &mut self,
         (lsn, replica): (Lsn, ReplicaId),
@@ -250,7 +252,7 @@ impl Rebuild<'_> {
     fn make(&self, key: ReplicaKey, dir: &str, member: Option<&RecoveredMember>) -> Result<Log, LogError> {
         let path = self.dir.join(dir);
         if self.disk.exists(&path) {
-            // what was written after the record is in the journal too
+            // The journal also has everything that was written after this record.
             self.disk.remove_dir_all(&path).map_err(|cause| LogError::Io { path: path.clone(), cause })?;
         }
         let identity = LogIdentity { topic_id: key.0, partition: key.1 };
@@ -261,7 +263,7 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Takes a log as it lies, up to its last whole frame. False if there is none.
+    /// Opens a log as found, up to its last complete frame. Returns false if there is no log.
     fn keep(
         &mut self,
         (lsn, replica): (Lsn, ReplicaId),
@@ -279,8 +281,8 @@ impl Rebuild<'_> {
         true
     }
 
-    /// Logs whose making the damaged journal does not tell any more: they say themselves whose they are. The metadata
-    /// decides whether they are wanted.
+    /// Adopts logs whose creation records were lost with a damaged journal. Their files identify them, and the metadata
+    /// decides whether they are still needed.
     pub(super) fn adopt(&mut self, lsn: Lsn) -> Result<(), StorageError> {
         for entry in StorageError::at(self.dir, self.disk.read_dir(self.dir))? {
             let known = self.replicas.values().any(|found| found.dir == entry.name);
@@ -297,7 +299,7 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    /// A log of a group: the record that said which member it is may have been followed by votes.
+    /// Gives up an adopted Raft log, because votes may have been lost along with its creation record.
     fn give_up_adopted(&mut self, replica: ReplicaId) {
         let Some(found) = self.replicas.get_mut(&replica) else { return };
         if found.state.log_mut().is_ok_and(has_members) {
@@ -307,7 +309,7 @@ impl Rebuild<'_> {
     }
 }
 
-/// Whether a log was ever one of a group's.
+/// Whether the log has ever belonged to a Raft group.
 fn has_members(log: &mut Log) -> bool {
     log.find_internal(|frame| names_members(frame).then_some(())).is_ok_and(|found| found.is_some())
 }

@@ -1,5 +1,5 @@
-//! Random work on compacted logs against a model: keyed batches, tombstones, checkpoints, compactions, log starts moved; the power
-//! or the process goes at any disk call. Whatever is left, a reader ends up with what it would have without compaction.
+//! Runs random operations on compacted logs, with crashes at any disk call, and compares the result with a model. A
+//! consumer must end up with the same values as without compaction.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ fn content_of(log: &Log) -> Content {
 struct Story {
     random: Random,
     model: Content,
-    /// Below it everything survives a power cut; below the other, kill -9.
+    /// Offsets below `synced` survive a power cut, and those below `written` survive `kill -9`.
     synced: i64,
     written: i64,
     /// Log starts that were asked for.
@@ -187,7 +187,7 @@ fn compaction_changes_nothing_for_a_reader_whatever_call_the_crash_hits() {
             let storage = open(&disk).unwrap_or_else(|error| panic!("{about}: {error}"));
             scrub::scrub(&storage);
             story.check(&only_replica(&storage), killed, &about);
-            // and once more, from what that start left
+            // Recover again from the state that the first recovery left.
             drop(storage);
             disk = disk.process_killed();
         }
@@ -241,7 +241,7 @@ fn a_pass_is_as_slow_as_it_is_told_and_ends_with_the_storage() {
     let started = tokio::time::Instant::now();
     let bytes_per_second = sealed as f64 * 5.0;
     assert!(compact(&storage, &replica, &CompactionOrder { bytes_per_second, ..order(0, 1 << 20) }).unwrap());
-    // read for the map, and read again
+    // The data is read twice: once for the map and once for cleaning.
     assert!(started.elapsed() >= std::time::Duration::from_millis(390), "{:?}", started.elapsed());
     (60..120).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();

@@ -1,4 +1,4 @@
-//! No more files can be open: what needs one is refused, nothing is lost, and all goes on once there are some again.
+//! When file descriptors run out, operations fail without losing data and work again once descriptors are available.
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn a_segment_that_cannot_be_opened_refuses_one_request() {
         still_runs(&storage);
         (0..2).for_each(|_| storage.checkpoint().unwrap());
     }
-    // the two others were appended beside a file that could not be opened; the index is trusted as before
+    // The other two appends succeeded although an auxiliary file could not be opened, and the index is still usable.
     assert_eq!(rounds(&replica), (0..40).chain([99, 99]).collect::<Vec<_>>());
     let reopened = open(&disk.power_cut(0)).unwrap();
     assert_eq!(rounds(&only_replica(&reopened)).len(), 42);
@@ -87,7 +87,7 @@ fn a_checkpoint_without_descriptors_takes_nothing_for_synced() {
         let disk = fresh();
         let storage = open(&disk).unwrap();
         let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
-        // few enough to be synced one by one
+        // Write few enough files that they are synced individually.
         (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
         disk.fail(Fault::Open(end, EMFILE));
         match storage.checkpoint() {

@@ -1,9 +1,9 @@
-//! A sync has failed, and the broker with it: the next one reads from the page cache what the disk has lost, and serves it.
-//! From then on it must outlive the power.
+//! After a failed sync, the next process can read data from the page cache that is not on disk. Once it serves that
+//! data, the data must survive a power cut.
 
 use super::*;
 
-/// What a start finds, and what is left of it after a power cut.
+/// Returns the recovered rounds, and checks that they survive a power cut.
 fn found_and_left(disk: &SimDisk, about: &str) -> Vec<i64> {
     let disk = disk.process_killed();
     let storage = open(&disk).unwrap_or_else(|error| panic!("{about}: {error}"));
@@ -69,7 +69,8 @@ fn what_stood_in_for_a_damaged_journal_is_synced_before_it_is_served() {
     }
 }
 
-/// The files that the checkpoint wanted to sync are clean for the kernel, and gone: another one would take them for synced.
+/// After a failed sync the kernel marks the lost pages as clean, so another checkpoint would wrongly treat them as
+/// synced.
 #[test]
 fn no_checkpoint_and_no_clean_stop_follow_a_failed_sync() {
     for nth in 1..4 {

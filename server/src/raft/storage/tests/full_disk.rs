@@ -1,4 +1,4 @@
-//! No room is left: the broker goes on, and frees what it can by itself.
+//! On a full disk, the broker keeps running and frees space where it can.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::*;
 
-/// Bytes that a few checkpoints of one log fit into, and no file of the journal.
+/// Enough space for a few checkpoints of one log, but not for a journal file.
 const ROOM_FOR_CHECKPOINTS: u64 = 6000;
 
 fn still_runs(storage: &Storage) {
@@ -46,7 +46,7 @@ fn the_last_room_is_for_what_makes_room_and_for_a_start() {
     for full in [&disk, &left] {
         full.limit_free_space(Some(0));
     }
-    // more than the journal's file has room for
+    // Write more than fits into the current journal file.
     (1..180).for_each(|start| drop(replica.move_log_start(start).unwrap()));
     let storage = open(&left).unwrap();
     assert_eq!(rounds(&only_replica(&storage)).len(), 60);
@@ -55,7 +55,7 @@ fn the_last_room_is_for_what_makes_room_and_for_a_start() {
     assert!(left.exists(&Path::new(DIR).join("journal/emergency")), "it is made again");
 }
 
-/// Retention and deletions write to the journal, too: a full one would keep them from making room.
+/// Retention and deletions also write to the journal, so a full journal would keep them from freeing space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_journal_is_freed_by_a_checkpoint() {
     let disk = fresh();

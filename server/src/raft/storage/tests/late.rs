@@ -1,19 +1,19 @@
-//! A log that one start cannot open and a later one can: its disk was mounted late, its files had another owner, a sector was read
-//! at last. The other logs are served meanwhile, and nothing of it is lost.
+//! A log is unavailable at one startup and back at a later one, for example after a late mount, wrong permissions or a
+//! temporary read error. It loses no data, and the other logs are served meanwhile.
 
 use super::*;
 
 const EIO: i32 = 5;
 const EACCES: i32 = 13;
 const EMFILE: i32 = 24;
-/// In which the log ends at its last checkpoint.
+/// The segment in which the log ends at its last checkpoint.
 const SEGMENT: &str = "t-0/00000000000000000021.log";
 
 fn of(storage: &Storage, partition: i32) -> Arc<Replica> {
     storage.replicas().into_iter().find(|(key, _)| key.1 == partition).map(|(_, replica)| replica).unwrap()
 }
 
-/// Two logs of 30 batches, the first ten of them in a checkpoint; how many of the second's are synced.
+/// Writes two logs of 30 batches, with a checkpoint after the first ten.
 fn written(disk: &SimDisk) {
     let storage = open(disk).unwrap();
     let replicas = [0, 1]
@@ -28,7 +28,7 @@ fn written(disk: &SimDisk) {
     storage.sync().unwrap();
 }
 
-/// Takes the log away, and gives it back.
+/// A fault that makes the log unavailable, and its repair.
 struct Trouble {
     name: &'static str,
     begin: fn(&SimDisk),
@@ -67,7 +67,7 @@ fn it_is_refused_alone_and_has_all_its_records_once_it_is_there_again() {
                 let storage = open(&disk).unwrap_or_else(|error| panic!("{name}: {error}"));
                 assert!(of(&storage, 0).has_failed(), "{name}");
                 assert_eq!(rounds(&of(&storage, 1)).len(), 30 + 20 * start, "{name}");
-                // the journal's files would be used again
+                // Write enough that the journal files would normally be reused.
                 (0..20).for_each(|round| assert!(append(&of(&storage, 1), round).is_ok()));
                 (0..3).for_each(|_| storage.checkpoint().unwrap());
                 storage.close().unwrap();
@@ -110,7 +110,7 @@ fn the_journal_keeps_its_records_for_a_while_and_the_segments_what_they_hold() {
     }
 }
 
-/// That says nothing about any log.
+/// A shortage of file descriptors does not mean that any log is damaged.
 #[test]
 fn a_machine_without_descriptors_refuses_the_start() {
     let disk = fresh();

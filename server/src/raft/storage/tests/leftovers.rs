@@ -1,4 +1,4 @@
-//! Directories on their way out: whatever a topic is called, and whatever one of them is like.
+//! Directories are deleted regardless of the topic's name and of their state.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn names(disk: &SimDisk) -> Vec<String> {
     disk.read_dir(Path::new(DIR)).unwrap().into_iter().filter(|entry| entry.is_dir).map(|entry| entry.name).collect()
 }
 
-/// Made, filled, deleted, made again and abandoned; until the disk refuses.
+/// Creates, fills, deletes, recreates and abandons a replica, stopping at the first disk error.
 fn live(disk: &SimDisk, topic: &str) -> Result<(), String> {
     let text = |error: StorageError| error.to_string();
     let storage = open(disk).map_err(text)?;
@@ -56,7 +56,7 @@ fn a_topic_of_any_length_can_be_deleted_and_made_again_whatever_call_the_crash_h
     }
 }
 
-/// As releases up to 0.1.0 renamed them: with the topic's id, and with the replica's number.
+/// Releases up to 0.1.0 put the topic id or the replica id into the new name.
 #[test]
 fn directories_that_an_older_release_renamed_go_too() {
     let disk = fresh();
@@ -89,7 +89,7 @@ fn one_that_cannot_be_removed_stops_nobody() {
     assert_eq!(names(&disk), ["journal"]);
 }
 
-/// A log that comes from another member takes the place of one whose name leaves no room.
+/// A snapshot replaces a log whose name is too long for a suffix.
 #[test]
 fn a_received_log_takes_its_place_whatever_its_name() {
     let (disk, name) = (fresh(), format!("{}-0", "x".repeat(249)));

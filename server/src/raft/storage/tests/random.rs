@@ -1,9 +1,8 @@
-//! Random work against a plain model: appends, rolls, checkpoints, topics made and deleted, log starts moved, write caching
-//! switched; the power or the process goes at any disk call, or at a sync that fails, the data directory is opened again, and
-//! work goes on. The same seed gives the same story.
+//! Runs seeded random operations against a model: appends, rolls, checkpoints, topic creation and deletion, log start
+//! changes and write caching. The broker crashes at a random disk call or failed sync, recovers and continues.
 //!
-//! What must hold: a synced batch is there after a power cut, a written one after kill -9, each once, in order, with its
-//! bytes, its epoch and its producer; nothing that was not sent, and nothing that a start found lost comes back.
+//! A synced batch must survive a power cut, and a written one `kill -9`, exactly once, in order and with its bytes,
+//! epoch and producer. No batch may appear that was never sent or that an earlier recovery found lost.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +23,7 @@ struct Sent {
     bytes: Vec<u8>,
 }
 
-/// How far something came: asked for, done in the page cache, done on the disk.
+/// The progress of an operation: attempted, in the page cache, or on disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 struct Reach<T> {
     tried: T,
@@ -38,7 +37,7 @@ impl<T: Copy> Reach<T> {
     }
 }
 
-/// What is known of one replica.
+/// The model of one replica.
 #[derive(Debug, Default)]
 struct Known {
     name: String,
@@ -51,7 +50,7 @@ struct Known {
     gone: Reach<bool>,
     /// Its entries bypass the journal.
     cached: bool,
-    /// A power cut took batches below a durable log start, which only the page cache had, and their producers with them.
+    /// A power cut lost unsynced batches below a durable log start offset, along with their producer state.
     emptied: bool,
     replica: Option<Arc<Replica>>,
 }
@@ -80,7 +79,7 @@ struct Story {
     sequences: BTreeMap<i64, i32>,
 }
 
-/// Nobody asks why a disk without power refused.
+/// Stands for any error after the simulated power cut.
 struct Crashed;
 
 impl Story {
@@ -92,7 +91,7 @@ impl Story {
         self.known.iter().filter(|(_, known)| known.replica.is_some()).map(|(key, _)| *key).collect()
     }
 
-    /// Works until the disk refuses or there was enough.
+    /// Runs operations until the disk fails or enough have run.
     fn work(&mut self, disk: &SimDisk) {
         let Ok(storage) = open(disk) else { return };
         for (key, replica) in storage.replicas() {
@@ -134,7 +133,7 @@ impl Story {
 
     fn make(&mut self, storage: &Arc<Storage>) -> Result<(), Crashed> {
         let key = self.known.len() as u128 + 1;
-        // a name of a deleted topic comes back, with another id
+        // The name of a deleted topic can be reused with a new id.
         let name = format!("t{}-0", self.random.below(3));
         if self.known.values().any(|known| known.name == name && !known.gone.tried) {
             return Ok(());
@@ -211,11 +210,11 @@ impl Story {
         Ok(())
     }
 
-    /// Opens what is left, twice, and holds it against what is known; then goes on from what was found.
+    /// Recovers twice, compares the result with the model, and updates the model to the recovered state.
     fn check(&mut self, disk: &SimDisk, killed: bool) {
         for _ in 0..2 {
             let storage = open(disk).unwrap_or_else(|error| panic!("seed {}: {error}", self.seed));
-            // what recovery leaves must not look like rot
+            // The scrub must find no corruption after recovery.
             scrub::scrub(&storage);
             let found: BTreeMap<u128, Arc<Replica>> =
                 storage.replicas().into_iter().map(|(key, replica)| (key.0.as_u128(), replica)).collect();
@@ -231,8 +230,9 @@ impl Story {
                     }
                     Some(_) if gone => panic!("{about}: it came back"),
                     Some(_) if !known.made.tried => panic!("{about}: nobody made it"),
-                    // its files went first and the record of it was lost: the metadata, synced before, knows it as gone. What the
-                    // journal has of it may be there again, with holes, or with nothing where its directory is another's
+                    // The files were deleted, but the deletion record was lost. The metadata, which was synced earlier,
+                    // knows that the replica is gone. Replay may recreate it with gaps, or empty if another replica
+                    // owns its directory.
                     Some(replica) if known.gone.tried && replica.look(has_lost_all_or_some).unwrap_or(true) => {
                         storage.abandon_replica(replica).unwrap();
                         storage.sync().unwrap();
@@ -284,7 +284,7 @@ fn check_log(log: &Log, known: &mut Known, killed: bool, about: &str) {
     assert!((least..=known.start.tried).contains(&start), "{about}: start {start}, at least {least}");
     assert_eq!(log.quarantined(), [], "{about}");
     known.sent.truncate(count);
-    // a start serves only what is synced
+    // Recovery syncs everything that it serves.
     known.batches = Reach::all(count);
     known.start = Reach::all(start);
     for sent in known.sent.iter().filter(|sent| sent.next > start) {

@@ -1,4 +1,4 @@
-//! What replay writes again is what was there: the same segments with the same bytes, whatever the topic's settings were.
+//! Replay must recreate the same segments with the same bytes, regardless of the topic's settings.
 
 use super::*;
 use crate::log::Log;
@@ -30,7 +30,7 @@ fn a_topic_with_small_segments_has_the_same_ones_after_a_crash() {
             // settings may change between two starts, and back
             20 => replica.configure(LogConfig { segment_bytes: 400, ..log_config() }, i64::MAX, i64::MAX),
             35 => replica.configure(log_config(), i64::MAX, i64::MAX),
-            // all of it goes: the next record opens a segment that was not full
+            // Delete all records, so that the next one opens a segment although the last was not full.
             45 => {
                 replica.move_log_start(i64::MAX).unwrap();
                 storage.sync().unwrap();
@@ -68,7 +68,7 @@ fn bytes_that_the_power_brought_back_behind_a_sealed_segment_are_cut_off() {
     };
     for index_too in [true, false] {
         let rotten = disk.process_killed();
-        // the batch that a lost history had where the next segment begins: a whole one, whose epoch and offset fit
+        // Plant a valid batch from a lost history at the offset where the next segment begins.
         let (header, batch) = before[2].1.split_at(104);
         assert_eq!(batch::verify(header).unwrap().size_in_bytes(), 104);
         let len = BatchHeader::parse(batch).unwrap().size_in_bytes();
@@ -103,7 +103,7 @@ fn what_a_start_cut_off_does_not_come_back_once_entries_bypass_the_journal() {
         let found = len(&disk);
         let kept = rounds(&only_replica(&open(&disk).unwrap()));
         came_near += usize::from(len(&disk) < found);
-        // killed before it synced that: the next one sees nothing to cut
+        // The process is killed before the truncation is synced, so the next one sees nothing to truncate.
         let disk = disk.process_killed();
         let storage = open(&disk).unwrap();
         storage.set_write_caching(&[only_replica(&storage)], true).unwrap();
@@ -124,7 +124,7 @@ fn what_a_start_cut_off_does_not_come_back_while_entries_bypass_the_journal() {
         replica.configure(log_config(), i64::MAX, i64::MAX);
         append(&replica, 0).unwrap();
         let replicas = [replica];
-        // the checkpoint says that entries bypass the journal, and the journal has some all the same
+        // The checkpoint records write caching, but later entries go through the journal.
         storage.set_write_caching(&replicas, true).unwrap();
         storage.set_write_caching(&replicas, false).unwrap();
         for round in 1..11 {
@@ -135,7 +135,7 @@ fn what_a_start_cut_off_does_not_come_back_while_entries_bypass_the_journal() {
             append(&replicas[0], round).unwrap();
         }
         drop((replicas, storage));
-        // torn somewhere, and whole behind that
+        // The power cut can leave intact data after a torn write.
         let disk = disk.power_cut(seed);
         let found = files(&disk);
         let kept = rounds(&only_replica(&open(&disk).unwrap()));
@@ -196,7 +196,7 @@ fn a_deleted_log_that_comes_back_leaves_the_next_one_of_its_name_alone() {
         let storage = open(&disk).unwrap();
         let old = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
         (0..30).for_each(|round| assert!(append(&old, round).is_ok()));
-        // the segment where this checkpoint ends has a name that the next log does not use; what follows bypasses the journal
+        // This checkpoint ends in a segment whose name the next log does not use. Later entries bypass the journal.
         storage.set_write_caching(std::slice::from_ref(&old), true).unwrap();
         append(&old, 30).unwrap();
         old.move_log_start(i64::MAX).unwrap();
@@ -215,7 +215,7 @@ fn a_deleted_log_that_comes_back_leaves_the_next_one_of_its_name_alone() {
         };
         let lies_there = before.iter().any(|(_, bytes)| bytes.get(..104).is_some_and(is_next));
         let storage = open(&disk).unwrap();
-        // the power took the record of the deletion
+        // The power cut lost the deletion record.
         if lies_there && storage.replicas().iter().any(|(key, _)| *key == KEY) {
             came_near += 1;
             assert!(only_replica(&storage).has_failed(), "seed {seed}");

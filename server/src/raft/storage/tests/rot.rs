@@ -1,8 +1,9 @@
-//! One rotten byte, or one file cut short, anywhere in the data directory after random work and a clean or a killed end.
+//! Corrupts one byte or truncates one file anywhere in the data directory, after random operations and a clean stop or
+//! a kill.
 //!
-//! What must hold: the start refuses and names the place; or every batch is there, or its offsets are known as damaged, or its
-//! replica refuses. Only what the journal wrote behind its last provable sync may look like a torn tail. Nothing else is lost
-//! without a word, and nothing is read that was not sent. Not here: write caching, whose unsynced tail nothing vouches for.
+//! Either the startup fails and names the file, or each batch is intact, quarantined or in a failed replica. Only
+//! records after the journal's last provable sync may be dropped as a torn tail. Nothing else may be lost silently, and
+//! nothing may be read that was not sent. Write caching is excluded, because its unsynced tail has no guarantees.
 
 use std::path::PathBuf;
 
@@ -11,16 +12,16 @@ use crate::log::Log;
 
 const SEEDS: u64 = 1000;
 
-/// One replica: its batches by base offset, and how many of them no rot may take without a word.
+/// The model of one replica: its batches by base offset, and how many of them must not be lost silently.
 #[derive(Default)]
 struct Known {
     sent: Vec<(i64, Vec<u8>)>,
     end: i64,
     start: i64,
     synced: usize,
-    /// Synced, and the journal says so in a later record, or a checkpoint holds them.
+    /// The batches that a later journal record or a checkpoint proves to be synced.
     provable: usize,
-    /// As above, of the replica itself.
+    /// Whether the creation of the replica is synced, and provably so.
     made_synced: bool,
     made_provable: bool,
 }
@@ -89,7 +90,7 @@ impl Story {
         }
     }
 
-    /// A record in the journal says how far it was synced.
+    /// Each journal record proves how far the journal was synced before it.
     fn wrote(&mut self) {
         for (_, known) in &mut self.known {
             (known.provable, known.made_provable) = (known.synced, known.made_synced);
@@ -103,7 +104,7 @@ impl Story {
                 continue;
             };
             let least = if in_journal { known.provable } else { known.sent.len() };
-            // a replica that refuses says that it is damaged
+            // A failed replica is acceptable, because it reports the damage.
             let _ = replica.look(|log| check_log(log, known, least, about));
         }
     }
@@ -131,7 +132,7 @@ fn check_log(log: &Log, known: &Known, least: usize, about: &str) {
             slice.file.read_exact_at(&mut piece, slice.position).unwrap();
             bytes.extend(piece);
         }
-        // the checksum in the batch is the client's to check, as with Kafka; what it does not cover must be right
+        // As in Kafka, the client verifies the batch checksum. The fields outside it must be correct.
         let header = match batch::verify(&bytes) {
             Ok(header) => header,
             Err(_) if about.ends_with(".log") => continue,
@@ -141,7 +142,7 @@ fn check_log(log: &Log, known: &Known, least: usize, about: &str) {
     }
 }
 
-/// Every file of the data directory that this is about.
+/// The files that the test may corrupt.
 fn files(disk: &SimDisk, dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in disk.read_dir(dir).unwrap() {
@@ -156,7 +157,7 @@ fn files(disk: &SimDisk, dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Spoils one file; `None` where there was nothing to spoil.
+/// Corrupts one file. Returns `None` if there is nothing to corrupt.
 fn spoil(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
     let mut files = files(disk, Path::new(DIR));
     if random.below(2) == 0 {
@@ -168,7 +169,7 @@ fn spoil(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
     if len == 0 {
         return None;
     }
-    // now and then all of it goes
+    // Sometimes the whole file is lost.
     let place = random.below(len) * random.below(8).min(1);
     if random.below(2) > 0 {
         disk.corrupt(&victim, place as usize, 1 << random.below(8));
@@ -210,7 +211,7 @@ fn rot_anywhere_is_mended_or_told() {
     assert!(refused < stories / 5, "{refused} of {stories} stories had refused starts");
 }
 
-/// One block that the disk does not give back any more, anywhere in the data directory.
+/// Makes one block anywhere in the data directory unreadable.
 #[test]
 fn a_lost_block_stops_neither_the_start_nor_later_writes() {
     let journal = JournalConfig { initial_file_bytes: 16_384, file_bytes_max: 32_768, inline_sync: true };

@@ -1,12 +1,12 @@
-//! Rot in sealed segments: found while the broker runs, refused where it is, and known at the next start.
+//! Corruption in sealed segments is found at run time, quarantined, and remembered after a restart.
 
 use super::*;
 use crate::{log::Log, raft::storage::scrub::Scrubber};
 
-/// Of the first start, which wrote all there is.
+/// The epoch of the first startup, which wrote all data.
 const EPOCH: i32 = 0;
 
-/// One whole pass.
+/// Runs one complete pass.
 pub(super) fn scrub(storage: &Storage) {
     let mut scrubber = Scrubber::new(std::time::Duration::ZERO);
     scrubber.step(storage);
@@ -19,7 +19,7 @@ fn quarantined(replica: &Replica) -> Vec<(i64, i64)> {
     replica.look(|log| log.quarantined().to_vec()).unwrap()
 }
 
-/// Offsets at which a read begins with the batch that was sent there; the others are refused.
+/// The offsets at which a read returns the original batch. Reads at other offsets must fail.
 pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> {
     let read_at = |log: &Log, offset: i64| {
         let read = match log.read(offset, max_bytes, true, i64::MAX) {
@@ -36,7 +36,7 @@ pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> 
             slice.file.read_exact_at(&mut bytes[place..place + slice.len], slice.position).unwrap();
             place += slice.len;
         }
-        // all that is read along, too
+        // The following batches in the same read must be intact too.
         let (mut rest, mut next) = (bytes.as_slice(), offset / 3 * 3);
         while !rest.is_empty() {
             let header = batch::verify(&rest[..BatchHeader::parse(rest).unwrap().size_in_bytes()]).unwrap();
@@ -100,7 +100,7 @@ fn a_segment_that_changed_under_the_scrub_is_not_taken_for_rot() {
     let scrub = replica.look(|log| log.scrub(mark)).unwrap().unwrap().unwrap();
     let found = scrub.read_on(u64::MAX).unwrap();
     assert!(found.bad.len() == 1 && found.rest.is_none());
-    // healthy again before it is looked at once more, as a segment that was made anew is
+    // Undo the corruption before the second check, as if the segment had been rewritten.
     disk.corrupt(&path, 300, 1);
     assert!(!replica.set_aside(&found.bad[0]));
     assert_eq!(quarantined(&replica), []);
