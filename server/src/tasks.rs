@@ -53,6 +53,8 @@ pub enum TaskKind {
     Confirm,
     /// Coordinates consumer groups: their deadlines, their log's leaders, their writes.
     Coordinator,
+    /// Reloads the certificates of one port or the keys of one identity provider.
+    KeyReload,
     /// Loads a partition's table of idempotency keys, or updates it after one append.
     Dedup,
     /// Mirrors this broker's topics to another cluster.

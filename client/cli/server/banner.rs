@@ -8,11 +8,18 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use tidemark_server::config::Config;
 
 /// What there is.
 #[derive(Debug)]
 pub(super) struct Banner {
+    /// The first listener.
     pub kafka: SocketAddr,
+    /// All listeners by name. Empty if there is only the default one.
+    pub listeners: Vec<(String, SocketAddr)>,
+    /// Whether clients of the first listener need TLS or SASL settings.
+    pub needs_client_config: bool,
+    pub is_https: bool,
     pub http: Option<SocketAddr>,
     pub data: PathBuf,
     pub node_id: i32,
@@ -20,37 +27,67 @@ pub(super) struct Banner {
 }
 
 impl Banner {
+    /// `kafka` holds the bound address of each configured listener.
+    pub(super) fn new(config: &Config, kafka: &[SocketAddr], http: Option<SocketAddr>, took: Duration) -> Self {
+        let security = &config.security;
+        let named = security.listeners.iter().map(|listener| listener.name.clone()).zip(kafka.iter().copied());
+        Self {
+            kafka: kafka[0],
+            listeners: if security.has_only_default_listener() { Vec::new() } else { named.collect() },
+            needs_client_config: !security.listeners[0].security.is_plaintext(),
+            is_https: security.http.tls.is_some(),
+            http,
+            data: std::path::absolute(&config.storage.dir).unwrap_or_else(|_| config.storage.dir.clone()),
+            node_id: config.storage.node_id,
+            took,
+        }
+    }
+
     /// The same for programs.
     pub(super) fn object(&self) -> Value {
-        json!({
+        let mut object = json!({
             "node": self.node_id,
             "kafka": self.kafka.to_string(),
             "http": self.http.map(|http| http.to_string()),
             "data": self.data.to_string_lossy(),
             "ready_ms": self.took.as_secs_f64() * 1000.0,
-        })
+        });
+        for (name, address) in &self.listeners {
+            object["listeners"][name] = address.to_string().into();
+        }
+        object
     }
 }
 
 impl fmt::Display for Banner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kafka, http, data, node_id, took } = self;
+        let Self { kafka, http, data, node_id, took, .. } = self;
         let version = env!("CARGO_PKG_VERSION");
         let ms = took.as_secs_f64() * 1000.0;
         writeln!(f, "tidemark {version}, node {node_id}: ready in {ms:.1} ms, data in {}", data.display())?;
+        if !self.listeners.is_empty() {
+            let listeners: Vec<String> =
+                self.listeners.iter().map(|(name, address)| format!("{name}={address}")).collect();
+            writeln!(f, "listeners {}", listeners.join(" "))?;
+        }
         write!(f, "listening kafka={kafka}")?;
         match http {
             Some(http) => writeln!(f, " http={http}")?,
             None => writeln!(f)?,
         }
         let near = reachable(*kafka);
-        let bootstrap =
-            if near.to_string() == "127.0.0.1:9092" { String::new() } else { format!(" --bootstrap {near}") };
+        let bootstrap = if self.needs_client_config {
+            " --client-config client.properties".to_owned()
+        } else if near.to_string() == "127.0.0.1:9092" {
+            String::new()
+        } else {
+            format!(" --bootstrap {near}")
+        };
         writeln!(f, "try in another terminal:")?;
         writeln!(f, "  echo hello | tidemark produce greetings{bootstrap}")?;
         writeln!(f, "  tidemark consume greetings{bootstrap} --from -1h --json")?;
-        if let Some(http) = http {
-            let http = reachable(*http);
+        if let Some(http) = http.filter(|_| !self.is_https) {
+            let http = reachable(http);
             writeln!(
                 f,
                 "  curl -H 'Content-Type: application/json' -d '{{\"t\":21.5}}' http://{http}/v1/streams/sensors/records"
@@ -80,6 +117,9 @@ mod tests {
         let mut banner = Banner {
             kafka: "0.0.0.0:19092".parse().unwrap(),
             http: Some("127.0.0.1:8080".parse().unwrap()),
+            listeners: Vec::new(),
+            needs_client_config: false,
+            is_https: false,
             data: "d".into(),
             node_id: 1,
             took: Duration::from_micros(7_340),

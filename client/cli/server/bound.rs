@@ -5,15 +5,18 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use tidemark_server::{config::Config, os::network::Listener};
+use tidemark_server::{
+    config::{Config, ListenerConfig},
+    os::network::Listener,
+};
 
 use crate::failure::Failure;
 
 /// Open ports.
 #[derive(Debug)]
 pub(super) struct Bound {
-    pub kafka: Listener,
-    pub kafka_address: SocketAddr,
+    /// One socket for each configured listener, and the address that it is bound to.
+    pub kafka: Vec<(Listener, SocketAddr)>,
     pub http: Option<(Listener, SocketAddr)>,
     pub raft: Option<Listener>,
 }
@@ -22,12 +25,15 @@ pub(super) struct Bound {
 pub(super) fn bind(config: &Config) -> Result<Bound, Failure> {
     check_advertised(config)?;
     // clients are refused until there is a broker behind the port: they go to another one meanwhile
-    let (kafka, kafka_address) = open(Listener::reserve, config.kafka_listener, "Kafka", "--listen")?;
+    let flag = if config.security.has_only_default_listener() { "--listen" } else { "the setting `listeners`" };
+    let kafka =
+        config.security.listeners.iter().map(|listener| open(Listener::reserve, listener.address, "Kafka", flag));
+    let kafka = kafka.collect::<Result<_, _>>()?;
     let http = config.http_listener.map(|address| open(Listener::bind, address, "HTTP", "--http (or --no-http)"));
     let raft = config.cluster.as_ref().map(|cluster| cluster.raft_listener);
     let raft = raft.map(|address| open(Listener::bind, address, "other brokers", "--raft")).transpose()?;
     let http = http.transpose()?;
-    Ok(Bound { kafka, kafka_address, http, raft: raft.map(|(listener, _)| listener) })
+    Ok(Bound { kafka, http, raft: raft.map(|(listener, _)| listener) })
 }
 
 fn open(
@@ -53,11 +59,15 @@ fn open(
 
 /// Clients connect to what the broker advertises; nobody can connect to "any address".
 fn check_advertised(config: &Config) -> Result<(), Failure> {
-    let any = |ip: IpAddr| ip.is_unspecified();
-    let advertised_any = config.advertised.as_ref().and_then(|(host, _)| host.parse::<IpAddr>().ok()).is_some_and(any);
-    if advertised_any || config.advertised.is_none() && any(config.kafka_listener.ip()) {
-        return Err(Failure::new(format!("clients cannot be told to connect to {}", config.kafka_listener.ip()))
-            .next("say how they reach this broker: --advertise HOST:PORT"));
+    for ListenerConfig { name, advertised: (host, _), .. } in &config.security.listeners {
+        if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            let remedy = match config.security.listeners.len() {
+                1 => "--advertise HOST:PORT".to_owned(),
+                _ => format!("add {name}://HOST:PORT to advertised.listeners"),
+            };
+            return Err(Failure::new(format!("clients cannot be told to connect to {host}"))
+                .next(format!("name the address under which they reach this broker: {remedy}")));
+        }
     }
     Ok(())
 }

@@ -1,18 +1,20 @@
 //! What `tidemark server` takes, and the order in which a broker starts and stops.
 
-use std::{io::Write, path::PathBuf, sync::Arc};
+use std::{io::Write, net::Ipv4Addr, path::PathBuf, sync::Arc};
 
 use clap::Args;
 use tidemark_server::{
     api::Loggers,
+    auth::Principal,
     node::{Node, RunError, StartError},
-    os::{clock::Clock, disk, network, random::Random},
+    os::{clock::Clock, disk, random::Random},
 };
 use tokio::time::Instant;
 
 use super::{
     banner::Banner,
     bound::{self, Bound},
+    connector::connector,
     http,
     mirror::{self, Mirroring},
     settings::{self, key_value},
@@ -84,7 +86,7 @@ pub(crate) struct Server {
     /// One setting; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub set: Vec<(String, String)>,
-    /// Listen where other machines can connect, although nothing is encrypted yet
+    /// Allow ports without TLS on addresses that other machines can reach
     #[arg(long)]
     pub allow_plaintext: bool,
     /// One JSON object that says where it listens, once it does
@@ -120,37 +122,31 @@ impl Server {
             tracing::warn!(key, "setting is known neither to Kafka nor to this broker; it does nothing");
         }
         let mirroring = Mirroring::resolve(config.mirror.as_ref())?;
-        let Bound { kafka, kafka_address, http, raft } = bound::bind(&config)?;
+        let Bound { kafka, http, raft } = bound::bind(&config)?;
+        let (kafka, addresses): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
         let stopped = signals::watch()?;
-        let (inside, to_broker) = network::in_process();
         let disk = disk::for_broker(&config.storage.dir).map_err(Failure::new)?;
-        let started = Node::start(disk, &config, vec![kafka, inside], raft, Clock::system(), Random::os());
+        let started = Node::start(disk, &config, kafka, raft, Clock::system(), Random::os());
         let mut given_up = stopped.clone();
         let node = tokio::select! {
             started = started => started.map_err(|error| not_started(&error))?,
             // one that waits for others may have to be stopped, too; nothing was acknowledged yet
             _ = given_up.wait_for(|stop| *stop) => return Ok(()),
         };
-        let banner = Banner {
-            kafka: kafka_address,
-            http: http.as_ref().map(|(_, address)| *address),
-            data: std::path::absolute(&config.storage.dir).unwrap_or_else(|_| config.storage.dir.clone()),
-            node_id: config.storage.node_id,
-            took: begun.elapsed(),
-        };
+        let banner = Banner::new(&config, &addresses, http.as_ref().map(|(_, address)| *address), begun.elapsed());
         // a closed stdout is no reason to stop
         let mut out = std::io::stdout().lock();
         let said = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
         let _ = said.and_then(|()| out.flush());
         drop(out);
         let http = http.map(|(listener, _)| listener);
-        let brokers = http::connector(to_broker, node.advertised());
+        let brokers = |principal| connector(&node.local_connector(), principal, Ipv4Addr::LOCALHOST.into());
         let totals = mirroring.as_ref().map(Mirroring::totals);
         let metrics_page = mirror::metrics_page(totals, node.registry(), node.metrics_page());
         if let Some(mirroring) = mirroring {
-            mirroring.begin(brokers.clone(), stopped.clone());
+            mirroring.begin(brokers(Principal::broker()), stopped.clone());
         }
-        let http = http::run(http, brokers, bridge, metrics_page, stopped);
+        let http = http::run(http, brokers(Principal::anonymous()), bridge, metrics_page, stopped);
         node.run(http).await.map_err(ended)
     }
 }

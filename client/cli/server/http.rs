@@ -3,26 +3,15 @@
 use std::time::Duration;
 
 use tidemark_bridge_http::{BridgeConfig, MetricsPage, serve};
-use tidemark_client::{Client, ClientConfig, Connector, cluster::Broker};
-use tidemark_server::os::network::{InProcessConnector, Listener};
+use tidemark_client::{Client, ClientConfig, Connector};
+use tidemark_server::{node::LOCAL_BOOTSTRAP, os::network::Listener};
 use tokio::sync::watch;
 
 /// A broker knows its topics at once; this leaves time for one that another request is creating.
 const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);
 
 /// What clients within this process call it before it has asked who there is.
-pub(super) const BOOTSTRAP: &str = "broker:9092";
-
-/// Reaches this broker without a port, whatever lies between it and the address that it advertises, and the others as every client
-/// does: they lead partitions, too.
-pub(super) fn connector(broker: InProcessConnector, (host, port): (String, u16)) -> Connector {
-    let advertised = Broker { id: 0, host, port: port.into(), rack: None }.address();
-    let inside = Connector::new(move |_address| {
-        let broker = broker.clone();
-        async move { broker.connect().await }
-    });
-    inside.only_for([BOOTSTRAP.to_owned(), advertised])
-}
+pub(super) const BOOTSTRAP: &str = LOCAL_BOOTSTRAP;
 
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(

@@ -8,6 +8,7 @@ mod banner;
 mod bound;
 mod bridge;
 mod command;
+mod connector;
 mod http;
 mod mirror;
 mod settings;

@@ -94,6 +94,8 @@ pub struct ConnectionInfo {
     pub advertised_host: Arc<str>,
     /// Port that clients are told.
     pub advertised_port: u16,
+    /// The name of that listener. `None` for the bridge and the mirror, which see each broker's first listener.
+    pub listener: Option<Arc<str>>,
     /// Who connected.
     pub peer: IpAddr,
     /// The client's identity, from its login or certificate.
@@ -110,6 +112,7 @@ impl ConnectionInfo {
         Self {
             advertised_host,
             advertised_port,
+            listener: None,
             peer,
             principal: Principal::anonymous(),
             is_encrypted: false,

@@ -19,8 +19,9 @@ use kafka_protocol::{
         HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
         ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
         ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, SyncGroupRequest, TxnOffsetCommitRequest,
-        UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, SaslAuthenticateRequest,
+        SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+        WriteTxnMarkersRequest,
     },
     protocol::{Decodable, Message, Request, StrBytes},
 };
@@ -51,8 +52,8 @@ use super::{
         describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
         incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
         list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
-        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, sync_group,
-        txn_offset_commit, unregister_broker, update_features, write_txn_markers,
+        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, sasl_authenticate,
+        sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -197,6 +198,7 @@ pub(super) static APIS: &[Api] = &[
     api!(SyncGroup, sync_group, SyncGroupRequest, &[Access(Read, Group)]),
     api!(DescribeGroups, describe_groups, DescribeGroupsRequest, &[Access(Describe, Group)]),
     api!(ListGroups, list_groups, ListGroupsRequest, &[Access(Describe, Cluster), Access(Describe, Group)]),
+    api!(SaslHandshake, sasl_handshake, SaslHandshakeRequest, &[]),
     api!(ApiVersions, api_versions, ApiVersionsRequest, &[]),
     api!(
         CreateTopics,
@@ -264,6 +266,7 @@ pub(super) static APIS: &[Api] = &[
         &[Access(Describe, Cluster)],
         up to describe_log_dirs::VERSION_MAX
     ),
+    api!(SaslAuthenticate, sasl_authenticate, SaslAuthenticateRequest, &[]),
     api!(
         CreatePartitions,
         create_partitions,

@@ -26,18 +26,18 @@ pub(super) struct Leader {
 
 /// Brokers that clients may be sent to.
 pub(super) fn brokers(context: &RequestContext, image: &Image) -> impl Iterator<Item = Endpoint> {
-    image.brokers().filter(|broker| !broker.fenced).map(|broker| endpoint(context, broker))
+    image.brokers().filter(|broker| !broker.fenced).filter_map(|broker| endpoint(context, broker))
 }
 
-/// Where a client finds a broker. This one is told under the address of the listener that the request came in by.
-pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> Endpoint {
+/// Returns a broker's address on the listener that received the request, or `None` if it has no such listener.
+pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> Option<Endpoint> {
     let (host, port) = if broker.id == context.broker.node_id {
         (&*context.connection.advertised_host, context.connection.advertised_port)
     } else {
-        (broker.host.as_str(), broker.port)
+        broker.address_on(context.connection.listener.as_deref())?
     };
     let rack = broker.rack.as_deref().map(text);
-    Endpoint { id: BrokerId(broker.id), host: text(host), port: port.into(), rack }
+    Some(Endpoint { id: BrokerId(broker.id), host: text(host), port: port.into(), rack })
 }
 
 /// The broker that answers tell to be the controller: this one, as in Kafka any that is alive, since all forward.

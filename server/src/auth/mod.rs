@@ -3,6 +3,16 @@
 //! `metadata` stores ACLs and credentials, and `api` knows which permission each request needs.
 
 pub mod audit;
+mod certificate;
+mod login;
+mod mapping_rules;
+pub mod oauth;
 mod principal;
+pub mod sasl;
+mod users;
 
+pub use certificate::Certificate;
+pub use login::{Login, LoginError};
+pub use mapping_rules::MappingRules;
 pub use principal::Principal;
+pub use users::{Accounts, Users};

@@ -2,11 +2,8 @@
 
 use std::net::SocketAddr;
 
-use super::{
-    address::{controller_of, plain_host_port},
-    error::ConfigError,
-    settings::Settings,
-};
+use super::{address::plain_host_port, error::ConfigError, security::controller_address, settings::Settings};
+use crate::transport::PeerTls;
 
 /// The key of the port for other brokers.
 const RAFT_LISTENER: &str = "tidemark.raft.listener";
@@ -27,7 +24,7 @@ pub struct Voter {
 }
 
 /// What makes a broker part of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ClusterConfig {
     /// Where other brokers connect.
     pub raft_listener: SocketAddr,
@@ -35,6 +32,8 @@ pub struct ClusterConfig {
     pub raft_advertised: Option<(String, u16)>,
     /// The metadata quorum as it is formed, and whom to ask once it is; empty for a lone broker that may get company later.
     pub voters: Vec<Voter>,
+    /// Mutual TLS between brokers, if it is enabled.
+    pub tls: Option<PeerTls>,
 }
 
 impl ClusterConfig {
@@ -44,12 +43,17 @@ impl ClusterConfig {
     }
 
     /// `None` for a broker that is alone.
-    pub(super) fn resolve(settings: &Settings<'_>, node_id: i32, plaintext: bool) -> Result<Option<Self>, ConfigError> {
+    pub(super) fn resolve(
+        settings: &Settings<'_>,
+        node_id: i32,
+        plaintext: bool,
+        tls: Option<PeerTls>,
+    ) -> Result<Option<Self>, ConfigError> {
         let voters = settings.first(&[VOTERS]).map(voters).transpose()?.unwrap_or_default();
         let own = voters.iter().find(|voter| voter.id == node_id);
         let said = settings.first(&[RAFT_LISTENER]).map(str::to_owned);
         // Kafka's file for one node names a controller's listener too, which means nothing without voters
-        let controllers = settings.first(&["listeners"]).and_then(controller_of).filter(|_| !voters.is_empty());
+        let controllers = controller_address(settings).filter(|_| !voters.is_empty());
         let own_address = own.map(|voter| format!("{}:{}", voter.host, voter.port));
         let Some(address) = said.or(controllers).or_else(|| own_address.clone()) else {
             return match voters.is_empty() {
@@ -62,12 +66,13 @@ impl ClusterConfig {
                 )),
             };
         };
-        let raft_listener = settings.address(RAFT_LISTENER, &address, plaintext)?;
+        let raft_listener =
+            settings.address(RAFT_LISTENER, &address, plaintext || tls.as_ref().is_some_and(|tls| tls.is_required))?;
         let raft_advertised = match settings.first(&[RAFT_ADVERTISED]) {
             Some(text) => Some(plain_host_port(RAFT_ADVERTISED, text)?),
             None => own.map(|voter| (voter.host.clone(), voter.port)),
         };
-        Ok(Some(Self { raft_listener, raft_advertised, voters }))
+        Ok(Some(Self { raft_listener, raft_advertised, voters, tls }))
     }
 }
 
@@ -107,9 +112,9 @@ mod tests {
 
     #[test]
     fn a_broker_without_voters_is_alone() {
-        assert_eq!(cluster(&[]), Ok(None));
+        assert!(cluster(&[]).unwrap().is_none());
         let shipped = "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093";
-        assert_eq!(cluster(&[("listeners", shipped)]), Ok(None));
+        assert!(cluster(&[("listeners", shipped)]).unwrap().is_none());
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::{
     error::ConfigError,
     groups,
     mirror::MirrorSettings,
+    security::SecurityConfig,
     settings::{DATA_DIR, Settings},
     transactions,
 };
@@ -39,6 +40,8 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.request.memory.bytes", "a quarter of the memory"),
     ("tidemark.connections.per.ip.per.second", "100"),
     ("tidemark.allow.plaintext", "false"),
+    ("tidemark.login.timeout.ms", "10000"),
+    ("tidemark.raft.tls", "required if the port has a keystore, else off"),
     ("tidemark.raft.listener", "the voter's own entry in controller.quorum.voters"),
     ("tidemark.raft.advertised", "the same"),
     ("tidemark.mirror.to", ""),
@@ -49,12 +52,10 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
 /// Everything a broker is told at start.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Where Kafka clients connect.
-    pub kafka_listener: SocketAddr,
+    /// The listeners for Kafka clients, and the TLS and SASL settings of all ports.
+    pub security: SecurityConfig,
     /// Where HTTP clients connect; none: no bridge.
     pub http_listener: Option<SocketAddr>,
-    /// What clients are told to connect to, if it is not the listener.
-    pub advertised: Option<(String, u16)>,
     /// Other brokers; none for one that is alone.
     pub cluster: Option<ClusterConfig>,
     /// `broker.rack`.
@@ -93,19 +94,14 @@ impl Config {
         storage.checkpoint_bytes = settings.tidemark_value("tidemark.checkpoint.bytes")?;
         storage.scrub_interval = Duration::from_millis(settings.tidemark_value("tidemark.scrub.interval.ms")?);
         let plaintext: bool = settings.tidemark_value("tidemark.allow.plaintext")?;
-        let cluster = ClusterConfig::resolve(&settings, node_id, plaintext)?;
-        let broker_defaults = settings.broker_defaults(node_id, in_force(node_id, &net, cluster.as_ref()));
+        let (security, http_listener) = SecurityConfig::resolve(&settings, node_id, plaintext)?;
+        let cluster = ClusterConfig::resolve(&settings, node_id, plaintext, security.peers.clone())?;
+        let broker_defaults = settings.broker_defaults(node_id, in_force(node_id, &net, cluster.as_ref(), &security));
         storage.lone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
-        let http = settings.first(&["tidemark.http.listener"]).unwrap_or("127.0.0.1:8080");
         let metadata_snapshot_bytes =
             settings.kafka_value("metadata.log.max.record.bytes.between.snapshots", None, SNAPSHOT_BYTES)?;
         Ok(Self {
-            kafka_listener: settings.listener("listeners", "127.0.0.1:9092", plaintext)?,
-            http_listener: match http {
-                "none" => None,
-                _ => Some(settings.listener("tidemark.http.listener", "127.0.0.1:8080", plaintext)?),
-            },
-            advertised: settings.advertised()?,
+            http_listener,
             cluster,
             rack: settings.first(&["broker.rack"]).map(str::to_owned),
             storage,
@@ -134,13 +130,19 @@ impl Config {
             net,
             api: api_config(&settings)?,
             mirror: MirrorSettings::resolve(&settings)?,
-            unknown: settings.unknown,
+            unknown: settings.unknown.into_iter().filter(|key| !security.is_listener_key(key)).collect(),
+            security,
         })
     }
 }
 
 /// What holds where nothing is said: of this broker's own settings all, of Kafka's those whose value is found out here.
-fn in_force(node_id: i32, net: &NetConfig, cluster: Option<&ClusterConfig>) -> BTreeMap<String, String> {
+fn in_force(
+    node_id: i32,
+    net: &NetConfig,
+    cluster: Option<&ClusterConfig>,
+    security: &SecurityConfig,
+) -> BTreeMap<String, String> {
     let own = OWN_KEYS.iter().map(|(key, default)| ((*key).to_owned(), (*default).to_owned()));
     let mut values: BTreeMap<String, String> = own.collect();
     let mut holds = |key: &str, value: Option<String>| match value {
@@ -156,6 +158,7 @@ fn in_force(node_id: i32, net: &NetConfig, cluster: Option<&ClusterConfig>) -> B
     let advertised = cluster.and_then(|cluster| cluster.raft_advertised.as_ref());
     holds("tidemark.raft.advertised", advertised.map(|(host, port)| format!("{host}:{port}")).or(listener.clone()));
     holds("tidemark.raft.listener", listener);
+    holds("tidemark.raft.tls", Some(security.peer_tls_mode().to_owned()));
     values
 }
 
@@ -194,7 +197,7 @@ mod tests {
     #[test]
     fn nothing_said_is_a_safe_broker() {
         let config = resolve(&[]).unwrap();
-        assert_eq!(config.kafka_listener.to_string(), "127.0.0.1:9092");
+        assert_eq!(config.security.listeners[0].address.to_string(), "127.0.0.1:9092");
         assert_eq!(config.http_listener.unwrap().to_string(), "127.0.0.1:8080");
         assert_eq!((config.storage.dir.to_str().unwrap(), config.controller.node_id), (DATA_DIR, 1));
     }
@@ -211,8 +214,8 @@ mod tests {
             ("made.up", "1"),
         ])
         .unwrap();
-        assert_eq!((config.partitions.node_id, config.kafka_listener.port()), (7, 0));
-        assert_eq!(config.advertised.unwrap(), ("edge.example".to_owned(), 19092));
+        assert_eq!((config.partitions.node_id, config.security.listeners[0].address.port()), (7, 0));
+        assert_eq!(config.security.listeners[0].advertised, ("edge.example".to_owned(), 19092));
         assert_eq!(config.partitions.broker_defaults.fixed["log.retention.ms"], "7200000");
         assert_eq!((config.http_listener, config.unknown), (None, vec!["made.up".to_owned()]));
         assert!(matches!(resolve(&[("num.partitions", "x")]), Err(error) if error.key() == "num.partitions"));
@@ -227,7 +230,7 @@ mod tests {
     #[test]
     fn what_would_be_left_out_is_refused() {
         let shipped = resolve(&[("listeners", "CONTROLLER://localhost:9093, PLAINTEXT://localhost:9094")]).unwrap();
-        assert_eq!(shipped.kafka_listener.port(), 9094);
+        assert_eq!(shipped.security.listeners[0].address.port(), 9094);
         for (key, value) in [
             ("listeners", "localhost:1,localhost:2"),
             ("listeners", "PLAINTEXT://localhost:1,SSL://localhost:2"),

@@ -29,6 +29,7 @@ pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
         connections_per_s: settings.kafka_value("max.connection.creation.rate", None, default.connections_per_s)?,
         connections_per_ip_per_s: settings.tidemark_value("tidemark.connections.per.ip.per.second")?,
         idle_max: Duration::from_millis(settings.kafka_value("connections.max.idle.ms", None, 600_000)?),
+        login_max: Duration::from_millis(settings.tidemark_value::<u32>("tidemark.login.timeout.ms")?.into()),
         ..default
     })
 }

@@ -25,7 +25,7 @@ pub enum ConfigError {
     },
     /// A listener that others can reach, without encryption.
     #[error(
-        "{address} can be reached from other machines and nothing on it is encrypted; say --allow-plaintext if that is meant, or listen on 127.0.0.1"
+        "{address} can be reached from other machines and is not encrypted ({key}); use TLS (see `tidemark cert init`), listen on 127.0.0.1, or pass --allow-plaintext"
     )]
     Plaintext {
         /// The key.

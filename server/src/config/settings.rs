@@ -129,26 +129,17 @@ impl<'a> Settings<'a> {
         BrokerDefaults { fixed, in_force }
     }
 
-    pub fn listener(
-        &self,
-        key: &'static str,
-        default: &'static str,
-        plaintext: bool,
-    ) -> Result<SocketAddr, ConfigError> {
-        self.address(key, self.first(&[key]).unwrap_or(default), plaintext)
-    }
-
-    /// Where to listen. What others can reach must be meant, since nothing is encrypted yet.
-    pub fn address(&self, key: &'static str, text: &str, plaintext: bool) -> Result<SocketAddr, ConfigError> {
+    /// Resolves an address to listen on. An address that other machines can reach is an error unless it `may_be_public`.
+    pub fn address(&self, key: &'static str, text: &str, may_be_public: bool) -> Result<SocketAddr, ConfigError> {
         let (host, port) = host_port(key, text)?;
         let bad = |why: String| ConfigError::Address { key, value: text.to_owned(), why };
         let mut addresses = (host.as_str(), port).to_socket_addrs().map_err(|error| bad(error.to_string()))?;
         let address = addresses.next().ok_or_else(|| bad("the host has no address".into()))?;
-        if address.ip().is_loopback() || plaintext { Ok(address) } else { Err(ConfigError::Plaintext { key, address }) }
-    }
-
-    pub fn advertised(&self) -> Result<Option<(String, u16)>, ConfigError> {
-        self.first(&["advertised.listeners"]).map(|text| host_port("advertised.listeners", text)).transpose()
+        if address.ip().is_loopback() || may_be_public {
+            Ok(address)
+        } else {
+            Err(ConfigError::Plaintext { key, address })
+        }
     }
 }
 

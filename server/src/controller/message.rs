@@ -12,10 +12,12 @@ pub use answer::{Answer, Refused};
 pub use order::{Order, OrderAnswer};
 
 use super::sessions::Heartbeat;
-use crate::metadata::{Endpoint, FieldReader, FieldWriter, Replica};
+use crate::metadata::{Endpoint, FieldReader, FieldWriter, ListenerEndpoint, Replica};
 
 /// Version of all messages. Brokers of one cluster speak the same one: a newer broker must not be understood by half.
 const VERSION: u8 = 0;
+/// The kind of a registration that ends with a list of listeners.
+const REGISTER_WITH_LISTENERS: u8 = 16;
 
 /// The bytes are no message of this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -35,6 +37,8 @@ pub struct Registration {
     pub cluster_id: String,
     /// Address for clients.
     pub client: Endpoint,
+    /// All listeners for clients; empty if `client` is the only one and a plaintext default listener.
+    pub listeners: Vec<ListenerEndpoint>,
     /// Address for brokers.
     pub raft: Endpoint,
     /// `broker.rack`.
@@ -165,7 +169,7 @@ fn read_request(body: &mut FieldReader) -> Option<Request> {
         return None;
     }
     Some(match body.byte()? {
-        1 => Request::Register(Registration {
+        kind @ (1 | REGISTER_WITH_LISTENERS) => Request::Register(Registration {
             broker_id: body.int()?,
             incarnation: body.uuid()?,
             directory_id: body.uuid()?,
@@ -173,6 +177,7 @@ fn read_request(body: &mut FieldReader) -> Option<Request> {
             client: read_endpoint(body)?,
             raft: read_endpoint(body)?,
             rack: body.optional_text()?,
+            listeners: if kind == 1 { Vec::new() } else { ListenerEndpoint::read_list(body)? },
         }),
         2 => Request::Heartbeat(Heartbeat {
             broker_id: body.int()?,
@@ -198,8 +203,8 @@ fn read_request(body: &mut FieldReader) -> Option<Request> {
 }
 
 fn write_registration(out: &mut FieldWriter, registration: &Registration) {
-    let Registration { broker_id, incarnation, directory_id, cluster_id, client, raft, rack } = registration;
-    out.byte(1);
+    let Registration { broker_id, incarnation, directory_id, cluster_id, client, listeners, raft, rack } = registration;
+    out.byte(if listeners.is_empty() { 1 } else { REGISTER_WITH_LISTENERS });
     out.int(*broker_id);
     out.uuid(incarnation);
     out.uuid(directory_id);
@@ -209,6 +214,7 @@ fn write_registration(out: &mut FieldWriter, registration: &Registration) {
         out.short(endpoint.port);
     }
     out.optional_text(rack.as_deref());
+    ListenerEndpoint::write_list(out, listeners);
 }
 
 fn read_endpoint(body: &mut FieldReader) -> Option<Endpoint> {

@@ -43,8 +43,17 @@ impl Controller {
             let (host, rack, incarnation) = (host.to_owned(), rack.map(str::to_owned), self.random.uuid());
             // without a cluster the metadata goes where its directory goes
             let (raft, directory_id, fenced) = (None, Uuid::nil(), false);
-            let record =
-                MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced };
+            let record = MetadataRecord::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners: Vec::new(),
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            };
             records.push(record);
         }
         self.commit(&records).await
@@ -55,7 +64,7 @@ impl Controller {
     pub(super) async fn register(&self, registration: &Registration) -> Result<Answer, ControllerError> {
         let _deciding = self.decide().await?;
         let image = self.image.load();
-        let Registration { broker_id, incarnation, directory_id, cluster_id, client, raft, rack } =
+        let Registration { broker_id, incarnation, directory_id, cluster_id, client, listeners, raft, rack } =
             registration.clone();
         let mut records = Vec::new();
         if image.cluster_id().is_empty() {
@@ -83,8 +92,17 @@ impl Controller {
             records.extend(reassignment::plan_refill(&image, broker_id));
         }
         let (host, port, raft, fenced) = (client.host, client.port, Some(raft), true);
-        let record =
-            MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced };
+        let record = MetadataRecord::RegisterBroker {
+            broker_id,
+            incarnation,
+            host,
+            port,
+            listeners,
+            rack,
+            raft,
+            directory_id,
+            fenced,
+        };
         records.push(record);
         self.commit(&records).await?;
         let caught_up_at = self.image.applied();

@@ -160,6 +160,7 @@ mod tests {
                 broker_id,
                 incarnation: Uuid::from_u128(broker_id as u128),
                 host: "h".into(),
+                listeners: Vec::new(),
                 port: 1,
                 rack: None,
                 raft: None,

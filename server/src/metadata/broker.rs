@@ -2,6 +2,14 @@
 
 use uuid::Uuid;
 
+use super::fields::{FieldReader, FieldWriter};
+
+/// The name of the listener of a broker that registers no list of listeners.
+pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
+
+/// The encoded size of a listener with an empty name and host.
+const LISTENER_LEN_MIN: usize = 6;
+
 /// Where a port can be reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
@@ -9,6 +17,37 @@ pub struct Endpoint {
     pub host: String,
     /// Port.
     pub port: u16,
+}
+
+/// The advertised address of one listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListenerEndpoint {
+    /// The listener's name in upper case.
+    pub name: String,
+    /// The host name or address.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+}
+
+impl ListenerEndpoint {
+    /// Writes a list. An empty list takes no bytes, so brokers that know only one listener can read the result.
+    pub fn write_list(out: &mut FieldWriter, listeners: &[Self]) {
+        if !listeners.is_empty() {
+            out.list(listeners, |out, listener| {
+                out.text(&listener.name);
+                out.text(&listener.host);
+                out.short(listener.port);
+            });
+        }
+    }
+
+    /// Reads a list that is not empty.
+    pub fn read_list(body: &mut FieldReader) -> Option<Vec<Self>> {
+        let listeners = body
+            .list(LISTENER_LEN_MIN, |body| Some(Self { name: body.text()?, host: body.text()?, port: body.short()? }));
+        listeners.filter(|listeners| !listeners.is_empty())
+    }
 }
 
 /// A broker.
@@ -24,10 +63,23 @@ pub struct Broker {
     pub host: String,
     /// Advertised port.
     pub port: u16,
+    /// All listeners, the first of which is at `host` and `port`. Empty if that is the only one and a plaintext
+    /// [`DEFAULT_LISTENER`], or if the broker runs alone.
+    pub listeners: Vec<ListenerEndpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Where other brokers reach it; a broker that is alone has no such port.
     pub raft: Option<Endpoint>,
     /// It was not heard from, or leaves: clients are not sent there, and nothing new is placed there if it can be helped.
     pub fenced: bool,
+}
+
+impl Broker {
+    /// Returns the host and port of the named listener, or of the first one if no name is given.
+    pub fn address_on(&self, listener: Option<&str>) -> Option<(&str, u16)> {
+        match listener.filter(|name| *name != DEFAULT_LISTENER || !self.listeners.is_empty()) {
+            Some(name) => self.listeners.iter().find(|own| own.name == name).map(|own| (own.host.as_str(), own.port)),
+            None => Some((&self.host, self.port)),
+        }
+    }
 }

@@ -109,13 +109,24 @@ impl Image {
 
     fn apply_to_broker(&mut self, record: &MetadataRecord) {
         match record {
-            MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced } => {
+            MetadataRecord::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners,
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            } => {
                 let broker = Broker {
                     id: *broker_id,
                     incarnation: *incarnation,
                     directory_id: *directory_id,
                     host: host.clone(),
                     port: *port,
+                    listeners: listeners.clone(),
                     rack: rack.clone(),
                     raft: raft.clone(),
                     fenced: *fenced,

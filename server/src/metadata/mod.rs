@@ -21,7 +21,7 @@ pub use acl::{
     Acl, AclFilter, CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceType, WILDCARD,
 };
 pub use acl_index::{AclIndex, AclsByPrincipal};
-pub use broker::{Broker, Endpoint};
+pub use broker::{Broker, DEFAULT_LISTENER, Endpoint, ListenerEndpoint};
 pub use client_quota::{EntityType, QuotaEntity, QuotaValue};
 pub use config_owner::ConfigOwner;
 pub use feature::{FEATURES, Feature, GROUP_VERSION, TRANSACTION_VERSION};

@@ -7,7 +7,7 @@ use uuid::Uuid;
 pub use encoding::RecordError;
 
 use super::{
-    broker::Endpoint,
+    broker::{Endpoint, ListenerEndpoint},
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
     security::SecurityRecord,
@@ -33,6 +33,8 @@ pub enum MetadataRecord {
         host: String,
         /// Advertised port.
         port: u16,
+        /// All listeners; see [`Broker::listeners`](super::Broker::listeners).
+        listeners: Vec<ListenerEndpoint>,
         /// `broker.rack`.
         rack: Option<String>,
         /// Where other brokers reach it; none for one that is alone.
@@ -182,7 +184,17 @@ impl MetadataRecord {
     pub fn registers(broker_id: i32) -> Self {
         let (incarnation, directory_id) = (Uuid::nil(), Uuid::nil());
         let (host, rack, raft) = ("h".to_owned(), None, None);
-        Self::RegisterBroker { broker_id, incarnation, host, port: 1, rack, raft, directory_id, fenced: false }
+        Self::RegisterBroker {
+            broker_id,
+            incarnation,
+            host,
+            port: 1,
+            listeners: Vec::new(),
+            rack,
+            raft,
+            directory_id,
+            fenced: false,
+        }
     }
 }
 

@@ -30,6 +30,18 @@ pub(super) enum Close {
     /// A TLS client.
     #[error("the peer speaks TLS; this port is plaintext")]
     Tls,
+    #[error("the TLS handshake failed: {0}")]
+    TlsHandshake(io::Error),
+    /// The audit log has the reason.
+    #[error("the authentication failed")]
+    Authentication,
+    #[error("the client did not authenticate within tidemark.login.timeout.ms")]
+    LoginTimeout,
+    #[error("a frame of {0} bytes is too long for a client that has not authenticated")]
+    LoginFrameTooLong(usize),
+    /// The token or the certificate has expired, or `connections.max.reauth.ms` has passed.
+    #[error("the session has expired")]
+    SessionExpired,
     /// `connections.max.idle.ms`.
     #[error("idle for too long")]
     Idle,
@@ -70,9 +82,13 @@ impl Close {
             Self::Peer => "peer",
             Self::InsideFrame => "inside_frame",
             Self::Length(_) => "length",
-            Self::TooLong { .. } => "too_long",
+            Self::TooLong { .. } | Self::LoginFrameTooLong(_) => "too_long",
             Self::Http => "http",
             Self::Tls => "tls",
+            Self::TlsHandshake(_) => "tls_handshake",
+            Self::Authentication => "authentication",
+            Self::LoginTimeout => "login_timeout",
+            Self::SessionExpired => "session_expired",
             Self::Idle => "idle",
             Self::SlowFrame => "slow_frame",
             Self::SlowReader => "slow_reader",
@@ -87,6 +103,11 @@ impl Close {
 
     /// Whether somebody should read about it; the rest is everyday life.
     pub(super) fn is_notable(&self) -> bool {
-        !matches!(self, Self::Peer | Self::Idle | Self::Shutdown | Self::Io(_) | Self::InsideFrame)
+        let is_audited = matches!(self, Self::TlsHandshake(_) | Self::Authentication);
+        !is_audited
+            && !matches!(
+                self,
+                Self::SessionExpired | Self::Peer | Self::Idle | Self::Shutdown | Self::Io(_) | Self::InsideFrame
+            )
     }
 }

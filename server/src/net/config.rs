@@ -21,6 +21,8 @@ pub struct NetConfig {
     pub connections_per_ip_per_s: u32,
     /// `connections.max.idle.ms`.
     pub idle_max: Duration,
+    /// The time for the TLS handshake and the SASL exchange together.
+    pub login_max: Duration,
     /// How long a frame that has begun may take for its next 128 KiB; for all of it where memory is short.
     pub frame_max: Duration,
     /// How long a peer may take for an answer's next 128 KiB.
@@ -42,6 +44,7 @@ impl Default for NetConfig {
             connections_per_s: i32::MAX.unsigned_abs(),
             connections_per_ip_per_s: 100,
             idle_max: Duration::from_secs(600),
+            login_max: Duration::from_secs(10),
             frame_max: Duration::from_secs(30),
             write_max: Duration::from_secs(30),
             drain_max: Duration::from_secs(5),

@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::{
     sync::watch,
     task::yield_now,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
     answers::{Answer, Answers, State},
     close::Close,
+    endpoint::{Channel, ClientEndpoint},
     frame::{Frame, FrameReader},
+    login::{SaslExchange, Session, SessionCheck},
     serve::Net,
     writer::Writer,
 };
@@ -28,6 +31,10 @@ pub(super) struct Connection {
     info: Arc<ConnectionInfo>,
     stream: Stream,
     reader: FrameReader,
+    endpoint: Arc<ClientEndpoint>,
+    session: Session,
+    /// A SaslHandshake request that waits until all earlier responses have been sent.
+    reauthentication: Option<Bytes>,
     answers: Answers,
     writer: Writer,
     shutdown: watch::Receiver<bool>,
@@ -47,12 +54,26 @@ impl Connection {
     pub(super) fn new(
         net: Arc<Net>,
         budget: Budget,
-        info: Arc<ConnectionInfo>,
-        stream: Stream,
+        endpoint: Arc<ClientEndpoint>,
+        channel: Channel,
         shutdown: watch::Receiver<bool>,
     ) -> Self {
-        let (reader, answers, writer) = (FrameReader::new(), Answers::default(), Writer::default());
-        Self { net, budget, info, stream, reader, answers, writer, shutdown, ending: None }
+        let Channel { info, stream, reader, session } = channel;
+        let (info, answers, writer) = (Arc::new(info), Answers::default(), Writer::default());
+        Self {
+            net,
+            budget,
+            info,
+            stream,
+            reader,
+            endpoint,
+            session,
+            reauthentication: None,
+            answers,
+            writer,
+            shutdown,
+            ending: None,
+        }
     }
 
     /// Serves it until it closes; says why.
@@ -62,6 +83,7 @@ impl Connection {
             // before the peer can ask again: it is told of the disk then, and not for ever of a broken connection
             self.net.dispatcher.cannot_read(&Part::File { file: file.clone(), position: *position, len: 1 });
         }
+        self.stream.close();
         close
     }
 
@@ -85,10 +107,22 @@ impl Connection {
         }
     }
 
+    async fn reauthenticate(&mut self, handshake: Bytes) -> Result<(), Close> {
+        let Self { net, endpoint, info, stream, reader, session, shutdown, .. } = self;
+        let exchange = SaslExchange::new(net, endpoint, info, stream, reader).reauthenticate(handshake, session);
+        tokio::select! {
+            result = timeout(net.config.login_max, exchange) => result.unwrap_or(Err(Close::LoginTimeout)),
+            _ = shutdown.changed() => Err(Close::Shutdown),
+        }
+    }
+
     async fn step(&mut self) -> Result<(), Close> {
-        let Self { net, budget, stream, reader, answers, shutdown, ending, .. } = self;
+        if let Some(handshake) = self.reauthentication.take_if(|_| self.answers.is_empty()) {
+            return Box::pin(self.reauthenticate(handshake)).await;
+        }
+        let Self { net, budget, stream, reader, answers, shutdown, ending, reauthentication, .. } = self;
         let waits = !answers.is_empty();
-        let may_read = ending.is_none() && answers.may_read(net.config.pipelined_max);
+        let may_read = ending.is_none() && reauthentication.is_none() && answers.may_read(net.config.pipelined_max);
         let drain_deadline = ending.as_ref().map(|(_, deadline)| *deadline);
         let read = async {
             if may_read {
@@ -118,7 +152,7 @@ impl Connection {
     /// Reads no more. Produce answers on their way still leave, since a peer may close its sending side only; a long
     /// poll is given up.
     fn end(&mut self, close: Close) -> Result<(), Close> {
-        if !matches!(close, Close::Peer | Close::Shutdown) || self.answers.is_exclusive() {
+        if !matches!(close, Close::Peer | Close::Shutdown | Close::SessionExpired) || self.answers.is_exclusive() {
             return Err(close);
         }
         self.ending = Some((close, Instant::now() + self.net.config.drain_max));
@@ -128,6 +162,14 @@ impl Connection {
     fn handle(&mut self, frame: Frame) -> Result<(), Close> {
         self.net.metrics.bytes_in.add(frame.bytes.len() as u64);
         let since = Instant::now();
+        match self.session.check(&frame.bytes, since) {
+            SessionCheck::Serve => {}
+            SessionCheck::Expired => return self.end(Close::SessionExpired),
+            SessionCheck::Reauthenticate => {
+                self.reauthentication = Some(frame.bytes);
+                return Ok(());
+            }
+        }
         let Dispatched { header, handling, api } =
             self.net.dispatcher.dispatch(&self.info, frame.bytes.clone()).map_err(Close::Refused)?;
         let charge = if frame.charge.is_some() { self.reader.reuse(frame, &self.budget) } else { None };

@@ -27,6 +27,8 @@ const TINY_BYTES: usize = 2 * 1024;
 const KEEP: Duration = Duration::from_secs(1);
 /// A frame that has come so much further has its time anew, unless memory is short: a slow line is no stalled one.
 const STEP_BYTES: usize = 128 * 1024;
+/// The longest frame of a client that has not authenticated.
+pub(super) const LOGIN_FRAME_BYTES_MAX: usize = 64 * 1024;
 const LEN_BYTES: usize = 4;
 /// API key, version, correlation id.
 const FRAME_BYTES_MIN: i32 = 8;
@@ -96,6 +98,24 @@ impl FrameReader {
             self.fill(stream, config, room).await?;
             if self.buf.len() / STEP_BYTES > steps && budget.is_calm() {
                 self.started = Some(Instant::now());
+            }
+        }
+    }
+
+    /// Reads a frame of a SASL exchange, which may be a bare token and thus shorter than a request. The caller limits
+    /// the duration.
+    pub(super) async fn next_login_frame(&mut self, stream: &mut Stream) -> Result<Bytes, Close> {
+        loop {
+            let len = match frame_len(&self.buf, LOGIN_FRAME_BYTES_MAX) {
+                Err(Close::Length(len @ 0..)) => Some(len as usize),
+                Err(Close::TooLong { len, .. }) => return Err(Close::LoginFrameTooLong(len)),
+                len => len?,
+            };
+            if let Some(len) = len.filter(|len| self.buf.len() >= LEN_BYTES + len) {
+                return Ok(self.take(LEN_BYTES + len).bytes);
+            }
+            if stream.read_fresh(&mut self.buf, TINY_BYTES).await? == 0 {
+                return Err(Close::Peer);
             }
         }
     }

@@ -4,17 +4,18 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use tokio::{
     sync::{mpsc, watch},
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 use super::{
     close::Close,
     connection::Connection,
+    endpoint::{Channel, ClientEndpoint},
     quota::{Admission, NotAdmitted},
     serve::Net,
 };
 use crate::{
-    api::ConnectionInfo,
+    auth::Principal,
     os::network::{Listener, Stream},
     tasks::{self, TaskKind},
 };
@@ -22,12 +23,31 @@ use crate::{
 /// How long accepting rests after the machine refused, e.g. for want of descriptors.
 const REST: Duration = Duration::from_millis(100);
 
+/// A connection from the HTTP bridge or the mirror of a broker, which has already authenticated the client.
+#[derive(Debug)]
+pub struct TrustedConnection {
+    /// The connection.
+    pub stream: Stream,
+    /// The principal of the original client.
+    pub principal: Principal,
+    /// The address of the original client.
+    pub client: IpAddr,
+}
+
+/// A connection that is within the limits.
+struct Accepted {
+    stream: Stream,
+    peer: IpAddr,
+    admission: Option<Admission>,
+    /// Set for a trusted connection.
+    principal: Option<Principal>,
+}
+
 /// Accepts until shutdown, then waits for the connections to end.
 pub(super) async fn accept_loop(
     net: Arc<Net>,
     mut listener: Listener,
-    host: Arc<str>,
-    port: u16,
+    endpoint: Arc<ClientEndpoint>,
     mut shutdown: watch::Receiver<bool>,
 ) {
     // never carries anything: it is closed once the last connection has dropped its end
@@ -35,9 +55,12 @@ pub(super) async fn accept_loop(
     while let Some(accepted) = listener.accept_until(&mut shutdown).await {
         match accepted {
             Ok((stream, peer)) => {
-                let info = ConnectionInfo::new(host.clone(), port, peer);
+                let peer = peer.to_canonical();
                 match admitted(&net, &stream, peer).await {
-                    Ok(admission) => start(&net, (stream, admission), info, shutdown.clone(), alive.clone()),
+                    Ok(admission) => {
+                        let accepted = Accepted { stream, peer, admission, principal: None };
+                        start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
+                    }
                     Err(why) => not_admitted(&net, peer, why),
                 }
             }
@@ -53,10 +76,36 @@ pub(super) async fn accept_loop(
     let _ = all_gone.recv().await;
 }
 
+/// Like [`accept_loop`], for trusted connections. They have their own allowance of `max.connections`.
+pub(super) async fn accept_trusted(
+    net: Arc<Net>,
+    mut connections: mpsc::Receiver<TrustedConnection>,
+    endpoint: Arc<ClientEndpoint>,
+    mut shutdown: watch::Receiver<bool>,
+) {
+    let (alive, mut all_gone) = mpsc::channel::<()>(1);
+    loop {
+        let next = tokio::select! {
+            biased;
+            _ = shutdown.wait_for(|shutdown| *shutdown) => None,
+            next = connections.recv() => next,
+        };
+        let Some(TrustedConnection { stream, principal, client }) = next else { break };
+        if alive.strong_count() > net.config.connections_max && !matches!(stream, Stream::InProcess(_)) {
+            not_admitted(&net, client, NotAdmitted::Total);
+            continue;
+        }
+        let accepted = Accepted { stream, peer: client, admission: None, principal: Some(principal) };
+        start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
+    }
+    drop((alive, connections));
+    let _ = all_gone.recv().await;
+}
+
 /// Lets a connection in when it is its turn. The bridge has limits of its own, and is not the clients that come from this machine.
 async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Admission>, NotAdmitted> {
     match stream {
-        Stream::Tcp(_) => {
+        Stream::Tcp(_) | Stream::Tls(_) => {
             net.turn().await;
             net.quota.admit(peer, net.limits(peer).await).map(Some)
         }
@@ -66,22 +115,49 @@ async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Adm
 
 fn start(
     net: &Arc<Net>,
-    (stream, admission): (Stream, Option<Admission>),
-    info: ConnectionInfo,
-    shutdown: watch::Receiver<bool>,
+    endpoint: &Arc<ClientEndpoint>,
+    accepted: Accepted,
+    mut shutdown: watch::Receiver<bool>,
     alive: mpsc::Sender<()>,
 ) {
-    let peer = info.peer;
+    let Accepted { stream, peer, admission, principal } = accepted;
     let budget = admission.as_ref().map_or(&net.budget, |admission| &admission.budget).clone();
-    let net = net.clone();
+    let (net, endpoint) = (net.clone(), endpoint.clone());
     net.metrics.connections.add(1);
     net.metrics.accepted.increment();
     let open = Open { net: net.clone() };
     tasks::spawn(TaskKind::Connection, async move {
-        let close = Connection::new(net.clone(), budget, Arc::new(info), stream, shutdown).run().await;
+        // The future is boxed, so that the task does not keep its memory for the lifetime of the connection.
+        let channel = Box::pin(establish(&net, &endpoint, stream, peer, principal, &mut shutdown)).await;
+        let close = match channel {
+            Ok(channel) => Connection::new(net.clone(), budget, endpoint, channel, shutdown).run().await,
+            Err(close) => close,
+        };
         closed(&net, peer, &close);
         drop((open, admission, alive));
     });
+}
+
+/// Authenticates the client, unless its principal is already known.
+async fn establish(
+    net: &Net,
+    endpoint: &ClientEndpoint,
+    stream: Stream,
+    peer: IpAddr,
+    principal: Option<Principal>,
+    shutdown: &mut watch::Receiver<bool>,
+) -> Result<Channel, Close> {
+    if let Some(principal) = principal {
+        let mut info = endpoint.connection_info(peer).with_principal(principal);
+        info.listener = None;
+        return Ok(Channel::new(info, stream));
+    }
+    let login = timeout(net.config.login_max, endpoint.authenticate(net, stream, peer));
+    tokio::select! {
+        biased;
+        channel = login => channel.unwrap_or(Err(Close::LoginTimeout)),
+        _ = shutdown.wait_for(|shutdown| *shutdown) => Err(Close::Shutdown),
+    }
 }
 
 /// Counts a connection as open, even past a panic in its handler.

@@ -13,8 +13,10 @@ mod answers;
 mod close;
 mod config;
 mod connection;
+mod endpoint;
 mod frame;
 mod listener;
+mod login;
 mod overrides;
 mod quota;
 mod serve;
@@ -24,4 +26,7 @@ mod writer;
 mod tests;
 
 pub use config::NetConfig;
+pub use endpoint::{ClientEndpoint, ListenerSecurity};
+pub use listener::TrustedConnection;
+pub use login::{Authenticator, LoginConfig, TlsAcceptor, TokenConfig, TokenVerifier};
 pub use serve::Net;

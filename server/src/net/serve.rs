@@ -2,11 +2,16 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use tokio::{sync::watch, task::JoinHandle, time::sleep};
+use tokio::{
+    sync::{mpsc, watch},
+    task::JoinHandle,
+    time::sleep,
+};
 
 use super::{
     config::NetConfig,
-    listener::accept_loop,
+    endpoint::ClientEndpoint,
+    listener::{TrustedConnection, accept_loop, accept_trusted},
     overrides::Overrides,
     quota::{Limits, Quota},
 };
@@ -65,17 +70,25 @@ impl Net {
         }
     }
 
-    /// Serves a listener until `shutdown` turns true (or its sender is gone). Clients that came in by it are told this
-    /// broker's address as `host` and `port`. The task ends when its last connection has: at most
-    /// [`NetConfig::drain_max`] after the shutdown.
+    /// Serves a listener until `shutdown` turns true or its sender is dropped. The task ends after its last connection,
+    /// at most [`NetConfig::drain_max`] after the shutdown.
     pub fn serve(
         self: &Arc<Self>,
         listener: Listener,
-        host: &str,
-        port: u16,
+        endpoint: Arc<ClientEndpoint>,
         shutdown: watch::Receiver<bool>,
     ) -> JoinHandle<()> {
-        tasks::spawn(TaskKind::Listener, accept_loop(self.clone(), listener, host.into(), port, shutdown))
+        tasks::spawn(TaskKind::Listener, accept_loop(self.clone(), listener, endpoint, shutdown))
+    }
+
+    /// Like [`Self::serve`], for connections whose client has been authenticated elsewhere.
+    pub fn serve_trusted(
+        self: &Arc<Self>,
+        connections: mpsc::Receiver<TrustedConnection>,
+        endpoint: Arc<ClientEndpoint>,
+        shutdown: watch::Receiver<bool>,
+    ) -> JoinHandle<()> {
+        tasks::spawn(TaskKind::Listener, accept_trusted(self.clone(), connections, endpoint, shutdown))
     }
 }
 

@@ -20,6 +20,7 @@ use tokio::{
 };
 
 use super::{
+    ClientEndpoint, ListenerSecurity,
     answers::{Answer, Answers, State},
     close::Close,
     writer::Writer,
@@ -30,6 +31,7 @@ use crate::{
         ApiConfig, Dispatcher, Part, Reply, ReplyHeader,
         tests::{broker, frame},
     },
+    metadata::ListenerEndpoint,
     metrics::Registry,
     os::{
         disk::{
@@ -37,6 +39,7 @@ use crate::{
             sim::{Fault, SimDisk},
         },
         network::{InProcessConnector, Listener, Stream, in_process},
+        random::Random,
     },
     tasks::{self, TaskKind},
 };
@@ -44,6 +47,7 @@ use crate::{
 /// A room under test.
 struct Fixture {
     net: Arc<Net>,
+    endpoint: Arc<ClientEndpoint>,
     registry: Registry,
     shutdown: watch::Sender<bool>,
     connector: InProcessConnector,
@@ -53,12 +57,15 @@ struct Fixture {
 impl Fixture {
     async fn new(config: NetConfig) -> Self {
         let registry = Registry::new();
-        let dispatcher = Dispatcher::new(Arc::new(broker(ApiConfig::default()).await), &registry);
+        let broker = Arc::new(broker(ApiConfig::default()).await);
+        let advertised = ListenerEndpoint { name: "PLAINTEXT".into(), host: "localhost".into(), port: 9092 };
+        let endpoint = ClientEndpoint::new(&advertised, ListenerSecurity::default(), &broker, Random::seeded(1));
+        let dispatcher = Dispatcher::new(broker, &registry);
         let net = Net::new(config, dispatcher, &registry);
         let (shutdown, receiver) = watch::channel(false);
         let (listener, connector) = in_process();
-        let serving = net.serve(listener, "localhost", 9092, receiver);
-        Self { net, registry, shutdown, connector, serving }
+        let serving = net.serve(listener, endpoint.clone(), receiver);
+        Self { net, endpoint, registry, shutdown, connector, serving }
     }
 
     async fn connect(&self) -> DuplexStream {
@@ -74,7 +81,7 @@ impl Fixture {
     async fn connect_tcp_from(&self, from: &str) -> TcpStream {
         let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
-        self.net.serve(listener, "localhost", 9092, self.shutdown.subscribe());
+        self.net.serve(listener, self.endpoint.clone(), self.shutdown.subscribe());
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind((from.parse::<std::net::Ipv4Addr>().unwrap(), 0).into()).unwrap();
         socket.connect(address).await.unwrap()

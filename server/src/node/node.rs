@@ -2,25 +2,27 @@
 
 use std::{future::Future, sync::Arc};
 
-use tokio::{sync::watch, task::JoinHandle};
+use tokio::sync::{mpsc, watch};
 
 use super::{
-    cluster::{Cluster, Follower, be_alone, end_groups, lead_metadata},
+    cluster::{Cluster, Follower, be_alone, check_certified_id, end_groups, lead_metadata, until_stopped},
     error::{RunError, StartError},
+    local_connector::{BridgeStream, LocalConnector},
     metadata_log::{self, PartitionLog},
+    ports::{Ports, advertised_endpoints, reload_keys},
 };
 use crate::{
-    api::{BrokerServices, Dispatcher, FetchSessions, Forward, TxnOutside},
+    api::{BrokerServices, FetchSessions, Forward, TxnOutside},
     config::{ClusterConfig, Config},
-    controller::{Controller, ImageHandle, Registration},
+    controller::{Controller, ControllerConfig, ImageHandle, Registration},
     group::GroupCoordinator,
-    metadata::Endpoint,
+    metadata::{Endpoint, ListenerEndpoint},
     metrics::{Gauge, Registry},
-    net::Net,
+    net::{Authenticator, TlsAcceptor},
     os::{clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
-    raft::{CompactionTotals, ReplicaKind, Storage},
-    tasks::{self, TaskKind},
+    raft::{CompactionTotals, ReplicaKind, Storage, StorageConfig},
+    tasks::TaskKind,
     txn::TxnCoordinator,
 };
 
@@ -31,9 +33,8 @@ pub struct Node {
     partitions: Arc<Partitions>,
     registry: Registry,
     stop: watch::Sender<bool>,
-    listeners: Vec<JoinHandle<()>>,
+    ports: Ports,
     cluster: Option<Cluster>,
-    advertised: (String, u16),
 }
 
 /// A port for other brokers that was opened already.
@@ -55,8 +56,9 @@ impl Node {
     ) -> Result<Self, StartError> {
         descriptors::raise_limit();
         let registry = Registry::new();
-        let storage = Storage::open(disk, &config.storage, &random)?;
+        let storage = open_storage(disk, config, &random)?;
         let stop = watch::Sender::new(false);
+        reload_keys(&config.security, &clock, &registry, &stop);
         let voters = config.cluster.as_ref().filter(|cluster| !cluster.voters.is_empty());
         let cluster = match (voters, raft) {
             (Some(config), Some(listener)) => {
@@ -85,11 +87,8 @@ impl Node {
         let follower = Arc::new(follower);
         let log = PartitionLog { partition: metadata_log, clock: clock.clone(), node_id };
         let handle = ImageHandle::new(image, applied);
-        let (host, port) = advertised(config, &listeners);
-        let mut config_of_controller = config.controller.clone();
-        // who asks for this broker's settings is told what clients are told, though nobody wrote it down
-        let fixed = &mut config_of_controller.broker_defaults.fixed;
-        fixed.entry("advertised.listeners".into()).or_insert_with(|| format!("PLAINTEXT://{host}:{port}"));
+        let advertised = advertised_endpoints(config, &listeners);
+        let config_of_controller = controller_config(config, &advertised);
         let log = Box::new(log);
         let controller = Controller::new(config_of_controller, handle, random.clone(), log, Box::new(follower.clone()));
         let controller = Arc::new(match links.clone() {
@@ -97,7 +96,7 @@ impl Node {
             None => controller,
         });
         let modules = (&partitions, &controller, &follower);
-        take_place(cluster.as_ref(), config, &storage, modules, (&host, port), (&random, stop.subscribe())).await?;
+        take_place(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
         let broker = Arc::new(BrokerServices {
             node_id,
             partitions: partitions.clone(),
@@ -105,7 +104,7 @@ impl Node {
             groups,
             transactions,
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
-            fetch_sessions: FetchSessions::new(random),
+            fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),
         });
@@ -113,35 +112,31 @@ impl Node {
             cluster.take_forwarded(&broker);
         }
         broker.transactions.start(TxnOutside::new(&broker), stop.subscribe());
-        let net = Net::new(config.net.clone(), Dispatcher::new(broker, &registry), &registry);
-        let serve = |listener| net.serve(listener, &host, port, stop.subscribe());
-        let listeners = listening(listeners)?.into_iter().map(serve).collect();
-        let node = Self { storage, partitions, registry, stop, listeners, cluster, advertised: (host, port) };
-        node.start_tasks();
-        Ok(node)
+        let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, &registry), &stop)?;
+        until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
+        until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
+        Ok(Self { storage, partitions, registry, stop, ports, cluster })
     }
 
-    fn start_tasks(&self) {
-        let mut stopped = self.stop.subscribe();
-        let retention = self.partitions.clone().run_retention();
-        tasks::spawn(TaskKind::Retention, async move {
-            tokio::select! {
-                () = retention => {}
-                _ = stopped.wait_for(|stopped| *stopped) => {}
-            }
-        });
-        let (compaction, mut stopped) = (self.partitions.clone().run_compaction(), self.stop.subscribe());
-        tasks::spawn(TaskKind::Compaction, async move {
-            tokio::select! {
-                () = compaction => {}
-                _ = stopped.wait_for(|stopped| *stopped) => {}
-            }
-        });
+    /// Returns the connector through which clients in this process reach all brokers.
+    pub fn local_connector(&self) -> LocalConnector {
+        self.ports.connector.clone()
     }
 
-    /// Where clients are told to find this broker: host and port.
-    pub fn advertised(&self) -> (String, u16) {
-        self.advertised.clone()
+    /// Returns the TLS acceptor of the HTTP port, or `None` for plain HTTP.
+    pub fn http_tls(&self) -> Option<TlsAcceptor> {
+        self.ports.http_tls.clone()
+    }
+
+    /// Returns the authenticator for the passwords and tokens of HTTP clients.
+    pub fn http_authenticator(&self) -> Arc<Authenticator> {
+        self.ports.http_authenticator.clone()
+    }
+
+    /// Takes the receiver of the connections that [`LocalConnector::connect_bridge`] opens to this broker. Later calls
+    /// return a closed receiver.
+    pub fn bridge_streams(&self) -> mpsc::Receiver<BridgeStream> {
+        self.ports.take_bridge_streams()
     }
 
     /// Every metric of this broker.
@@ -214,7 +209,7 @@ impl Node {
         if let Some(failed) = failed {
             return Err(failed);
         }
-        for listener in self.listeners {
+        for listener in self.ports.tasks {
             // a panic there has ended the process already
             let _ = listener.await;
         }
@@ -225,9 +220,17 @@ impl Node {
     }
 }
 
-/// Clients are taken from now on.
-fn listening(listeners: Vec<Listener>) -> Result<Vec<Listener>, StartError> {
-    listeners.into_iter().map(|listener| listener.listen().map_err(StartError::Listen)).collect()
+/// Opens the data directory. A new single broker takes its cluster id from its broker certificate, if it has one, so
+/// that the certificate stays valid when other brokers join.
+fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Arc<Storage>, StartError> {
+    let tls = config.security.peers.as_ref();
+    let settings = StorageConfig { lone: config.storage.lone && tls.is_none(), ..config.storage.clone() };
+    let storage = Storage::open(disk, &settings, random)?;
+    if let Some(tls) = tls.filter(|_| config.storage.lone && storage.properties().cluster_id.is_empty()) {
+        storage.join_cluster(&tls.name.cluster_id(), &[], storage.properties().incarnation)?;
+    }
+    check_certified_id(&storage, tls.filter(|_| !config.storage.lone))?;
+    Ok(storage)
 }
 
 /// Takes this broker's place among others, or alone; it is registered when this returns.
@@ -236,10 +239,11 @@ async fn take_place(
     config: &Config,
     storage: &Storage,
     modules: (&Arc<Partitions>, &Arc<Controller>, &Arc<Follower>),
-    (host, port): (&str, u16),
+    advertised: &[ListenerEndpoint],
     (random, stop): (&Random, watch::Receiver<bool>),
 ) -> Result<(), StartError> {
     let (partitions, controller, follower) = modules;
+    let (host, port) = (advertised[0].host.as_str(), advertised[0].port);
     let cluster_id = storage.properties().cluster_id.clone();
     let Some(cluster) = cluster else {
         follower.start(controller)?;
@@ -253,6 +257,7 @@ async fn take_place(
         directory_id: storage.properties().directory_uuid()?,
         cluster_id,
         client: Endpoint { host: host.to_owned(), port },
+        listeners: if config.security.has_only_default_listener() { Vec::new() } else { advertised.to_vec() },
         raft: cluster.raft_endpoint(),
         rack: config.rack.clone(),
     };
@@ -271,11 +276,11 @@ fn renew_metadata(storage: &Storage, config: &ClusterConfig, random: &Random) ->
     }
 }
 
-/// What clients are told: as configured, else the first port.
-fn advertised(config: &Config, listeners: &[Listener]) -> (String, u16) {
-    if let Some((host, port)) = &config.advertised {
-        return (host.clone(), *port);
-    }
-    let bound = listeners.iter().find_map(Listener::local_addr).unwrap_or(config.kafka_listener);
-    (bound.ip().to_string(), bound.port())
+/// Adds the advertised addresses to the settings, so that DescribeConfigs reports them even if they are not configured.
+fn controller_config(config: &Config, advertised: &[ListenerEndpoint]) -> ControllerConfig {
+    let mut controller = config.controller.clone();
+    let urls: Vec<String> =
+        advertised.iter().map(|ListenerEndpoint { name, host, port }| format!("{name}://{host}:{port}")).collect();
+    controller.broker_defaults.fixed.entry("advertised.listeners".into()).or_insert_with(|| urls.join(","));
+    controller
 }

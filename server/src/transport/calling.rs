@@ -69,7 +69,7 @@ async fn open(line: &Line) -> Result<Box<dyn Wire>, CallError> {
     let unreachable = |why: String| CallError::Unreachable { broker_id: line.to, why };
     let handshake_max = line.shared.config.handshake_max;
     let opening = async {
-        let dial = line.shared.dialer.dial(line.host.clone(), line.port);
+        let dial = line.shared.connect(line.to, &line.host, line.port);
         let dialled =
             timeout(handshake_max, dial).await.map_err(|_| unreachable("no connection in time".to_owned()))?;
         let mut stream = dialled.map_err(|error| unreachable(error.to_string()))?;

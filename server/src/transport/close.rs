@@ -22,6 +22,8 @@ pub(super) enum Close {
     /// First words that did not come, or took too long to judge.
     #[error("the handshake took too long")]
     SlowHello,
+    #[error("the peer is not an authenticated broker: {0}")]
+    Unauthenticated(String),
     /// A peer that may not call.
     #[error("broker {broker_id} not admitted: {why}")]
     NotAdmitted {
@@ -84,6 +86,7 @@ impl Close {
             Self::InsideFrame => "inside_frame",
             Self::Foreign(_) => "foreign",
             Self::Hello(_) => "hello",
+            Self::Unauthenticated(_) => "unauthenticated",
             Self::SlowHello => "slow_hello",
             Self::NotAdmitted { why, .. } => why.reason(),
             Self::HeaderChecksum => "header_checksum",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::identity::Lane;
+use super::{identity::Lane, tls::PeerTls};
 
 /// The longest request that a client of the smallest machine can send.
 const LONG_BYTES: usize = 16 << 20;
@@ -42,6 +42,8 @@ pub struct TransportConfig {
     pub connections_max: usize,
     /// Connections that have not said yet who they are.
     pub handshakes_max: usize,
+    /// Mutual TLS, if it is enabled.
+    pub tls: Option<PeerTls>,
 }
 
 impl TransportConfig {
@@ -84,6 +86,7 @@ impl Default for TransportConfig {
             back_off_min: Duration::from_millis(50),
             back_off_max: Duration::from_secs(1),
             connections_max: 2_000,
+            tls: None,
             handshakes_max: 128,
         }
     }

@@ -3,6 +3,7 @@
 //! ```text
 //! "TMRK" | oldest version u8 | newest version u8 | length of the words u16 | words | checksum of all before u32
 //! hello    lane u8, from i32, to i32, incarnation 16, process 16, cluster id
+//! tunnel   0x80, from i32, cluster id
 //! answer   code u8, broker id i32, incarnation 16, cluster id
 //! ```
 //! The outer form, and the answer's words, stay as they are for ever, so that brokers of any two versions can refuse each other in words.
@@ -20,6 +21,8 @@ use super::{
 use crate::os::checksum;
 
 const MAGIC: [u8; 4] = *b"TMRK";
+/// Takes the place of the lane in the first message of a tunnel.
+const TUNNEL: u8 = 0x80;
 const PREFIX_BYTES: usize = 8;
 /// The longest words.
 const WORDS_BYTES_MAX: usize = 512;
@@ -69,6 +72,25 @@ impl Hello {
             process: Uuid::from_bytes(words.take()?),
             cluster_id: words.rest()?,
         })
+    }
+}
+
+/// The first message of a tunnel.
+#[derive(Debug)]
+pub(super) struct TunnelHello {
+    pub(super) from: i32,
+    pub(super) cluster_id: String,
+}
+
+impl TunnelHello {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        enveloped(&[&[TUNNEL][..], &self.from.to_be_bytes(), self.cluster_id.as_bytes()].concat())
+    }
+
+    /// Returns `None` if the message is not for a tunnel.
+    pub(super) fn decode(spoken: &Spoken) -> Result<Option<Self>, Close> {
+        let Some(mut words) = spoken.words.strip_prefix(&[TUNNEL]).map(Words) else { return Ok(None) };
+        Ok(Some(Self { from: i32::from_be_bytes(words.take()?), cluster_id: words.rest()? }))
     }
 }
 

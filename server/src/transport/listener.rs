@@ -11,15 +11,16 @@ use tokio::{
 use super::{
     admission::{Admissions, Admitted},
     close::Close,
-    dial::Wire,
     error::NotAdmitted,
-    hello::{Answer, Hello, Spoken},
+    hello::{Answer, Hello, Spoken, TunnelHello},
     metrics::Open,
     serving::{Service, Serving},
     shared::Shared,
+    tunnel,
 };
 use crate::{
-    os::network::Listener,
+    auth::audit,
+    os::network::{Listener, Stream},
     tasks::{self, TaskKind},
 };
 
@@ -35,6 +36,12 @@ pub(super) struct Port {
     pub(super) shutdown: watch::Receiver<bool>,
 }
 
+/// The use of a connection whose handshake has succeeded.
+enum Purpose {
+    Calls(Stream, Admitted),
+    Tunnel(Stream),
+}
+
 /// Accepts until shutdown, then waits for the connections to end.
 pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
     let handshakes = Arc::new(Semaphore::new(port.shared.config.handshakes_max));
@@ -46,7 +53,7 @@ pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
             (Ok((stream, peer)), Ok(permit)) => {
                 let (port, alive) = (port.clone(), alive.clone());
                 tasks::spawn(TaskKind::Peer, async move {
-                    port.serve(Box::new(stream), peer, permit).await;
+                    port.serve(stream, peer, permit).await;
                     drop(alive);
                 });
             }
@@ -69,17 +76,20 @@ pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
 }
 
 impl Port {
-    async fn serve(mut self, stream: Box<dyn Wire>, peer: IpAddr, permit: OwnedSemaphorePermit) {
+    async fn serve(mut self, stream: Stream, peer: IpAddr, permit: OwnedSemaphorePermit) {
         let mut shutdown = self.shutdown.clone();
         let close = tokio::select! {
             biased;
             close = self.serve_to_end(stream, permit) => close,
             // an error means that the sender is gone, which says the same
-            _ = shutdown.wait_for(|shutdown| *shutdown) => Close::Shutdown,
+            _ = shutdown.wait_for(|shutdown| *shutdown) => Some(Close::Shutdown),
         };
+        let Some(close) = close else { return };
         let shared = &self.shared;
         shared.metrics.closed(close.reason());
-        if !close.is_notable() {
+        if let Close::Unauthenticated(_) = close {
+            audit::login_failed(None, peer, "broker TLS", &close);
+        } else if !close.is_notable() {
             tracing::debug!(%peer, %close, "connection of a broker ended");
         } else if let Some(unsaid) = shared.log_limit.allow() {
             if let Close::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } = &close {
@@ -90,11 +100,13 @@ impl Port {
         }
     }
 
-    async fn serve_to_end(&mut self, mut stream: Box<dyn Wire>, permit: OwnedSemaphorePermit) -> Close {
-        let admitted = match timeout(self.shared.config.handshake_max, self.welcome(&mut stream)).await {
-            Ok(Ok(admitted)) => admitted,
-            Ok(Err(close)) => return close,
-            Err(_) => return Close::SlowHello,
+    /// Returns why the connection closed, or `None` if it continues as a tunnel.
+    async fn serve_to_end(&mut self, stream: Stream, permit: OwnedSemaphorePermit) -> Option<Close> {
+        let (stream, admitted) = match timeout(self.shared.config.handshake_max, self.handshake(stream)).await {
+            Ok(Ok(Purpose::Calls(stream, admitted))) => (stream, admitted),
+            Ok(Ok(Purpose::Tunnel(stream))) => return self.service.accept_tunnel(stream).await.err().map(Close::Io),
+            Ok(Err(close)) => return Some(close),
+            Err(_) => return Some(Close::SlowHello),
         };
         drop(permit);
         let (open, broker_id) = (Open::new(&self.shared.metrics.serving), admitted.caller.broker_id);
@@ -102,12 +114,15 @@ impl Port {
         let close = poll_fn(|cx| serving.poll(cx)).await;
         self.shared.note_end(broker_id, &close);
         drop(open);
-        close
+        Some(close)
     }
 
-    /// Hears who calls and says whether it may.
-    async fn welcome(&self, stream: &mut Box<dyn Wire>) -> Result<Admitted, Close> {
-        let spoken = Spoken::read(stream).await?;
+    /// Authenticates the peer and tells it whether it is admitted.
+    async fn handshake(&self, mut stream: Stream) -> Result<Purpose, Close> {
+        if let Some(tls) = &self.shared.config.tls {
+            stream = tls.accept(stream).await?;
+        }
+        let spoken = Spoken::read(&mut stream).await?;
         if !spoken.is_understood() {
             let why = NotAdmitted::Version { oldest: spoken.oldest, newest: spoken.newest };
             stream.write_all(&Answer::new(&self.shared.us(), Some(&why)).encode()).await?;
@@ -115,14 +130,19 @@ impl Port {
             // words of another version: who speaks is not known
             return Err(Close::NotAdmitted { broker_id: -1, why });
         }
+        if let Some(hello) = TunnelHello::decode(&spoken)? {
+            tunnel::accept(&self.shared, &mut stream, &hello).await?;
+            return Ok(Purpose::Tunnel(stream));
+        }
         let hello = Hello::decode(&spoken)?;
+        self.shared.verify_certificate(&stream, hello.from)?;
         let judged = self.admissions.admit(&self.shared, &hello).await;
         stream.write_all(&Answer::new(&self.shared.us(), judged.as_ref().err()).encode()).await?;
         stream.flush().await?;
         match judged {
             Ok(admitted) => {
                 self.shared.note_arrival(hello.from);
-                Ok(admitted)
+                Ok(Purpose::Calls(stream, admitted))
             }
             Err(why) => {
                 stream.shutdown().await?;

@@ -28,8 +28,10 @@ mod metrics;
 mod reader;
 mod serving;
 mod shared;
+mod tls;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
 mod transport;
+mod tunnel;
 mod watchdog;
 mod writer;
 
@@ -43,4 +45,5 @@ pub use fuzz::fuzz_peer_bytes;
 pub use identity::{Caller, Identity, Lane};
 pub use serving::Service;
 pub use shared::{IdTaken, Losses};
+pub use tls::{PeerName, PeerTls};
 pub use transport::{Seams, Transport};

@@ -1,6 +1,7 @@
 //! The serving side of one connection: hands calls to the service in the order of their arrival, sends answers as they come.
 
 use std::{
+    io,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -21,7 +22,7 @@ use super::{
     watchdog::Watchdog,
     writer::FrameWriter,
 };
-use crate::os::budget::Charge;
+use crate::os::{budget::Charge, network::Stream};
 
 /// What answers calls.
 pub trait Service: Send + Sync {
@@ -29,6 +30,11 @@ pub trait Service: Send + Sync {
     /// their calls were made, then driven together on the connection's task: they must not block, and one that is dropped
     /// (the connection has ended) must leave nothing half done.
     fn call(&self, from: Caller, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
+
+    /// Takes over a tunnel that another broker has opened. The future ends as soon as the stream has a new owner.
+    fn accept_tunnel(&self, _stream: Stream) -> BoxFuture<'static, io::Result<()>> {
+        std::future::ready(Err(io::ErrorKind::Unsupported.into())).boxed()
+    }
 }
 
 /// A connection and the calls that are being served on it.

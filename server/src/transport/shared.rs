@@ -2,16 +2,23 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
+    io,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
-use super::{close::Close, config::TransportConfig, dial::Dialer, identity::Identity, metrics::TransportMetrics};
+use super::{
+    close::Close,
+    config::TransportConfig,
+    dial::{Dialer, Wire},
+    identity::Identity,
+    metrics::TransportMetrics,
+};
 use crate::{
     metrics::LogLimit,
-    os::{budget::Budget, random::Random},
+    os::{budget::Budget, network::Stream, random::Random},
 };
 
 #[derive(Debug)]
@@ -64,6 +71,21 @@ impl Shared {
             losses: watch::Sender::default(),
             arrivals: Mutex::default(),
         }
+    }
+
+    /// Opens a connection to a broker, with TLS if it is enabled.
+    pub(super) async fn connect(&self, broker_id: i32, host: &str, port: u16) -> io::Result<Box<dyn Wire>> {
+        if let Some(tls) = &self.config.tls
+            && let Some(stream) = tls.connect(broker_id, host, port).await?
+        {
+            return Ok(Box::new(stream));
+        }
+        self.dialer.dial(host.to_owned(), port).await
+    }
+
+    /// Checks the broker id in a handshake against the peer's certificate, if the connection has one.
+    pub(super) fn verify_certificate(&self, stream: &Stream, broker_id: i32) -> Result<(), Close> {
+        self.config.tls.as_ref().map_or(Ok(()), |tls| tls.verify(stream, broker_id))
     }
 
     /// Who this broker is now.

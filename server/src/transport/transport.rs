@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    io,
     sync::{Arc, PoisonError, RwLock},
     time::Duration,
 };
@@ -10,14 +11,14 @@ use bytes::Bytes;
 use tokio::{
     sync::{oneshot, watch},
     task::JoinHandle,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{
     admission::Admissions,
     calling,
     config::TransportConfig,
-    dial::{Dialer, TcpDialer},
+    dial::{Dialer, TcpDialer, Wire},
     error::CallError,
     identity::{Identity, Lane},
     line::{Line, Queued},
@@ -25,6 +26,7 @@ use super::{
     metrics::TransportMetrics,
     serving::Service,
     shared::{IdTaken, Losses, Shared},
+    tunnel,
 };
 use crate::{
     metrics::Registry,
@@ -138,6 +140,17 @@ impl Transport {
                 }
             }
         }
+    }
+
+    /// Opens a byte stream to a broker, where [`Service::accept_tunnel`] receives it.
+    ///
+    /// # Errors
+    /// The broker is unknown or unreachable, or it rejects this broker.
+    pub async fn open_tunnel(&self, to: i32) -> io::Result<Box<dyn Wire>> {
+        let lines = self.peers.read().unwrap_or_else(PoisonError::into_inner).lines.get(&to).cloned();
+        let [line, _] = lines.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
+        let opening = tunnel::open(&self.shared, to, &line.host, line.port);
+        timeout(self.shared.config.handshake_max, opening).await?.map_err(io::Error::other)
     }
 
     fn queue(

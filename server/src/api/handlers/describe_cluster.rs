@@ -49,10 +49,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
     }
     let image = context.broker.controller.image();
     let told = image.brokers().filter(|broker| include_fenced_brokers || !broker.fenced);
-    let brokers = told.map(|broker| {
-        let Endpoint { id, host, port, rack } = endpoint(context, broker);
+    let brokers = told.filter_map(|broker| {
+        let Endpoint { id, host, port, rack } = endpoint(context, broker)?;
         let told = DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port);
-        told.with_rack(rack).with_is_fenced(broker.fenced)
+        Some(told.with_rack(rack).with_is_fenced(broker.fenced))
     });
     let operations = match include_cluster_authorized_operations {
         true => Resource::Cluster.all_operations(),

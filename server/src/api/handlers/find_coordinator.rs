@@ -78,7 +78,7 @@ fn found(context: &RequestContext, topic: &str, keys: Vec<StrBytes>) -> Found {
         let partition = coordinated_by(&context.broker, topic, key);
         let leader = leader_of(&context.broker, image.topic(topic), partition).id;
         let broker = image.broker(leader.0).filter(|broker| !broker.fenced);
-        broker.map(|broker| endpoint(context, broker)).ok_or(ResponseError::CoordinatorNotAvailable)
+        broker.and_then(|broker| endpoint(context, broker)).ok_or(ResponseError::CoordinatorNotAvailable)
     };
     keys.into_iter().map(|key| (key.clone(), coordinator(&key))).collect()
 }

@@ -70,6 +70,7 @@ impl Pair {
                 directory_id: incarnation(id),
                 cluster_id: "test-cluster".into(),
                 client: endpoint(9092),
+                listeners: Vec::new(),
                 raft: endpoint(9093),
                 rack: Some(format!("r{id}")),
             };

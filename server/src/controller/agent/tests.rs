@@ -14,6 +14,7 @@ fn agent() -> Agent {
         directory_id: Uuid::from_u128(8),
         cluster_id: "c".into(),
         client: endpoint(1),
+        listeners: Vec::new(),
         raft: endpoint(2),
         rack: None,
     })

@@ -15,6 +15,7 @@ fn image(brokers: &[(i32, Option<&str>, bool)]) -> Image {
             broker_id: *broker_id,
             incarnation: Uuid::nil(),
             host: "h".into(),
+            listeners: Vec::new(),
             port: 1,
             rack: rack.map(str::to_owned),
             raft: None,

@@ -97,6 +97,7 @@ pub(super) fn registration(broker_id: i32, process: u64) -> Registration {
         directory_id: Uuid::from_u64_pair(0, broker_id as u64),
         cluster_id: "c".into(),
         client: endpoint(1),
+        listeners: Vec::new(),
         raft: endpoint(2),
         rack: Some(["a", "b", "c"][broker_id as usize % 3].into()),
     }

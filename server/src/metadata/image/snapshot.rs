@@ -19,8 +19,17 @@ impl Image {
         for (&broker_id, &directory_id) in &self.former_directories {
             let (incarnation, host, port) = (Uuid::nil(), String::new(), 0);
             let (rack, raft, fenced) = (None, None, true);
-            let registered =
-                MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced };
+            let registered = MetadataRecord::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners: Vec::new(),
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            };
             records.extend([registered, MetadataRecord::UnregisterBroker { broker_id }]);
         }
         records.extend(self.brokers.values().map(|broker| MetadataRecord::RegisterBroker {
@@ -29,6 +38,7 @@ impl Image {
             directory_id: broker.directory_id,
             host: broker.host.clone(),
             port: broker.port,
+            listeners: broker.listeners.clone(),
             rack: broker.rack.clone(),
             raft: broker.raft.clone(),
             fenced: broker.fenced,

@@ -110,6 +110,7 @@ fn a_fence_is_for_one_incarnation() {
         broker_id: 1,
         incarnation: Uuid::from_u128(incarnation),
         host: "h".into(),
+        listeners: Vec::new(),
         port: 1,
         rack: None,
         raft: None,

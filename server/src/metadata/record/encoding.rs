@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::MetadataRecord;
 use crate::metadata::{
-    broker::Endpoint,
+    broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
     fields::{FieldReader, FieldWriter},
@@ -45,8 +45,10 @@ const KINDS: std::ops::RangeInclusive<u8> = 1..=LOGIN_SECRET;
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
     match kind {
-        // since replication: a Raft port and fencing, and incarnations of replicas
-        REGISTER_BROKER | CREATE_PARTITION => 1,
+        // Version 1 added the incarnations of replicas.
+        CREATE_PARTITION => 1,
+        // Version 1 added the Raft port and fencing, and version 2 the listeners.
+        REGISTER_BROKER => 2,
         _ => 0,
     }
 }
@@ -84,14 +86,32 @@ impl MetadataRecord {
         }
     }
 
+    /// A registration without listeners keeps version 1, so older brokers can read it during a rolling upgrade.
+    fn version(&self) -> u8 {
+        match self {
+            Self::RegisterBroker { listeners, .. } if listeners.is_empty() => 1,
+            _ => version_of(self.kind()),
+        }
+    }
+
     /// The record's bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(self.kind());
-        out.byte(version_of(self.kind()));
+        out.byte(self.version());
         match self {
             Self::Cluster { cluster_id } => out.text(cluster_id),
-            Self::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced } => {
+            Self::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners,
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            } => {
                 out.int(*broker_id);
                 out.uuid(incarnation);
                 out.text(host);
@@ -101,6 +121,7 @@ impl MetadataRecord {
                 out.short(raft.as_ref().map_or(0, |raft| raft.port));
                 out.uuid(directory_id);
                 out.flag(*fenced);
+                ListenerEndpoint::write_list(&mut out, listeners);
             }
             Self::CreateTopic { topic_id, name } => {
                 out.uuid(topic_id);
@@ -216,7 +237,18 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
                 0 => (None, Uuid::nil(), false),
                 _ => (raft_endpoint(body)?, body.uuid()?, body.flag()?),
             };
-            MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced }
+            let listeners = if version < 2 { Vec::new() } else { ListenerEndpoint::read_list(body)? };
+            MetadataRecord::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners,
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            }
         }
         3 => MetadataRecord::CreateTopic { topic_id: body.uuid()?, name: body.text()? },
         5 => MetadataRecord::DeleteTopic { topic_id: body.uuid()? },

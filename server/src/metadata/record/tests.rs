@@ -114,7 +114,21 @@ fn of_brokers() -> impl Strategy<Value = MetadataRecord> {
         text().prop_map(|cluster_id| MetadataRecord::Cluster { cluster_id }),
         (0..5, (id(), id()), address, any::<bool>()).prop_map(|(broker_id, ids, (host, port, rack, raft), fenced)| {
             let (incarnation, directory_id) = ids;
-            MetadataRecord::RegisterBroker { broker_id, incarnation, host, port, rack, raft, directory_id, fenced }
+            let listeners = rack
+                .iter()
+                .map(|name| crate::metadata::ListenerEndpoint { name: name.clone(), host: "h".into(), port: 7 })
+                .collect();
+            MetadataRecord::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners,
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            }
         }),
         (0..5, id()).prop_map(|(broker_id, incarnation)| MetadataRecord::FenceBroker { broker_id, incarnation }),
         (0..5, id()).prop_map(|(broker_id, incarnation)| MetadataRecord::UnfenceBroker { broker_id, incarnation }),
@@ -194,6 +208,7 @@ fn what_a_broker_without_replication_wrote_is_read() {
         broker_id: 1,
         incarnation,
         host: "h".into(),
+        listeners: Vec::new(),
         port: 9092,
         rack: None,
         raft: None,

@@ -26,7 +26,7 @@ use crate::{
     group::GroupCoordinator,
     metadata::{Broker, Endpoint, Image},
     metrics::Registry,
-    node::{StartError, metadata_log},
+    node::{LocalConnector, StartError, metadata_log},
     os::{memory, network::Listener, random::Random},
     partition::Partitions,
     raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage, StorageError},
@@ -77,7 +77,8 @@ impl Cluster {
         let incarnation = properties.directory_uuid()?;
         let identity = Identity { cluster_id, broker_id, incarnation };
         let seams = Seams { random: random.clone(), ..Seams::default() };
-        let limits = TransportConfig::on_machine_of(memory::total_bytes());
+        let limits =
+            TransportConfig { tls: config.tls.clone(), ..TransportConfig::on_machine_of(memory::total_bytes()) };
         let transport = Transport::new(identity, limits, seams, registry);
         let peer_service = PeerService::new(storage.clone(), config.clone());
         let _serving = transport.serve(listener, peer_service.clone(), stop);
@@ -185,6 +186,11 @@ impl Cluster {
         self.peer_service.take_forwarded(broker.clone());
     }
 
+    /// Starts to accept tunnels from other brokers.
+    pub fn accept_tunnels(&self, connector: LocalConnector) {
+        self.peer_service.accept_tunnels(connector);
+    }
+
     /// The address for other brokers.
     pub fn raft_endpoint(&self) -> Endpoint {
         self.raft.clone()
@@ -219,7 +225,12 @@ async fn taken(transport: &Transport) -> i32 {
     }
 }
 
-fn until_stopped(kind: TaskKind, mut stop: watch::Receiver<bool>, work: impl Future<Output = ()> + Send + 'static) {
+/// Runs `work` in a task that is cancelled at shutdown.
+pub(in crate::node) fn until_stopped(
+    kind: TaskKind,
+    mut stop: watch::Receiver<bool>,
+    work: impl Future<Output = ()> + Send + 'static,
+) {
     tasks::spawn(kind, async move {
         tokio::select! {
             () = work => {}

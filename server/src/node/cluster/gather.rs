@@ -16,7 +16,7 @@ use crate::{
     node::StartError,
     os::random::Random,
     raft::{Storage, random_id, random_incarnation},
-    transport::{CallError, Lane, NotAdmitted, Transport},
+    transport::{CallError, Lane, NotAdmitted, PeerTls, Transport},
 };
 
 const ASK_WITHIN: Duration = Duration::from_secs(1);
@@ -56,11 +56,12 @@ pub(in crate::node) async fn belong(
     }
     let voters: Vec<i32> = config.voters.iter().map(|voter| voter.id).collect();
     let own = hello(storage, config);
+    let certified_id = config.tls.as_ref().map(|tls| tls.name.cluster_id());
     let mut told = Instant::now();
     loop {
         let said = ask(transport, &voters, properties.node_id).await;
         let (cluster_id, quorum, incarnation) = match judge(properties.node_id, &own, &voters, &said) {
-            Verdict::Form(quorum) => (random_id(random), quorum, 0),
+            Verdict::Form(quorum) => (certified_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
             Verdict::Join { cluster_id, quorum } => (cluster_id, quorum, random_incarnation(random)),
             Verdict::Grow(quorum) => (own.cluster_id.clone(), quorum, properties.incarnation),
@@ -75,6 +76,7 @@ pub(in crate::node) async fn belong(
             }
         };
         storage.join_cluster(&cluster_id, &quorum, incarnation)?;
+        check_certified_id(storage, config.tls.as_ref())?;
         if quorum.len() == 1 && voters.len() > 1 {
             let all: Vec<String> = voters.iter().map(i32::to_string).collect();
             let command = format!("tidemark cluster voters {}", all.join(","));
@@ -85,6 +87,18 @@ pub(in crate::node) async fn belong(
         }
         tracing::info!(cluster_id, ?quorum, incarnation, "this broker belongs to its cluster");
         return Ok(Came::of(incarnation));
+    }
+}
+
+/// Fails if the data directory and this broker's certificate belong to different clusters.
+pub(in crate::node) fn check_certified_id(storage: &Storage, tls: Option<&PeerTls>) -> Result<(), StartError> {
+    let stored = storage.properties().cluster_id.clone();
+    match tls.map(|tls| tls.name.cluster_id()) {
+        Some(certified) if !stored.is_empty() && certified != stored => Err(StartError::Cluster(format!(
+            "the data directory belongs to cluster {stored}, but the certificate in listener.name.raft.ssl.keystore.* is for \
+             cluster {certified}; create certificates for the existing cluster with `tidemark cert init --bootstrap HOST:PORT`"
+        ))),
+        _ => Ok(()),
     }
 }
 

@@ -20,4 +20,5 @@ mod reconcile;
 mod succession;
 
 pub(super) use alone::{be_alone, end_groups, lead_metadata};
-pub(super) use cluster::{Cluster, Follower};
+pub(super) use cluster::{Cluster, Follower, until_stopped};
+pub(super) use gather::check_certified_id;

@@ -1,6 +1,9 @@
 //! What other brokers are answered, by the kind of their call. Not here: what the rooms do about it.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    io,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
@@ -10,6 +13,8 @@ use crate::{
     api::BrokerServices,
     config::ClusterConfig,
     controller::{Controller, Order, OrderAnswer},
+    node::LocalConnector,
+    os::network::Stream,
     partition::Partitions,
     raft::{NodeId, RaftGroups, ServeError, Storage},
     tasks::{self, TaskKind},
@@ -31,6 +36,7 @@ pub(in crate::node) struct PeerService {
     storage: Arc<Storage>,
     config: ClusterConfig,
     modules: OnceLock<Modules>,
+    tunnels: OnceLock<LocalConnector>,
     broker: OnceLock<Arc<BrokerServices>>,
 }
 
@@ -38,13 +44,18 @@ pub(super) type Served = BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
 
 impl PeerService {
     pub fn new(storage: Arc<Storage>, config: ClusterConfig) -> Arc<Self> {
-        Arc::new(Self { storage, config, modules: OnceLock::new(), broker: OnceLock::new() })
+        Arc::new(Self { storage, config, modules: OnceLock::new(), tunnels: OnceLock::new(), broker: OnceLock::new() })
     }
 
     /// From now on requests of clients that come to others are answered, too.
     pub fn take_forwarded(&self, broker: Arc<BrokerServices>) {
         // once, at start
         let _first_wins = self.broker.set(broker);
+    }
+
+    /// Starts to accept tunnels from other brokers.
+    pub fn accept_tunnels(&self, connector: LocalConnector) {
+        let _first_wins = self.tunnels.set(connector);
     }
 
     /// From now on calls of other brokers are answered.
@@ -55,6 +66,11 @@ impl PeerService {
 }
 
 impl Service for PeerService {
+    fn accept_tunnel(&self, stream: Stream) -> BoxFuture<'static, io::Result<()>> {
+        let connector = self.tunnels.get().cloned();
+        async move { connector.ok_or(io::ErrorKind::ConnectionRefused)?.accept_tunnel(stream).await }.boxed()
+    }
+
     fn call(&self, from: Caller, kind: u8, body: Bytes) -> Served {
         let Some(kind) = Kind::from_byte(kind) else {
             return refused(Refusal::Close(format!("there is no call of kind {kind}")));

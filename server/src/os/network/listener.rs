@@ -41,13 +41,18 @@ pub fn in_process() -> (Listener, InProcessConnector) {
     (Listener::InProcess(receiver), InProcessConnector(sender))
 }
 
+/// Returns the two ends of a connection inside the process.
+pub fn in_process_pair() -> (DuplexStream, DuplexStream) {
+    tokio::io::duplex(IN_PROCESS_BUFFER_BYTES)
+}
+
 impl InProcessConnector {
     /// A new connection.
     ///
     /// # Errors
     /// `ConnectionRefused` once the listener is gone.
     pub async fn connect(&self) -> io::Result<DuplexStream> {
-        let (ours, theirs) = tokio::io::duplex(IN_PROCESS_BUFFER_BYTES);
+        let (ours, theirs) = in_process_pair();
         self.0.send(theirs).await.map_err(|_| io::Error::from(io::ErrorKind::ConnectionRefused))?;
         Ok(ours)
     }

@@ -1,9 +1,16 @@
-//! Listeners and streams: TCP, or inside the process for the bridge and tests.
+//! Listeners and streams over TCP, over TLS, or inside the process.
 //!
-//! Not here: frames, limits, TLS.
+//! `net` and `transport` handle frames and limits.
 
+mod document;
 mod listener;
 mod stream;
+mod tls;
 
-pub use listener::{InProcessConnector, Listener, in_process};
+pub use document::{DocumentSource, read_file};
+pub use listener::{InProcessConnector, Listener, in_process, in_process_pair};
 pub use stream::{Stream, addresses_of};
+pub use tls::{
+    ClientAuth, PemSource, TlsContext, TlsError, TlsSettings, TlsStream, TlsVersion, cipher_suite_names,
+    starts_with_handshake,
+};

@@ -8,12 +8,14 @@ use std::{
 };
 
 use bytes::BytesMut;
+use futures_util::FutureExt;
 use rustix::net::SendFlags;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, Interest, ReadBuf},
     net::{TcpStream, lookup_host},
 };
 
+use super::tls::TlsStream;
 use crate::os::disk::File;
 
 /// Bytes of one copy where there is no sendfile.
@@ -30,11 +32,20 @@ pub async fn addresses_of(host: &str) -> io::Result<Vec<IpAddr>> {
     Ok(found.map(|address| address.ip()).collect())
 }
 
+#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((host, port)).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
 /// A connection.
 #[derive(Debug)]
 pub enum Stream {
     /// Over TCP, with Nagle's algorithm off.
     Tcp(TcpStream),
+    /// TLS over TCP. The state is boxed, so that plaintext connections do not pay for its size.
+    Tls(Box<TlsStream>),
     /// Inside the process.
     InProcess(DuplexStream),
 }
@@ -44,11 +55,20 @@ impl Stream {
     ///
     /// # Errors
     /// The machine's.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     pub async fn connect(host: &str, port: u16) -> io::Result<Self> {
-        let stream = TcpStream::connect((host, port)).await?;
-        stream.set_nodelay(true)?;
-        Ok(Self::Tcp(stream))
+        connect_tcp(host, port).await.map(Self::Tcp)
+    }
+
+    /// Returns the TLS session, if the connection has one.
+    pub fn tls(&self) -> Option<&TlsStream> {
+        if let Self::Tls(stream) = self { Some(stream) } else { None }
+    }
+
+    /// Closes the connection. A TLS peer gets a close_notify alert if the socket accepts it without waiting.
+    pub fn close(mut self) {
+        if self.tls().is_some() {
+            let _ = self.shutdown().now_or_never();
+        }
     }
 
     /// Waits until bytes (or the end) can be read, without holding a buffer meanwhile. An in-process stream cannot tell
@@ -59,7 +79,7 @@ impl Stream {
     pub async fn readable(&self) -> io::Result<()> {
         match self {
             Self::Tcp(stream) => stream.readable().await,
-            Self::InProcess(_) => Ok(()),
+            Self::Tls(_) | Self::InProcess(_) => Ok(()),
         }
     }
 
@@ -78,6 +98,9 @@ impl Stream {
     /// # Errors
     /// The machine's.
     pub async fn read_fresh(&mut self, buf: &mut BytesMut, max: usize) -> io::Result<usize> {
+        if let Self::Tls(stream) = self {
+            return stream.read_fresh(buf, max).await;
+        }
         loop {
             self.readable().await?;
             let fresh = buf.is_empty() && buf.capacity() < max;
@@ -102,6 +125,7 @@ impl Stream {
     pub fn hold(&self, on: bool) -> io::Result<()> {
         match self {
             Self::Tcp(stream) => Ok(rustix::net::sockopt::set_tcp_cork(stream, on)?),
+            Self::Tls(stream) => Ok(rustix::net::sockopt::set_tcp_cork(stream.socket(), on)?),
             Self::InProcess(_) => Ok(()),
         }
     }
@@ -127,7 +151,7 @@ impl Stream {
             }
             IoSlice::advance_slices(&mut rest, written);
         }
-        Ok(())
+        self.flush().await
     }
 
     /// Sends `len` bytes of a file: sendfile on TCP, copies elsewhere.
@@ -154,7 +178,7 @@ impl Stream {
             offset += chunk as u64;
             len -= chunk;
         }
-        Ok(())
+        self.flush().await
     }
 }
 
@@ -162,6 +186,7 @@ impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
+            Self::Tls(stream) => stream.pinned().poll_read(cx, buf),
             Self::InProcess(stream) => Pin::new(stream).poll_read(cx, buf),
         }
     }
@@ -171,6 +196,7 @@ impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Tls(stream) => stream.pinned().poll_write(cx, bytes),
             Self::InProcess(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
@@ -182,6 +208,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
+            Self::Tls(stream) => stream.pinned().poll_write_vectored(cx, parts),
             Self::InProcess(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
         }
     }
@@ -193,6 +220,7 @@ impl AsyncWrite for Stream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
+            Self::Tls(stream) => stream.pinned().poll_flush(cx),
             Self::InProcess(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
@@ -200,6 +228,7 @@ impl AsyncWrite for Stream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
+            Self::Tls(stream) => stream.pinned().poll_shutdown(cx),
             Self::InProcess(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

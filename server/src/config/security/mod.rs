@@ -1,0 +1,16 @@
+//! Reads the listeners and their TLS and SASL settings, including those of the HTTP port and the port for brokers.
+//!
+//! A setting is validated only if a listener uses it, so a plaintext broker starts with any leftover `ssl.*` keys.
+
+mod http;
+mod listeners;
+mod peers;
+mod sasl;
+mod scope;
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
+mod security;
+mod tls;
+
+pub use listeners::ListenerConfig;
+pub(super) use listeners::controller_address;
+pub use security::SecurityConfig;

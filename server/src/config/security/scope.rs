@@ -1,0 +1,101 @@
+//! Looks up a setting for one listener: `listener.name.NAME.MECHANISM.KEY`, then `listener.name.NAME.KEY`, then `KEY`.
+
+use std::{fmt::Display, time::Duration};
+
+use crate::config::{error::ConfigError, settings::Settings, typed::Typed};
+
+/// The settings as one listener sees them.
+#[derive(Clone)]
+pub(super) struct Scope<'a> {
+    settings: &'a Settings<'a>,
+    /// The most specific prefix comes first.
+    prefixes: Vec<String>,
+}
+
+/// A setting, with its key as the operator wrote it.
+pub(super) struct Entry<'a> {
+    pub key: String,
+    pub value: &'a str,
+}
+
+impl<'a> Scope<'a> {
+    pub fn new(settings: &'a Settings<'a>, listener: &str) -> Self {
+        Self { settings, prefixes: vec![format!("listener.name.{}.", listener.to_lowercase()), String::new()] }
+    }
+
+    /// Returns a scope that ignores keys without the listener's prefix.
+    pub fn prefixed_only(&self) -> Self {
+        let mut scope = self.clone();
+        scope.prefixes.retain(|prefix| !prefix.is_empty());
+        scope
+    }
+
+    pub fn for_mechanism(&self, mechanism: &str) -> Self {
+        let mut scope = self.clone();
+        scope.prefixes.insert(0, self.full_key(&format!("{}.", mechanism.to_lowercase())));
+        scope
+    }
+
+    /// Returns the key with the most specific prefix.
+    pub fn full_key(&self, key: &str) -> String {
+        format!("{}{key}", self.prefixes[0])
+    }
+
+    /// Returns the most specific entry. An empty value unsets the key for this scope.
+    pub fn get(&self, key: &str) -> Option<Entry<'a>> {
+        let mut keys = self.prefixes.iter().map(|prefix| format!("{prefix}{key}"));
+        let entry = keys.find_map(|key| Some(Entry { value: self.settings.first(&[&key])?.trim(), key }));
+        entry.filter(|entry| !entry.value.is_empty())
+    }
+
+    pub fn number<T: Typed>(&self, key: &str, default: T) -> Result<T, ConfigError> {
+        self.get(key).map_or(Ok(default), |entry| T::read(entry.value).ok_or_else(|| entry.not_allowed(&T::allowed())))
+    }
+
+    /// Returns `connections.max.reauth.ms`, or `None` if sessions are unlimited.
+    pub fn session_max(&self) -> Result<Option<Duration>, ConfigError> {
+        let ms: i64 = self.number("connections.max.reauth.ms", 0)?;
+        Ok((ms > 0).then(|| Duration::from_millis(ms.unsigned_abs())))
+    }
+
+    /// Rejects a setting that names a Java class, unless it is one of Kafka's classes whose behaviour is built in.
+    pub fn reject_plugin(&self, key: &str, built_in: &[&str]) -> Result<(), ConfigError> {
+        let is_built_in = |class: &str| {
+            class.starts_with("org.apache.kafka.")
+                && class.rsplit_once('.').is_some_and(|(_, name)| built_in.contains(&name))
+        };
+        match self.get(key) {
+            Some(entry) if !is_built_in(entry.value) => {
+                Err(entry.error("it names a Java class, and no plugins are loaded; remove the setting"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the error for a required setting that is absent.
+    pub fn missing(&self, key: &str, advice: &str) -> ConfigError {
+        let full_key = self.full_key(key);
+        let alternative = if self.prefixes.contains(&String::new()) { format!(" (or {key})") } else { String::new() };
+        ConfigError::value(&full_key, format!("{full_key}{alternative} is not set; {advice}"))
+    }
+}
+
+impl<'a> Entry<'a> {
+    pub fn items(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        list_items(self.value)
+    }
+
+    /// Returns an error that omits the value, which may be a secret.
+    pub fn error(&self, problem: impl Display) -> ConfigError {
+        ConfigError::value(&self.key, format!("{}: {problem}", self.key))
+    }
+
+    pub fn not_allowed(&self, allowed: &str) -> ConfigError {
+        ConfigError::not_allowed(&self.key, self.value, allowed)
+    }
+}
+
+/// Splits a comma-separated list and skips empty items.
+pub(super) fn list_items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty())
+}

@@ -1,0 +1,103 @@
+//! Collects the settings of all ports.
+
+use std::{collections::BTreeMap, net::SocketAddr};
+
+use super::{
+    http,
+    listeners::{self, ListenerConfig, invalid},
+    peers,
+    scope::Scope,
+    tls,
+};
+use crate::{
+    config::{error::ConfigError, settings::Settings},
+    metadata::{DEFAULT_LISTENER, topic_config::BROKER_KEYS},
+    net::ListenerSecurity,
+    transport::PeerTls,
+};
+
+/// The listeners of a broker and the protection of each port.
+#[derive(Debug, Clone)]
+pub struct SecurityConfig {
+    /// The listeners for Kafka clients. A broker has at least one.
+    pub listeners: Vec<ListenerConfig>,
+    /// The TLS and login settings of the HTTP port.
+    pub http: ListenerSecurity,
+    /// The TLS settings between brokers.
+    pub peers: Option<PeerTls>,
+}
+
+impl SecurityConfig {
+    /// Reads the settings and the files that they name. Also returns the address of the HTTP port.
+    pub(in crate::config) fn resolve(
+        settings: &Settings<'_>,
+        node_id: i32,
+        allow_plaintext: bool,
+    ) -> Result<(Self, Option<SocketAddr>), ConfigError> {
+        let listeners = listeners::resolve(settings, allow_plaintext)?;
+        let (http_address, http) = http::resolve(settings, &listeners, allow_plaintext)?.unzip();
+        let config = Self { listeners, http: http.unwrap_or_default(), peers: peers::resolve(settings, node_id)? };
+        if !config.has_only_default_listener() {
+            config.check_inter_broker_settings(settings)?;
+        }
+        Ok((config, http_address))
+    }
+
+    /// Reads only the `ssl.*` and `listener.name.http.ssl.*` settings, for an HTTP bridge that runs without a broker.
+    /// The result has no Kafka listener, and it has TLS if a keystore is configured.
+    ///
+    /// # Errors
+    /// A setting is invalid, or a store cannot be loaded.
+    pub fn for_bridge(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
+        let settings = Settings::check(properties)?;
+        let scope = Scope::new(&settings, "http");
+        let tls = tls::has_keystore(&scope).then(|| tls::acceptor(&scope, false)).transpose()?;
+        Ok(Self { listeners: Vec::new(), http: ListenerSecurity { tls, ..ListenerSecurity::default() }, peers: None })
+    }
+
+    /// Returns whether the only listener is named PLAINTEXT and has neither TLS nor SASL.
+    pub fn has_only_default_listener(&self) -> bool {
+        matches!(&self.listeners[..], [only] if only.name == DEFAULT_LISTENER && only.security.is_plaintext())
+    }
+
+    /// Returns the value of `tidemark.raft.tls` that is in effect.
+    pub(in crate::config) fn peer_tls_mode(&self) -> &'static str {
+        self.peers.as_ref().map_or("off", |tls| if tls.is_required { "required" } else { "accept" })
+    }
+
+    /// Returns whether a key is a security setting with the prefix of an existing port. Any other prefixed key is
+    /// reported as unknown, so that a typing error does not go unnoticed.
+    pub(in crate::config) fn is_listener_key(&self, key: &str) -> bool {
+        const MECHANISMS: [&str; 4] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer."];
+        const FAMILIES: [&str; 5] = ["ssl.", "sasl.", "principal.", "connections.max.reauth.", "connection.failed."];
+        let Some((name, key)) = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) else {
+            return false;
+        };
+        let key = MECHANISMS.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
+        (["http", "raft"].contains(&name) || self.listeners.iter().any(|known| known.name.to_lowercase() == name))
+            && FAMILIES.iter().any(|family| key.starts_with(family))
+            && BROKER_KEYS.iter().any(|(known, ..)| *known == key)
+    }
+
+    /// Kafka's settings for replication have no effect, but an operator may expect them to encrypt it.
+    fn check_inter_broker_settings(&self, settings: &Settings<'_>) -> Result<(), ConfigError> {
+        const KEYS: [&str; 2] = ["inter.broker.listener.name", "security.inter.broker.protocol"];
+        let (key, name) = match KEYS.map(|key| settings.first(&[key]).map(|name| (key, name.trim()))) {
+            [None, None] => return Ok(()),
+            [Some(entry), None] | [None, Some(entry)] => entry,
+            [Some(_), Some(_)] => {
+                return Err(invalid(KEYS[0], &format!("{} is set, too; remove one of them", KEYS[1])));
+            }
+        };
+        if !self.listeners.iter().any(|listener| listener.name.eq_ignore_ascii_case(name)) {
+            return Err(invalid(key, &format!("there is no listener {name}; remove the setting")));
+        }
+        let tls = self.peer_tls_mode();
+        tracing::warn!(
+            key,
+            tls,
+            "the setting has no effect: brokers use their own port, which tidemark.raft.tls secures"
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! Reads the `ssl.*` settings of a port and loads its keystore and truststore.
+
+use std::sync::Arc;
+
+use super::scope::{Entry, Scope};
+use crate::{
+    config::error::ConfigError,
+    net::TlsAcceptor,
+    os::network::{ClientAuth, PemSource, TlsContext, TlsError, TlsSettings, TlsVersion, cipher_suite_names},
+};
+
+const ALL_VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
+
+/// Returns whether a keystore is configured.
+pub(super) fn has_keystore(scope: &Scope<'_>) -> bool {
+    ["ssl.keystore.location", "ssl.keystore.key", "ssl.keystore.certificate.chain"]
+        .iter()
+        .any(|key| scope.get(key).is_some())
+}
+
+/// Builds the acceptor of a port for clients. With SASL, `ssl.client.auth` counts only with the listener's prefix
+/// (KIP-684), and the mapping rules do not apply because the login names the user.
+pub(super) fn acceptor(scope: &Scope<'_>, has_sasl: bool) -> Result<TlsAcceptor, ConfigError> {
+    const RULES: &str = "ssl.principal.mapping.rules";
+    let client_auth = if has_sasl { client_auth(&scope.prefixed_only()) } else { client_auth(scope) }?;
+    let rules = scope.get(RULES).filter(|_| !has_sasl).unwrap_or_else(|| Entry { key: RULES.into(), value: "DEFAULT" });
+    let rules = Arc::new(rules.value.parse().map_err(|problem: String| rules.error(problem))?);
+    Ok(TlsAcceptor { context: context(scope, client_auth, versions(scope)?)?, rules })
+}
+
+pub(super) fn context(
+    scope: &Scope<'_>,
+    client_auth: ClientAuth,
+    versions: Vec<TlsVersion>,
+) -> Result<Arc<TlsContext>, ConfigError> {
+    scope.reject_plugin("ssl.engine.factory.class", &["DefaultSslEngineFactory"])?;
+    let keystore = keystore(scope)?;
+    let truststore = (client_auth != ClientAuth::None).then(|| truststore(scope)).transpose()?;
+    let cipher_suites = cipher_suites(scope, &versions)?;
+    // The stores are loaded first, because the error for a JKS file explains how to convert it.
+    let context = TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?;
+    for entry in ["ssl.keystore.type", "ssl.truststore.type"].iter().filter_map(|key| scope.get(key)) {
+        if !entry.value.eq_ignore_ascii_case("PEM") {
+            return Err(entry.not_allowed("PEM"));
+        }
+    }
+    match ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"].iter().find_map(|key| scope.get(key))
+    {
+        Some(entry) => {
+            Err(entry.error("PEM stores have no password, the file mode protects the key; remove the setting"))
+        }
+        None => Ok(Arc::new(context)),
+    }
+}
+
+impl From<TlsError> for ConfigError {
+    fn from(error: TlsError) -> Self {
+        Self::value(&error.key, error.to_string())
+    }
+}
+
+pub(super) fn keystore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
+    let scope = if has_keystore(&scope.prefixed_only()) { &scope.prefixed_only() } else { scope };
+    match ["location", "key", "certificate.chain"].map(|name| scope.get(&format!("ssl.keystore.{name}"))) {
+        [Some(location), None, None] => Ok(PemSource::File { key: location.key, path: location.value.into() }),
+        [None, Some(key), Some(chain)] => {
+            Ok(PemSource::Inline { text: format!("{}\n{}", key.value, chain.value).into(), key: key.key })
+        }
+        [Some(location), ..] => Err(location.error("the keystore is also given as PEM text; remove one of the two")),
+        [None, Some(_), None] => Err(scope.missing("ssl.keystore.certificate.chain", "a key needs its certificates")),
+        [None, None, Some(_)] => Err(scope.missing("ssl.keystore.key", "a certificate chain needs its key")),
+        [None, None, None] => Err(scope.missing(
+            "ssl.keystore.location",
+            "TLS needs a PEM file with a private key and its certificate chain, which `tidemark cert init` can create",
+        )),
+    }
+}
+
+fn truststore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
+    const KEYS: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
+    let own = scope.prefixed_only();
+    let scope = if KEYS.iter().any(|key| own.get(key).is_some()) { &own } else { scope };
+    match KEYS.map(|key| scope.get(key)) {
+        [Some(location), None] => Ok(PemSource::File { key: location.key, path: location.value.into() }),
+        [None, Some(text)] => Ok(PemSource::Inline { key: text.key, text: text.value.into() }),
+        [Some(location), _] => Err(location.error("the truststore is also given as PEM text; remove one of the two")),
+        [None, None] => {
+            Err(scope.missing(KEYS[0], "name the PEM file of the authority that signs the peers' certificates"))
+        }
+    }
+}
+
+fn client_auth(scope: &Scope<'_>) -> Result<ClientAuth, ConfigError> {
+    let Some(entry) = scope.get("ssl.client.auth") else { return Ok(ClientAuth::None) };
+    match entry.value.to_ascii_lowercase().as_str() {
+        "none" => Ok(ClientAuth::None),
+        "requested" => Ok(ClientAuth::Requested),
+        "required" => Ok(ClientAuth::Required),
+        _ => Err(entry.not_allowed("none, requested or required")),
+    }
+}
+
+fn versions(scope: &Scope<'_>) -> Result<Vec<TlsVersion>, ConfigError> {
+    let Some(entry) = scope.get("ssl.enabled.protocols") else { return Ok(ALL_VERSIONS.to_vec()) };
+    let version = |name: &str| match name.to_ascii_lowercase().as_str() {
+        "tlsv1.2" => Some(TlsVersion::Tls12),
+        "tlsv1.3" => Some(TlsVersion::Tls13),
+        _ => None,
+    };
+    let versions: Option<Vec<_>> = entry.items().map(version).collect();
+    versions.filter(|versions| !versions.is_empty()).ok_or_else(|| entry.not_allowed("TLSv1.2, TLSv1.3 or both"))
+}
+
+fn cipher_suites(scope: &Scope<'_>, versions: &[TlsVersion]) -> Result<Vec<String>, ConfigError> {
+    let Some(entry) = scope.get("ssl.cipher.suites") else { return Ok(Vec::new()) };
+    let names: Vec<String> = entry.items().map(str::to_ascii_uppercase).collect();
+    let (supported, usable) = (cipher_suite_names(&ALL_VERSIONS), cipher_suite_names(versions));
+    if names.iter().all(|name| supported.contains(name)) && names.iter().any(|name| usable.contains(name)) {
+        return Ok(names);
+    }
+    Err(entry.not_allowed(&format!("a list out of {}", usable.join(", "))))
+}

@@ -1,0 +1,127 @@
+//! A listener as its connections see it: its name, its advertised address and the authentication that it requires.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    Net,
+    close::Close,
+    frame::FrameReader,
+    login::{Authenticator, LoginConfig, SaslExchange, Session, TlsAcceptor},
+};
+use crate::{
+    api::{BrokerServices, ConnectionInfo},
+    auth::{Principal, sasl::Mechanism},
+    metadata::ListenerEndpoint,
+    os::{clock::Clock, network::Stream, random::Random},
+};
+
+/// Longer sessions are shortened to this, because some clients keep the lifetime in a 32-bit millisecond timer.
+const SASL_LIFETIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
+
+/// The security settings of a listener. The default is a plaintext listener without authentication.
+#[derive(Debug, Clone, Default)]
+pub struct ListenerSecurity {
+    /// The TLS configuration, if the listener is encrypted.
+    pub tls: Option<TlsAcceptor>,
+    /// The enabled SASL mechanisms, each with its `connections.max.reauth.ms`. Empty if the listener has no SASL.
+    pub mechanisms: Vec<(Mechanism, Option<Duration>)>,
+    /// `connections.max.reauth.ms` for connections that a certificate alone authenticates.
+    pub certificate_session_max: Option<Duration>,
+    /// The sources of users.
+    pub logins: LoginConfig,
+}
+
+impl ListenerSecurity {
+    /// Returns whether the listener has neither TLS nor SASL.
+    pub fn is_plaintext(&self) -> bool {
+        self.tls.is_none() && self.mechanisms.is_empty()
+    }
+}
+
+/// The state that the connections of one listener share.
+#[derive(Debug)]
+pub struct ClientEndpoint {
+    name: Arc<str>,
+    host: Arc<str>,
+    port: u16,
+    pub(super) security: ListenerSecurity,
+    pub(super) authenticator: Authenticator,
+    clock: Clock,
+}
+
+/// A connection that is ready for requests.
+pub(super) struct Channel {
+    pub info: ConnectionInfo,
+    pub stream: Stream,
+    /// Holds any bytes that the client sent right after its login.
+    pub reader: FrameReader,
+    pub session: Session,
+}
+
+impl Channel {
+    pub fn new(info: ConnectionInfo, stream: Stream) -> Self {
+        Self { info, stream, reader: FrameReader::new(), session: Session::default() }
+    }
+}
+
+impl ClientEndpoint {
+    /// Creates the endpoint of a listener with this name and advertised address.
+    pub fn new(
+        advertised: &ListenerEndpoint,
+        security: ListenerSecurity,
+        broker: &Arc<BrokerServices>,
+        random: Random,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            name: advertised.name.as_str().into(),
+            host: advertised.host.as_str().into(),
+            port: advertised.port,
+            authenticator: Authenticator::new(security.logins.clone(), broker.clone(), random),
+            security,
+            clock: broker.clock.clone(),
+        })
+    }
+
+    pub(super) fn connection_info(&self, peer: IpAddr) -> ConnectionInfo {
+        let mut info = ConnectionInfo::new(self.host.clone(), self.port, peer);
+        info.listener = Some(self.name.clone());
+        info.is_encrypted = self.security.tls.is_some();
+        info
+    }
+
+    /// Runs the TLS handshake and the SASL exchange, as far as the listener has them. A SASL login takes precedence
+    /// over the certificate. The caller limits the duration.
+    pub(super) async fn authenticate(&self, net: &Net, stream: Stream, peer: IpAddr) -> Result<Channel, Close> {
+        let (stream, certificate) = match (&self.security.tls, stream) {
+            (None, stream) => (stream, None),
+            (Some(tls), Stream::Tcp(socket)) => tls.accept(socket).await.map_err(Close::TlsHandshake)?,
+            (Some(_), _) => return Err(Close::Authentication),
+        };
+        let mut channel = Channel::new(self.connection_info(peer), stream);
+        let mut principal = Principal::anonymous();
+        if let Some(login) = certificate {
+            let lifetime = self.session_lifetime(login.expires_ms, None);
+            channel.session.certificate_deadline = lifetime.map(|lifetime| Instant::now() + lifetime);
+            principal = login.principal;
+        }
+        if !self.security.mechanisms.is_empty() {
+            let info = Arc::new(self.connection_info(peer));
+            let exchange = SaslExchange::new(net, self, &info, &mut channel.stream, &mut channel.reader);
+            principal = exchange.authenticate(&mut channel.session).await?;
+        }
+        Ok(Channel { info: channel.info.with_principal(principal), ..channel })
+    }
+
+    /// Returns how long a login by a SASL mechanism, or else by a certificate, stays valid. `None` means for ever.
+    pub(super) fn session_lifetime(&self, expires_ms: Option<i64>, mechanism: Option<Mechanism>) -> Option<Duration> {
+        // The protocol uses 0 for an unlimited session, so at least one millisecond remains.
+        let remaining_ms = expires_ms.map(|ms| ms.saturating_sub(self.clock.wall_ms()).max(1).unsigned_abs());
+        let remaining = remaining_ms.map(Duration::from_millis).into_iter();
+        match self.security.mechanisms.iter().find(|(enabled, _)| Some(*enabled) == mechanism) {
+            Some((_, max)) => remaining.chain(*max).min().map(|lifetime| lifetime.min(SASL_LIFETIME_MAX)),
+            None => remaining.chain(self.security.certificate_session_max).min(),
+        }
+    }
+}

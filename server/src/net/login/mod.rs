@@ -1,0 +1,16 @@
+//! Authenticates connections, first by TLS and then by SASL. The HTTP bridge uses the same acceptor and authenticator.
+//!
+//! `auth` holds the checks themselves, which do no I/O. `api` encodes the SASL requests and responses.
+
+mod authenticator;
+mod backoff;
+mod exchange;
+mod session;
+mod tls_acceptor;
+mod token_verifier;
+
+pub use authenticator::{Authenticator, LoginConfig};
+pub(super) use exchange::SaslExchange;
+pub(super) use session::{Session, SessionCheck};
+pub use tls_acceptor::TlsAcceptor;
+pub use token_verifier::{TokenConfig, TokenVerifier};

@@ -1,0 +1,119 @@
+//! Reloads certificates when their files change, and reports how long they remain valid.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::{
+    auth::Certificate,
+    config::SecurityConfig,
+    metrics::{Gauge, Registry},
+    os::{
+        clock::Clock,
+        network::{TlsContext, TlsError},
+    },
+    transport::PeerName,
+};
+
+/// The content of the files is compared, which also detects a replaced symbolic link or a preserved timestamp.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const DAY_MS: i64 = 86_400_000;
+/// A warning is logged when fewer than this many days remain.
+const WARNING_DAYS: [i64; 4] = [0, 1, 7, 30];
+
+/// Watches the certificate of one port.
+#[derive(Debug)]
+pub struct CertificateWatch {
+    listener: String,
+    context: Arc<TlsContext>,
+    /// The name that a new certificate of the port for brokers must have.
+    required_name: Option<PeerName>,
+    certificate: Certificate,
+    days_left: Gauge,
+    last_warning: Option<i64>,
+    last_error: Option<TlsError>,
+}
+
+impl CertificateWatch {
+    /// Returns a watch for each port that uses TLS.
+    pub fn all(config: &SecurityConfig, registry: &Registry) -> Vec<Self> {
+        let clients = config.listeners.iter().map(|listener| (listener.name.as_str(), &listener.security));
+        let clients = clients.chain([("HTTP", &config.http)]);
+        let clients = clients.filter_map(|(name, security)| Some((name, &security.tls.as_ref()?.context, None)));
+        let ports = clients.chain(config.peers.iter().map(|tls| ("RAFT", &tls.context, Some(tls.name))));
+        let help = "whole days until the certificate of a listener expires; negative after that";
+        let watches = ports.filter_map(|(listener, context, required_name)| {
+            Some(Self {
+                listener: listener.to_owned(),
+                context: context.clone(),
+                required_name,
+                certificate: Certificate::parse(&context.certificate())?,
+                days_left: registry.gauge("tidemark_certificate_expiry_days", help, &[("listener", listener)]),
+                last_warning: None,
+                last_error: None,
+            })
+        });
+        watches.collect()
+    }
+
+    /// Reports the expiry at once, and returns the task that keeps watching.
+    pub fn start(mut self, clock: Clock) -> impl Future<Output = ()> {
+        self.report_expiry(clock.wall_ms());
+        async move {
+            loop {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                self.reload(clock.wall_ms());
+                self.report_expiry(clock.wall_ms());
+            }
+        }
+    }
+
+    fn reload(&mut self, now_ms: i64) {
+        let mut new = None;
+        let result = self.context.reload(|der| self.check(der, now_ms).map(|certificate| new = Some(certificate)));
+        let listener = &self.listener;
+        if let Some(new) = new {
+            if (&new.subject, &new.dns_names) != (&self.certificate.subject, &self.certificate.dns_names) {
+                let (subject, names) = (&new.subject, &new.dns_names);
+                tracing::warn!(
+                    listener,
+                    subject,
+                    ?names,
+                    "the new certificate has different names; clients may reject it"
+                );
+            }
+            self.certificate = new;
+        }
+        match &result {
+            Ok(true) => tracing::info!(listener, "certificates reloaded"),
+            Err(error) if self.last_error.as_ref() != Some(error) => {
+                tracing::warn!(listener, %error, "cannot reload the certificates; the previous ones stay in use");
+            }
+            _ => {}
+        }
+        self.last_error = result.err();
+    }
+
+    fn check(&self, der: &[u8], now_ms: i64) -> Result<Certificate, String> {
+        let certificate = Certificate::parse(der).ok_or("the certificate cannot be parsed")?;
+        if !(certificate.not_before_ms..certificate.not_after_ms).contains(&now_ms) {
+            return Err("the certificate has expired or is not valid yet".to_owned());
+        }
+        match self.required_name {
+            Some(required) if !certificate.dns_names.iter().any(|name| PeerName::parse(name) == Some(required)) => {
+                Err(format!("the certificate does not have the name {required}"))
+            }
+            _ => Ok(certificate),
+        }
+    }
+
+    fn report_expiry(&mut self, now_ms: i64) {
+        let (listener, days_left) = (&self.listener, (self.certificate.not_after_ms - now_ms).div_euclid(DAY_MS));
+        self.days_left.set(days_left);
+        let warning = WARNING_DAYS.into_iter().find(|days| days_left < *days);
+        match warning.filter(|_| warning != self.last_warning) {
+            Some(0) => tracing::error!(listener, "the certificate has expired; replace the keystore file"),
+            Some(_) => tracing::warn!(listener, days_left, "the certificate expires soon; replace the keystore file"),
+            None => {}
+        }
+        self.last_warning = warning;
+    }
+}

@@ -1,0 +1,127 @@
+//! Connects the clients inside this process, the HTTP bridge and the mirror, to any broker as a given principal.
+//!
+//! These clients hold no credentials. They reach this broker through memory and other brokers through a tunnel on the
+//! port for brokers, where this broker vouches for the principal. A tunnel starts with this header:
+//!
+//! ```text
+//! target u8 | client address as IPv6 16 | length of the principal u16 | principal
+//! ```
+
+use std::{
+    io,
+    net::{IpAddr, Ipv6Addr},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    sync::mpsc,
+    time::timeout,
+};
+
+use crate::{
+    api::BrokerServices,
+    auth::Principal,
+    metadata::Broker,
+    net::TrustedConnection,
+    os::network::{Stream, in_process_pair},
+    transport::{Transport, Wire},
+};
+
+/// The bootstrap address under which a [`LocalConnector`] reaches its own broker.
+pub const LOCAL_BOOTSTRAP: &str = "broker:9092";
+
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const TARGET_BROKER: u8 = 0;
+const TARGET_BRIDGE: u8 = 1;
+
+/// A connection for the HTTP bridge, with the principal and the address of the original client.
+pub type BridgeStream = (Box<dyn Wire>, Principal, IpAddr);
+
+/// Opens connections that need no login. Clones share their state.
+#[derive(Debug, Clone)]
+pub struct LocalConnector {
+    pub(super) broker: Arc<BrokerServices>,
+    pub(super) transport: Option<Arc<Transport>>,
+    pub(super) to_broker: mpsc::Sender<TrustedConnection>,
+    pub(super) to_bridge: mpsc::Sender<BridgeStream>,
+}
+
+impl LocalConnector {
+    /// Opens a Kafka connection. `address` is [`LOCAL_BOOTSTRAP`] or an address from a response on such a connection.
+    ///
+    /// # Errors
+    /// No broker has this address, or the broker is unreachable.
+    pub async fn connect(&self, address: &str, principal: Principal, client: IpAddr) -> io::Result<Box<dyn Wire>> {
+        let (image, own_id) = (self.broker.controller.image(), self.broker.node_id);
+        let matches = |broker: &&Broker| address.replace(['[', ']'], "") == format!("{}:{}", broker.host, broker.port);
+        if address == LOCAL_BOOTSTRAP || image.broker(own_id).filter(matches).is_some() {
+            return self.open(own_id, TARGET_BROKER, principal, client).await;
+        }
+        let other = image.brokers().filter(matches).min_by_key(|broker| broker.fenced);
+        let other =
+            other.ok_or_else(|| io::Error::other(format!("no broker of this cluster has the address {address}")))?;
+        let has_identity = !(principal.is_broker() || principal == Principal::anonymous());
+        if other.listeners.is_empty() && !has_identity {
+            // The plaintext listener also works with an older broker that has no tunnels.
+            return Ok(Box::new(Stream::connect(&other.host, other.port).await?));
+        }
+        self.open(other.id, TARGET_BROKER, principal, client).await
+    }
+
+    /// Opens a connection to the HTTP bridge of a broker. It closes at once if that broker runs no bridge.
+    ///
+    /// # Errors
+    /// The broker is unknown or unreachable.
+    pub async fn connect_bridge(
+        &self,
+        node_id: i32,
+        principal: Principal,
+        client: IpAddr,
+    ) -> io::Result<Box<dyn Wire>> {
+        self.open(node_id, TARGET_BRIDGE, principal, client).await
+    }
+
+    async fn open(&self, node_id: i32, target: u8, principal: Principal, client: IpAddr) -> io::Result<Box<dyn Wire>> {
+        if node_id == self.broker.node_id {
+            let (ours, theirs) = in_process_pair();
+            self.deliver(target, TrustedConnection { stream: Stream::InProcess(theirs), principal, client }).await?;
+            return Ok(Box::new(ours));
+        }
+        let address = match client {
+            IpAddr::V4(address) => address.to_ipv6_mapped(),
+            IpAddr::V6(address) => address,
+        };
+        let principal = principal.as_str().as_bytes();
+        let len = u16::try_from(principal.len()).map_err(io::Error::other)?;
+        let mut tunnel = self.transport.as_ref().ok_or(io::ErrorKind::HostUnreachable)?.open_tunnel(node_id).await?;
+        tunnel.write_all(&[&[target][..], &address.octets(), &len.to_be_bytes(), principal].concat()).await?;
+        tunnel.flush().await?;
+        Ok(tunnel)
+    }
+
+    /// Reads the header of a tunnel from another broker and passes the connection to its target.
+    pub(super) async fn accept_tunnel(self, mut stream: Stream) -> io::Result<()> {
+        let accept = async {
+            let (target, client) = (stream.read_u8().await?, Ipv6Addr::from(stream.read_u128().await?).to_canonical());
+            let mut text = vec![0; stream.read_u16().await?.into()];
+            stream.read_exact(&mut text).await?;
+            let principal = str::from_utf8(&text).ok().and_then(Principal::parse).ok_or(io::ErrorKind::InvalidData)?;
+            self.deliver(target, TrustedConnection { stream, principal, client }).await
+        };
+        timeout(HEADER_TIMEOUT, accept).await?
+    }
+
+    async fn deliver(&self, target: u8, connection: TrustedConnection) -> io::Result<()> {
+        let is_delivered = match target {
+            TARGET_BROKER => self.to_broker.send(connection).await.is_ok(),
+            TARGET_BRIDGE => {
+                let TrustedConnection { stream, principal, client } = connection;
+                self.to_bridge.send((Box::new(stream), principal, client)).await.is_ok()
+            }
+            _ => false,
+        };
+        if is_delivered { Ok(()) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
+    }
+}

@@ -1,0 +1,110 @@
+//! Reads a small document that the broker's settings name by a URL, such as the keys of an identity provider.
+
+use std::{
+    fmt,
+    io::{self, Read},
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
+use hyper_util::rt::TokioIo;
+
+use super::{
+    Stream,
+    tls::{PemSource, TlsStream, web_client},
+};
+
+/// The bundle of all public certificate authorities takes about 220 KiB.
+const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+
+/// The location of a document.
+#[derive(Debug, Clone)]
+pub enum DocumentSource {
+    /// A local file.
+    File(PathBuf),
+    /// A web server. Redirects are not followed.
+    Web {
+        /// An `https` URL, or an `http` URL on the loopback interface.
+        url: Uri,
+        /// The trusted authorities, if they are not those of the operating system.
+        truststore: Option<PemSource>,
+    },
+}
+
+impl DocumentSource {
+    /// Parses a URL. Returns `None` if it is malformed, contains a password, or would be fetched without protection.
+    pub fn parse(url: &str, truststore: Option<PemSource>) -> Option<Self> {
+        if let Some(path) = url.strip_prefix("file:") {
+            return Some(Self::File(path.strip_prefix("//").unwrap_or(path).into()));
+        }
+        let url: Uri = url.parse().ok()?;
+        let is_local = host(&url) == "localhost" || host(&url).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let is_protected = matches!((url.scheme_str()?, is_local), ("https", _) | ("http", true));
+        (is_protected && !url.authority()?.as_str().contains('@')).then_some(Self::Web { url, truststore })
+    }
+
+    /// Reads the document. The caller limits the duration.
+    ///
+    /// # Errors
+    /// The document is unavailable or larger than 2 MiB.
+    pub async fn read(&self) -> io::Result<Vec<u8>> {
+        match self {
+            Self::File(path) => read_file(path),
+            Self::Web { url, truststore } => Box::pin(get(url, truststore.as_ref())).await,
+        }
+    }
+}
+
+impl fmt::Display for DocumentSource {
+    /// Omits the query, which may hold an access key.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "{}", path.display()),
+            Self::Web { url, .. } => f.write_str(url.to_string().split('?').next().unwrap_or_default()),
+        }
+    }
+}
+
+/// Reads a file that a setting names.
+///
+/// # Errors
+/// The file cannot be read or is larger than 2 MiB.
+#[allow(clippy::disallowed_methods, reason = "the file belongs to the operator, not to the data directory")]
+pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(DOCUMENT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > DOCUMENT_BYTES_MAX { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(bytes) }
+}
+
+fn host(url: &Uri) -> &str {
+    url.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+async fn get(url: &Uri, truststore: Option<&PemSource>) -> io::Result<Vec<u8>> {
+    let stream = match url.scheme_str() {
+        Some("http") => Stream::connect(host(url), url.port_u16().unwrap_or(80)).await?,
+        _ => TlsStream::connect(web_client(truststore)?, host(url), url.port_u16().unwrap_or(443), host(url)).await?,
+    };
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    let request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
+        .header(header::HOST, url.authority().map_or("", |authority| authority.as_str()))
+        .header(header::USER_AGENT, "tidemark")
+        .body(Empty::<Bytes>::new())
+        .map_err(io::Error::other)?;
+    let download = async {
+        let response = sender.send_request(request).await.map_err(io::Error::other)?;
+        if response.status() != StatusCode::OK {
+            return Err(io::Error::other(format!("the server responded with {}", response.status())));
+        }
+        let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
+        Ok(body.map_err(io::Error::other)?.to_bytes().to_vec())
+    };
+    tokio::select! {
+        biased;
+        body = download => body,
+        Err(error) = connection => Err(io::Error::other(error)),
+    }
+}

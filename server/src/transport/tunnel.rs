@@ -1,0 +1,34 @@
+//! Tunnels: connections to another broker's port that carry a byte stream instead of calls.
+//!
+//! A tunnel starts with the same authentication as any connection between brokers. `node` defines what follows.
+
+use tokio::io::AsyncWriteExt;
+
+use super::{
+    close::Close,
+    dial::Wire,
+    hello::{Answer, Spoken, TunnelHello},
+    shared::Shared,
+};
+use crate::os::network::Stream;
+
+/// Opens a tunnel to broker `to`.
+pub(super) async fn open(shared: &Shared, to: i32, host: &str, port: u16) -> Result<Box<dyn Wire>, Close> {
+    let (mut stream, us) = (shared.connect(to, host, port).await?, shared.us());
+    stream.write_all(&TunnelHello { from: us.broker_id, cluster_id: us.cluster_id.clone() }.encode()).await?;
+    stream.flush().await?;
+    let spoken = Spoken::read(&mut stream).await?;
+    Answer::decode(&spoken)?.judge(&spoken, &us, to).map_err(|why| Close::NotAdmitted { broker_id: to, why })?;
+    Ok(stream)
+}
+
+/// Accepts a tunnel if it comes from a broker of this cluster.
+pub(super) async fn accept(shared: &Shared, stream: &mut Stream, hello: &TunnelHello) -> Result<(), Close> {
+    shared.verify_certificate(stream, hello.from)?;
+    let us = shared.us();
+    if hello.cluster_id.is_empty() || hello.cluster_id != us.cluster_id {
+        return Err(Close::Hello("the tunnel comes from another cluster"));
+    }
+    stream.write_all(&Answer::new(&us, None).encode()).await?;
+    Ok(stream.flush().await?)
+}
