@@ -119,7 +119,7 @@ async fn claim(
         let source =
             MirrorSource { cluster_id: source_cluster.to_owned(), topic_id: topic.id, topic: topic.name.clone() };
         let configs = configs(ends, &topic.name).await?;
-        claims.push(MirrorClaim { topic: copy, source, partitions: topic.partitions, configs });
+        claims.push(MirrorClaim { topic: copy, source, partitions: topic.partitions, configs, known_epoch: -1 });
     }
     if claims.is_empty() {
         return Ok(());
@@ -147,9 +147,9 @@ fn why_not(there: &MirroredTopic, copied: Option<&Topic>) -> Option<String> {
 
 fn why_stopped(copy: &MirroredTopic) -> Option<String> {
     match &copy.state {
-        MirrorState::Mirroring => None,
+        MirrorState::Mirroring | MirrorState::Waiting => None,
         MirrorState::Stopped(why) => Some(format!("its mirroring was stopped: {why}")),
-        MirrorState::Promoting | MirrorState::Writable => Some("it was promoted".to_owned()),
+        _ => Some("it was promoted".to_owned()),
     }
 }
 

@@ -98,6 +98,8 @@ fn state(status: &CopyStatus) -> (&'static str, Option<&str>) {
         MirrorState::Stopped(why) => ("stopped", Some(why)),
         MirrorState::Promoting => ("promoting", None),
         MirrorState::Writable => ("promoted", None),
+        MirrorState::Reversing => ("reversing", None),
+        MirrorState::Waiting => ("waiting", None),
     }
 }
 

@@ -15,8 +15,8 @@ use crate::{
     wire::{
         Call,
         mirror::{
-            self, AlterMirror, AlterMirrorsRequest, DescribeMirrorsRequest, MIRRORING, MirrorConfig, Name, PROMOTING,
-            STOPPED,
+            self, AlterMirror, AlterMirrorsRequest, DescribeMirrorsRequest, MIRRORING, MirrorConfig, MirroredOffset,
+            Name, PROMOTING, REVERSING, ReportMirroredRequest, STOPPED, WAITING,
         },
     },
 };
@@ -43,6 +43,9 @@ pub struct MirrorClaim {
     pub partitions: i32,
     /// Settings for a copy that has yet to be made.
     pub configs: Vec<(String, String)>,
+    /// The copy's epoch as the caller last saw it, or 0 if it did not exist. The claim fails if the epoch has changed,
+    /// so a request that was delayed in the network cannot fence a newer process.
+    pub known_epoch: i32,
 }
 
 /// How a copy stands.
@@ -56,6 +59,10 @@ pub enum MirrorState {
     Promoting,
     /// It is a topic like any other.
     Writable,
+    /// A failback is being prepared. Producers are refused.
+    Reversing,
+    /// The copy is ready for a mirror process to claim it.
+    Waiting,
 }
 
 /// A copy, or a topic that was one.
@@ -86,12 +93,10 @@ impl Admin {
     pub async fn claim_mirrors(&self, claims: &[MirrorClaim]) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let config = |(name, value): &(String, String)| MirrorConfig { name: name.clone(), value: value.clone() };
         let claimed = claims.iter().map(|claim| AlterMirror {
-            source_cluster_id: claim.source.cluster_id.clone(),
-            source_topic_id: claim.source.topic_id.unwrap_or_default(),
-            source_topic: claim.source.topic.clone(),
+            mirror_epoch: claim.known_epoch,
             partitions: claim.partitions,
             configs: claim.configs.iter().map(config).collect(),
-            ..to(&claim.topic, mirror::CLAIM)
+            ..with_source(&claim.topic, mirror::CLAIM, &claim.source)
         });
         self.alter_mirrors(claimed.collect()).await
     }
@@ -127,8 +132,56 @@ impl Admin {
     /// [`ClientError::UnsupportedVersion`] if the cluster is no Tidemark that has copies; or what any request may meet.
     pub async fn describe_mirrors(&self, topics: &[&str]) -> Result<Vec<MirroredTopic>, ClientError> {
         let build = || DescribeMirrorsRequest { topics: topics.iter().map(|name| named(name)).collect() };
-        let answer = self.repeated(|| async { ask(&self.cluster().any().await?, &build()).await }).await?;
+        let answer = self.repeated(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
         Ok(answer.topics.into_iter().map(read).collect())
+    }
+
+    /// Makes a writable topic a read-only copy of `source`. Mirrors leave it alone until [`Self::end_reversal`].
+    ///
+    /// # Errors
+    /// The topic does not exist or is a copy already, or the request failed.
+    pub async fn begin_reversal(&self, topic: &str, source: &MirrorSource) -> Result<MirroredTopic, ClientError> {
+        self.alter_mirror(with_source(topic, mirror::REVERSE, source)).await
+    }
+
+    /// Allows a mirror process to claim a topic whose reversal is prepared.
+    ///
+    /// # Errors
+    /// The topic's epoch has changed, or the request failed.
+    pub async fn end_reversal(&self, topic: &str, epoch: i32) -> Result<MirroredTopic, ClientError> {
+        self.alter_mirror(AlterMirror { mirror_epoch: epoch, ..to(topic, mirror::REVERSED) }).await
+    }
+
+    /// Deletes a copy with all its records and, in the same commit, creates an empty copy of `source` with the same
+    /// name and settings.
+    ///
+    /// # Errors
+    /// The copy's epoch has changed, it was promoted, or the request failed.
+    pub async fn recreate_mirror(
+        &self,
+        copy: &MirroredTopic,
+        source: &MirrorSource,
+        partitions: i32,
+    ) -> Result<MirroredTopic, ClientError> {
+        let change = with_source(&copy.topic, mirror::RECREATE, source);
+        self.alter_mirror(AlterMirror { mirror_epoch: copy.epoch, partitions, ..change }).await
+    }
+
+    /// Reports the first offset that is not mirrored yet, by topic id and partition. This releases the records before
+    /// it from `tidemark.hold.until.mirrored`. Each change is a metadata commit, so report at intervals of seconds.
+    ///
+    /// # Errors
+    /// [`ClientError::UnsupportedVersion`] if the cluster is not a Tidemark; otherwise the first request that failed.
+    pub async fn report_mirrored(&self, topics: &[(Uuid, Vec<i64>)]) -> Result<(), ClientError> {
+        for (topic_id, offsets) in topics {
+            let partitions = offsets.iter().map(|&next_offset| MirroredOffset { next_offset }).collect();
+            let request = ReportMirroredRequest { topic_id: *topic_id, partitions };
+            let response =
+                self.repeated(|| async { call(&self.cluster().controller().await?, &request).await }).await?;
+            outcome(response.error_code, None, ())
+                .map_err(|error| ClientError::kafka(Subject::Named(format!("topic with id {topic_id}")), error))?;
+        }
+        Ok(())
     }
 
     async fn alter_mirror(&self, change: AlterMirror) -> Result<MirroredTopic, ClientError> {
@@ -147,7 +200,7 @@ impl Admin {
                 connected => break connected?,
             }
         };
-        let answer = ask(&connection, &request).await?;
+        let answer = call(&connection, &request).await?;
         let outcomes = answer.topics.into_iter().map(|topic| {
             let message = topic.error_message.clone().map(Into::into);
             let (name, error_code) = (topic.topic.clone(), topic.error_code);
@@ -158,13 +211,23 @@ impl Admin {
     }
 }
 
-async fn ask<C: Call>(connection: &Connection, request: &C) -> Result<C::Response, ClientError> {
+/// Sends a Tidemark request, after checking that the broker supports it.
+pub(super) async fn call<C: Call>(connection: &Connection, request: &C) -> Result<C::Response, ClientError> {
     let version = version_served::<C>(connection).await?;
     connection.call_at(version, request).await
 }
 
 fn to(topic: &str, action: i8) -> AlterMirror {
     AlterMirror { topic: topic.to_owned(), action, mirror_epoch: -1, ..AlterMirror::default() }
+}
+
+fn with_source(topic: &str, action: i8, source: &MirrorSource) -> AlterMirror {
+    AlterMirror {
+        source_cluster_id: source.cluster_id.clone(),
+        source_topic_id: source.topic_id.unwrap_or_default(),
+        source_topic: source.topic.clone(),
+        ..to(topic, action)
+    }
 }
 
 fn named(name: &str) -> Name {
@@ -176,6 +239,8 @@ fn read(topic: mirror::MirroredTopic) -> MirroredTopic {
         MIRRORING => MirrorState::Mirroring,
         STOPPED => MirrorState::Stopped(topic.reason.unwrap_or_default()),
         PROMOTING => MirrorState::Promoting,
+        REVERSING => MirrorState::Reversing,
+        WAITING => MirrorState::Waiting,
         _ => MirrorState::Writable,
     };
     let source = MirrorSource {

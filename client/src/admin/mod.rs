@@ -7,6 +7,7 @@
 mod admin;
 mod cluster;
 mod configs;
+mod digests;
 mod epochs;
 mod group_offsets;
 mod groups;
@@ -23,6 +24,7 @@ pub use admin::{Admin, Outcomes};
 pub(crate) use admin::{outcome, text, topic_name};
 pub use cluster::{ClusterDescription, FollowerLag, LogDir, LogDirOutcomes, LogDirReplica};
 pub use configs::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};
+pub use digests::BatchDigest;
 pub use epochs::EpochEnd;
 pub use group_offsets::CommittedOffset;
 pub(crate) use group_offsets::{Committer, by_topic, commit_offsets, committed_offsets};

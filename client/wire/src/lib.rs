@@ -7,6 +7,7 @@
 
 mod answer;
 pub mod append;
+pub mod batch_digest;
 mod call;
 pub mod consumer_protocol;
 pub mod follower_lag;

@@ -9,6 +9,8 @@
 //! MirrorAppend     appends batches as stored at their source offsets, if the partition ends where the mirror says
 //! AlterMirrors     makes the copy of a topic, takes it over from another process, stops and promotes it (controller)
 //! DescribeMirrors  which topics are copies, of what, and how they stand (any broker)
+//! DigestBatches    digests a range of offsets, for comparing a copy with its source (partition leader)
+//! ReportMirrored   reports to the source how far a topic is copied (controller)
 //! ```
 
 use bytes::Bytes;
@@ -75,7 +77,7 @@ fields! {
         topic: String,
         /// One of the constants below.
         action: i8,
-        /// Of [`STOP`] and [`PROMOTED`]: the epoch that the caller has.
+        /// The epoch that the caller last saw, or 0 for a missing topic. [`CLAIM`] also accepts -1 for any epoch.
         mirror_epoch: i32,
         /// Of [`STOP`]: why.
         reason: Option<String>,
@@ -150,12 +152,58 @@ fields! {
         /// Of a copy that was just made: settings of its source that the target does not take.
         configs_left_out: Vec<Name>,
     }
+
+    /// Requests the digest of a range of committed offsets; see [`crate::batch_digest`].
+    DigestBatchesRequest {
+        /// The topic's name.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The first offset of the range.
+        first_offset: i64,
+        /// The offset after the range.
+        next_offset: i64,
+    }
+
+    /// The digest of the range, or of its beginning.
+    DigestBatchesResponse {
+        /// Kafka's error code.
+        error_code: i16,
+        /// The base offset of the first digested batch, or -1.
+        base_offset: i64,
+        /// The offset after the digested range.
+        next_offset: i64,
+        /// The SHA-256 digest.
+        digest: Bytes,
+    }
+
+    /// Reports how far a topic is copied.
+    ReportMirroredRequest {
+        /// The topic's id at the source.
+        topic_id: Uuid,
+        /// The partitions in order, starting with partition 0. Missing ones count as not copied.
+        partitions: Vec<MirroredOffset>,
+    }
+
+    /// How far one partition is copied.
+    MirroredOffset {
+        /// The first offset that is not copied yet.
+        next_offset: i64,
+    }
+
+    /// The result of a report.
+    ReportMirroredResponse {
+        /// Kafka's error code.
+        error_code: i16,
+    }
 }
 
 exchanges! {
     30001 "MirrorAppend": MirrorAppendRequest => MirrorAppendResponse;
     30002 "AlterMirrors": AlterMirrorsRequest => AlterMirrorsResponse;
     30003 "DescribeMirrors": DescribeMirrorsRequest => DescribeMirrorsResponse;
+    30004 "DigestBatches": DigestBatchesRequest => DigestBatchesResponse;
+    30005 "ReportMirrored": ReportMirroredRequest => ReportMirroredResponse;
 }
 
 /// A mirror process wants to feed the topic, and has it made if it is not there.
@@ -166,6 +214,12 @@ pub const STOP: i8 = 1;
 pub const PROMOTE: i8 = 2;
 /// What its source's producers left behind was ended: producers may write.
 pub const PROMOTED: i8 = 3;
+/// Starts a failback: the topic refuses producers and becomes a copy of the given source.
+pub const REVERSE: i8 = 4;
+/// Ends the preparation of a failback: a mirror process may claim the topic.
+pub const REVERSED: i8 = 5;
+/// Replaces a copy with an empty one that has the same name and settings, and the given source and partitions.
+pub const RECREATE: i8 = 6;
 
 /// A mirror process feeds the topic.
 pub const MIRRORING: i8 = 0;
@@ -175,10 +229,19 @@ pub const STOPPED: i8 = 1;
 pub const PROMOTING: i8 = 2;
 /// It is a topic like any other.
 pub const WRITABLE: i8 = 3;
+/// A failback is being prepared.
+pub const REVERSING: i8 = 4;
+/// The copy is ready for a mirror process to claim it.
+pub const WAITING: i8 = 5;
 
 /// First and last version that this program speaks of each request, by key.
-pub const VERSIONS: [(i16, i16, i16); 3] =
-    [(MirrorAppendRequest::KEY, 0, 0), (AlterMirrorsRequest::KEY, 0, 0), (DescribeMirrorsRequest::KEY, 0, 0)];
+pub const VERSIONS: [(i16, i16, i16); 5] = [
+    (MirrorAppendRequest::KEY, 0, 0),
+    (AlterMirrorsRequest::KEY, 0, 0),
+    (DescribeMirrorsRequest::KEY, 0, 0),
+    (DigestBatchesRequest::KEY, 0, 0),
+    (ReportMirroredRequest::KEY, 0, 0),
+];
 const ENTRY_LEN: usize = 6;
 
 /// The tag's bytes in an answer: key, first and last version of each request, two bytes each.

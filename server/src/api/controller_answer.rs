@@ -10,7 +10,7 @@ use kafka_protocol::{
         RemoveRaftVoterResponse, UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
-use tidemark_wire::mirror::AlterMirrorsResponse;
+use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
 
 /// An answer with error codes.
 pub(super) trait ControllerAnswer {
@@ -51,6 +51,7 @@ answers! {
         partitions.any(|partition| is(partition.error_code))
     };
     AlterMirrorsResponse: |answer, is| answer.topics.iter().any(|topic| is(topic.error_code));
+    ReportMirroredResponse: |answer, is| is(answer.error_code);
     AddRaftVoterResponse: |answer, is| is(answer.error_code);
     RemoveRaftVoterResponse: |answer, is| is(answer.error_code);
     UnregisterBrokerResponse: |answer, is| is(answer.error_code);

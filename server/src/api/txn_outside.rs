@@ -88,6 +88,8 @@ fn sort(
         for index in of_topic {
             let place = match topic.and_then(|topic| topic.partition(index)) {
                 None => &mut left.unknown,
+                // A failback made the topic a copy during the transaction. Its new source has the abort marker.
+                Some(_) if topic.is_some_and(|topic| topic.is_read_only()) => &mut left.unknown,
                 Some(_) => match leader_of(broker, topic, index).id.0 {
                     ..0 => &mut left.unwritten,
                     leader => by_leader.entry(leader).or_default(),

@@ -1,10 +1,10 @@
-//! Topics that are copies of another cluster's: who may feed one, and when it becomes a topic like any other. Not here: the records, which
-//! a mirror process appends (`partition`).
+//! Decides the state of topics that are copies of another cluster's topics. `partition::mirrored` appends the records.
 //!
 //! ```text
-//! claim ──> Mirroring ──> Promoting ──> Promoted          each step but the last gives the topic a new epoch, and
-//!               └──> Stopped ──┘                          whoever had it under an older one is fenced
+//! claim ──> Mirroring ──> Promoting ──> Promoted ──> Reversing ──> Waiting ──> Mirroring
+//!               └──> Stopped ──> Promoting, or recreated as Waiting
 //! ```
+//! A step that hands the topic to a new writer increases its epoch, which fences the previous writer.
 
 use uuid::Uuid;
 
@@ -44,6 +44,15 @@ pub enum MirrorStep {
         /// The epoch that [`Self::Promote`] gave.
         epoch: i32,
     },
+    /// Makes a writable topic a copy of the given source, for a failback.
+    Reverse(MirrorClaim),
+    /// Allows a mirror process to claim the reversed topic.
+    Reversed {
+        /// The epoch of the caller that prepared the reversal.
+        epoch: i32,
+    },
+    /// Replaces a copy with an empty one that has the same settings and replication factor.
+    Recreate(MirrorClaim),
 }
 
 /// The topic that a mirror process copies.
@@ -59,6 +68,20 @@ pub struct MirrorClaim {
     pub partitions: i32,
     /// Settings for the copy, if it has to be made. Those that this version does not take are left out.
     pub configs: Vec<(String, String)>,
+    /// The epoch that an existing copy must have. `None` accepts any.
+    pub known_epoch: Option<i32>,
+}
+
+impl MirrorClaim {
+    fn to_mirror(&self, epoch: i32, state: MirrorState) -> TopicMirror {
+        TopicMirror {
+            source_cluster_id: self.source_cluster_id.clone(),
+            source_topic_id: self.source_topic_id,
+            source_topic: self.source_topic.clone(),
+            epoch,
+            state,
+        }
+    }
 }
 
 /// A mirrored topic after a change.
@@ -109,22 +132,25 @@ impl Controller {
         }
         let topic = known.ok_or(UnknownTopic)?;
         let mirror = topic.mirror.as_ref().ok_or_else(|| {
-            PolicyViolation(format!("topic {name} is there, and is no copy that a mirror keeps: it is left alone"))
-        })?;
+            PolicyViolation(format!("topic {name} already exists and is not a mirrored copy; use another prefix"))
+        });
         let changed = match step {
-            MirrorStep::Claim(claim) => claimed(topic, mirror, claim)?,
+            MirrorStep::Claim(claim) => claimed(topic, mirror?, claim)?,
             MirrorStep::Stop { epoch, why } => {
-                check_epoch(name, mirror, *epoch)?;
-                TopicMirror { state: MirrorState::Stopped(why.clone()), ..mirror.clone() }
+                transition(name, mirror?, *epoch, &MirrorState::Mirroring, MirrorState::Stopped(why.clone()))?
             }
-            MirrorStep::Promote => promoted(mirror),
+            MirrorStep::Promote => promoted(mirror?),
             MirrorStep::Promoted { epoch } => {
-                check_epoch(name, mirror, *epoch)?;
-                TopicMirror { state: MirrorState::Promoted, ..mirror.clone() }
+                transition(name, mirror?, *epoch, &MirrorState::Promoting, MirrorState::Promoted)?
             }
+            MirrorStep::Reverse(source) => reversing(topic, source)?,
+            MirrorStep::Reversed { epoch } => {
+                transition(name, mirror?, *epoch, &MirrorState::Reversing, MirrorState::Waiting)?
+            }
+            MirrorStep::Recreate(source) => return self.plan_recreation(image, topic, mirror?, source),
         };
         let record = MetadataRecord::TopicMirror { topic_id: topic.id, mirror: changed.clone() };
-        let records = if changed == *mirror { Vec::new() } else { vec![record] };
+        let records = if topic.mirror.as_ref() == Some(&changed) { Vec::new() } else { vec![record] };
         let partitions = topic.partitions.len() as i32;
         Ok((MirroredTopic { id: topic.id, partitions, mirror: changed, configs_left_out: Vec::new() }, records))
     }
@@ -147,15 +173,43 @@ impl Controller {
         let (name, partitions, replication_factor) = (name.to_owned(), claim.partitions, -1);
         let new = NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() };
         let (created, mut records) = self.plan_topic(image, &new)?;
-        let mirror = TopicMirror {
-            source_cluster_id: claim.source_cluster_id.clone(),
-            source_topic_id: claim.source_topic_id,
-            source_topic: claim.source_topic.clone(),
-            epoch: 1,
-            state: MirrorState::Mirroring,
-        };
+        let mirror = claim.to_mirror(1, MirrorState::Mirroring);
         records.push(MetadataRecord::TopicMirror { topic_id: created.id, mirror: mirror.clone() });
         Ok((MirroredTopic { id: created.id, partitions: created.partitions, mirror, configs_left_out }, records))
+    }
+
+    /// Deletes and creates the copy in one commit, so that no producer can auto-create a topic in between.
+    fn plan_recreation(
+        &self,
+        image: &Image,
+        topic: &Topic,
+        mirror: &TopicMirror,
+        source: &MirrorClaim,
+    ) -> Result<(MirroredTopic, Vec<MetadataRecord>), ControllerError> {
+        check_epoch(&topic.name, mirror, source.known_epoch.unwrap_or(-1))?;
+        let state = match mirror.state {
+            MirrorState::Promoting | MirrorState::Promoted => {
+                return Err(PolicyViolation(format!("topic {} was promoted and cannot be overwritten", topic.name)));
+            }
+            MirrorState::Reversing => MirrorState::Reversing,
+            _ => MirrorState::Waiting,
+        };
+        let deletion = MetadataRecord::DeleteTopic { topic_id: topic.id };
+        let mut image = image.clone();
+        image.apply(&deletion);
+        let new = NewTopic {
+            name: topic.name.clone(),
+            partitions: source.partitions,
+            replication_factor: topic.partition(0).and_then(|first| first.replicas.len().try_into().ok()).unwrap_or(-1),
+            configs: topic.configs.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect(),
+            ..NewTopic::default()
+        };
+        let (created, mut records) = self.plan_topic(&image, &new)?;
+        let mirror = source.to_mirror(mirror.epoch.saturating_add(1), state);
+        records.insert(0, deletion);
+        records.push(MetadataRecord::TopicMirror { topic_id: created.id, mirror: mirror.clone() });
+        let (id, partitions) = (created.id, created.partitions);
+        Ok((MirroredTopic { id, partitions, mirror, configs_left_out: Vec::new() }, records))
     }
 }
 
@@ -166,29 +220,52 @@ fn claimed(topic: &Topic, mirror: &TopicMirror, claim: &MirrorClaim) -> Result<T
     if *source_cluster_id != claim.source_cluster_id || *source_topic != claim.source_topic {
         return Err(PolicyViolation(format!(
             "topic {} is the copy of topic {source_topic} of cluster {source_cluster_id}, not of topic {} of cluster {}: mirror to \
-             another name, or delete the copy if that source is gone",
+             another name, or run `tidemark mirror resume` if that source is gone",
             topic.name, claim.source_topic, claim.source_cluster_id
         )));
     }
-    if *state != MirrorState::Mirroring {
+    if !matches!(state, MirrorState::Mirroring | MirrorState::Waiting) {
         return Ok(mirror.clone());
     }
-    let state = if *source_topic_id == claim.source_topic_id {
-        MirrorState::Mirroring
-    } else {
-        MirrorState::Stopped(format!(
-            "topic {source_topic} was deleted at its source, and another one made under its name"
-        ))
-    };
-    Ok(TopicMirror { epoch: epoch.saturating_add(1), state, ..mirror.clone() })
+    check_epoch(&topic.name, mirror, claim.known_epoch.unwrap_or(*epoch))?;
+    let epoch = epoch.saturating_add(1);
+    // A copy that `mirror resume` created learns the id of its source topic from the first claim.
+    if source_topic_id.is_nil() || *source_topic_id == claim.source_topic_id {
+        return Ok(claim.to_mirror(epoch, MirrorState::Mirroring));
+    }
+    let reason = format!("topic {source_topic} was deleted at its source and created again");
+    Ok(TopicMirror { epoch, state: MirrorState::Stopped(reason), ..mirror.clone() })
 }
 
 fn promoted(mirror: &TopicMirror) -> TopicMirror {
     match mirror.state {
         MirrorState::Promoted => mirror.clone(),
-        // one that was begun and not finished is begun again, and fences whoever began it
+        // The new epoch also fences a command that has not finished an earlier promotion or reversal.
         _ => TopicMirror { epoch: mirror.epoch.saturating_add(1), state: MirrorState::Promoting, ..mirror.clone() },
     }
+}
+
+fn reversing(topic: &Topic, source: &MirrorClaim) -> Result<TopicMirror, ControllerError> {
+    let (epoch, state) = topic.mirror.as_ref().map_or((0, None), |mirror| (mirror.epoch, Some(&mirror.state)));
+    if topic.name.starts_with("__") || !matches!(state, None | Some(MirrorState::Promoted | MirrorState::Reversing)) {
+        return Err(PolicyViolation(format!("topic {} is an internal topic or already a copy", topic.name)));
+    }
+    Ok(source.to_mirror(epoch.saturating_add(1), MirrorState::Reversing))
+}
+
+/// Changes the state on behalf of the writer that has `epoch`. Repeating the change is allowed.
+fn transition(
+    topic: &str,
+    mirror: &TopicMirror,
+    epoch: i32,
+    from: &MirrorState,
+    to: MirrorState,
+) -> Result<TopicMirror, ControllerError> {
+    check_epoch(topic, mirror, epoch)?;
+    if mirror.state != *from && mirror.state != to {
+        return Err(PolicyViolation(format!("topic {topic} is in state {:?}, expected {from:?}", mirror.state)));
+    }
+    Ok(TopicMirror { state: to, ..mirror.clone() })
 }
 
 fn check_epoch(topic: &str, mirror: &TopicMirror, epoch: i32) -> Result<(), ControllerError> {
@@ -215,6 +292,7 @@ mod tests {
             source_topic: "sensors".to_owned(),
             partitions: 5,
             configs,
+            known_epoch: None,
         })
     }
 
@@ -253,7 +331,7 @@ mod tests {
         let (controller, _) = controller().await;
         change(&controller, claim("edge", 1)).await.unwrap();
         let again = change(&controller, claim("edge", 2)).await.unwrap().mirror;
-        assert!(matches!(&again.state, MirrorState::Stopped(why) if why.contains("another one made")), "{again:?}");
+        assert!(matches!(&again.state, MirrorState::Stopped(why) if why.contains("created again")), "{again:?}");
         assert_eq!((again.source_topic_id, again.epoch), (Uuid::from_u128(1), 2));
     }
 

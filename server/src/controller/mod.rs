@@ -20,6 +20,7 @@ mod features;
 mod handle;
 mod log;
 mod message;
+mod mirrored_offsets;
 mod mirrors;
 mod peers;
 mod placement;

@@ -17,6 +17,7 @@
 //! Not here: commit, journal, Raft, topics, who may write. A volatile log is the same log over a disk in memory.
 
 mod append;
+mod backlog;
 mod by_index;
 mod check;
 mod compact;

@@ -76,6 +76,11 @@ impl Image {
                     set(&mut topic.configs, key, value.as_deref());
                 }
             }
+            MetadataRecord::MirroredOffsets { topic_id, offsets } => {
+                if let Some(topic) = self.topic_mut(topic_id) {
+                    topic.mirrored_offsets.clone_from(offsets);
+                }
+            }
             MetadataRecord::TopicMirror { topic_id, mirror } => {
                 if let Some(topic) = self.topic_mut(topic_id) {
                     topic.mirror = Some(mirror.clone());
@@ -173,7 +178,14 @@ impl Image {
             return;
         }
         let (partitions, configs) = (Vec::new(), BTreeMap::new());
-        let topic = Topic { id: topic_id, name: name.to_owned(), partitions, configs, mirror: None };
+        let topic = Topic {
+            id: topic_id,
+            name: name.to_owned(),
+            partitions,
+            configs,
+            mirror: None,
+            mirrored_offsets: Vec::new(),
+        };
         self.names.insert(topic_id, name.to_owned());
         if let Some(metric_name) = metric_name(name) {
             self.metric_names.entry(metric_name).or_default().insert(name.to_owned());

@@ -174,6 +174,13 @@ pub enum MetadataRecord {
         /// From where, and how that stands.
         mirror: TopicMirror,
     },
+    /// A mirror has copied a topic of this cluster up to these offsets.
+    MirroredOffsets {
+        /// The topic.
+        topic_id: Uuid,
+        /// The first offset that is not mirrored yet, by partition.
+        offsets: Vec<i64>,
+    },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),
 }

@@ -191,6 +191,8 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
     /// Where its records come from, if it is or was a copy of another cluster's topic.
     pub mirror: Option<TopicMirror>,
+    /// For a topic with `tidemark.hold.until.mirrored`: the first offset that is not mirrored yet, by partition.
+    pub mirrored_offsets: Vec<i64>,
 }
 
 impl Topic {

@@ -29,6 +29,10 @@ pub enum MirrorState {
     Promoting,
     /// It is a topic like any other, which producers write to.
     Promoted,
+    /// `mirror reverse` is preparing the topic for a failback, and is its only writer.
+    Reversing,
+    /// The copy is ready for a mirror process to claim it.
+    Waiting,
 }
 
 impl TopicMirror {

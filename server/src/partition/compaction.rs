@@ -103,10 +103,11 @@ impl Partitions {
 
     async fn compact(&self, partition: &Partition, now_ms: i64) -> Result<(), CompactionError> {
         let Some(config) = partition.settings.load().compaction else { return Ok(()) };
+        let Some(first_kept) = partition.first_kept_index() else { return Ok(()) };
         let cleaner = *self.cleaner.borrow();
         let order = CompactionOrder {
             config,
-            needed_from: partition.needed_from(),
+            needed_from: Some(first_kept),
             now_ms,
             map_bytes: cleaner.map_bytes,
             bytes_per_second: cleaner.bytes_per_second,
@@ -121,8 +122,14 @@ impl Partition {
     /// How dirty its log is, if a pass has something to do.
     fn dirty_ratio_if_due(&self, now_ms: i64) -> Result<Option<f64>, ReplicaError> {
         let Some(config) = self.settings.load().compaction else { return Ok(None) };
-        let state = self.replica.compaction_state(&config, self.needed_from(), now_ms)?;
+        let Some(first_kept) = self.first_kept_index() else { return Ok(None) };
+        let state = self.replica.compaction_state(&config, Some(first_kept), now_ms)?;
         Ok(state.due.then(|| if state.overdue { 1.0 } else { state.dirty_ratio() }))
+    }
+
+    /// Returns the first Raft index that followers or a mirror still need, or `None` if nothing may be compacted.
+    fn first_kept_index(&self) -> Option<u64> {
+        Some(self.first_held_index()?.min(self.needed_from().unwrap_or(u64::MAX)))
     }
 
     /// Of a leader: frames from this Raft index on have not reached every replica that is in sync. Others get a snapshot.

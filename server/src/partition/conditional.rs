@@ -27,7 +27,7 @@ impl Partition {
         self.propose(&validated, Condition::EndsAt(expected_end), (AckLevel::All, needed), now_ms)
     }
 
-    /// Checks leadership, in-sync replicas and disk space. Returns how many replicas must have a batch.
+    /// Checks leadership, in-sync replicas, disk space and the hold. Returns how many replicas must have a batch.
     pub(super) fn check_writable(&self, acks: AckLevel, bytes: usize) -> Result<usize, AppendError> {
         if !self.role().leads() {
             return Err(AppendError::NotLeader);
@@ -38,6 +38,10 @@ impl Partition {
             self.check_in_sync(needed)?;
         }
         self.replica.check_room(bytes)?;
+        // The readiness check passes 0 bytes. One full hold must not take the whole broker out of service.
+        if let Some(hold) = self.settings.load().hold.as_ref().filter(|_| bytes > 0) {
+            self.check_hold(hold, bytes)?;
+        }
         Ok(needed)
     }
 }

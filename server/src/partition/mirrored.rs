@@ -46,6 +46,19 @@ impl Partition {
         }
         Ok(appended)
     }
+
+    /// Returns the current log end offset, once everything before it is committed.
+    ///
+    /// # Errors
+    /// This broker is not the leader or loses the leadership, or the disk failed.
+    pub async fn committed_log_end(&self) -> Result<i64, AppendError> {
+        if !self.role().leads() {
+            return Err(AppendError::NotLeader);
+        }
+        let end = self.replica.look(crate::log::Log::log_end_offset)?;
+        self.waiters.committed(end).await?;
+        Ok(end)
+    }
 }
 
 /// Cuts bytes into batches and judges each.

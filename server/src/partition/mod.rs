@@ -23,6 +23,7 @@ mod delete_records;
 mod expiry_clock;
 mod fetch;
 mod groups;
+mod hold;
 mod leadership;
 mod min_insync;
 mod mirrored;

@@ -153,6 +153,9 @@ impl Partition {
         }
         if options.origin == AppendOrigin::Client {
             self.replica.check_room(validated.batch.len())?;
+            if let Some(hold) = &settings.hold {
+                self.check_hold(hold, validated.batch.len())?;
+            }
         }
         let condition = match options.origin {
             AppendOrigin::Client => Condition::Follows(options.terms),

@@ -110,6 +110,8 @@ pub struct Partitions {
     pub(super) to_delete: Mutex<Vec<Arc<Partition>>>,
     /// Told when there are members to be started or to go.
     pub(super) presence_changed: Notify,
+    /// Notified when a topic has a hold. Brokers without one never poll for its overflow.
+    pub(super) hold_configured: Notify,
     /// Told of each change of a role.
     pub(super) roles: Arc<Notify>,
     /// Told of each change of the role in the metadata's log.
@@ -160,6 +162,7 @@ impl Partitions {
             missing: Mutex::default(),
             to_delete: Mutex::default(),
             presence_changed: Notify::new(),
+            hold_configured: Notify::new(),
             roles: Arc::default(),
             metadata_roles,
             groups,
@@ -257,7 +260,13 @@ impl Partitions {
         let resolved = TopicSettings::resolve(&topic.configs, Some(&dynamic), &self.config.broker_defaults);
         let expiration_ms = image.broker_config(self.config.node_id, "producer.id.expiration.ms");
         let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
-        PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms))
+        let mut settings =
+            PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
+        if let Some(hold) = &mut settings.hold {
+            hold.apply_metadata(topic);
+            self.hold_configured.notify_one();
+        }
+        settings
     }
 
     /// Makes what is here what the metadata says. False if that has to be tried again.

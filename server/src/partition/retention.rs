@@ -6,13 +6,33 @@ use std::{sync::Arc, time::Duration};
 use super::{partition::Partition, partitions::Partitions};
 use crate::raft::Role;
 
+/// How often partitions are checked against `tidemark.hold.bytes` for `drop-oldest`.
+const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Partitions {
     /// Applies retention to every partition, every `log.retention.check.interval.ms`, for ever.
     pub async fn run_retention(self: Arc<Self>) {
         let every = Duration::from_millis(self.config.retention_check_interval_ms.max(1));
+        let retention = async {
+            loop {
+                tokio::time::sleep(every).await;
+                self.apply_retention().await;
+            }
+        };
+        tokio::join!(retention, self.drop_hold_overflow());
+    }
+
+    /// Enforces `tidemark.hold.full=drop-oldest`. A disk could fill up between two rounds of retention.
+    async fn drop_hold_overflow(&self) {
+        self.hold_configured.notified().await;
         loop {
-            tokio::time::sleep(every).await;
-            self.apply_retention().await;
+            tokio::time::sleep(HOLD_CHECK_INTERVAL).await;
+            for partition in self.all() {
+                let Some(start) = partition.hold_overflow().filter(|_| partition.role().leads()) else { continue };
+                let (topic_id, index) = partition.key();
+                tracing::warn!(%topic_id, partition = index, start, "tidemark.hold.bytes is exceeded: deleting unmirrored records");
+                partition.delete_before(start).await;
+            }
         }
     }
 
@@ -40,7 +60,13 @@ impl Partition {
         let expired = self.replica.look(|log| log.expired_log_start(now_ms.unwrap_or(i64::MIN)));
         // a replica without a log, or one whose segment cannot be read, keeps what it has
         let Ok(Ok(Some(start))) = expired else { return };
-        let start = start.min(self.high_watermark());
+        let start = start.min(self.high_watermark()).min(self.first_held_offset());
+        if start > self.log_start_offset() {
+            self.delete_before(start).await;
+        }
+    }
+
+    async fn delete_before(&self, start: i64) {
         let Ok(moved) = self.move_log_start(start) else { return };
         // in a group members drop files by themselves once the move is committed: without a majority the others would wait here, too
         if matches!(self.role(), Role::Solo { .. }) {

@@ -2,6 +2,7 @@
 
 use tidemark_record::Compression;
 
+use super::hold::Hold;
 use crate::{
     log::{CompactionConfig, LogConfig},
     metadata::{TopicSettings, topic_config::BATCH_BYTES_MAX},
@@ -11,6 +12,8 @@ use crate::{
 const VOLATILE_BYTES_MAX: i64 = 64 << 20;
 /// Segments that a volatile partition's bytes are spread over, so that the oldest can go.
 const VOLATILE_SEGMENTS: i64 = 4;
+/// Held records are spread over at least this many segments, because only whole segments are deleted.
+const HOLD_SEGMENTS: u64 = 4;
 
 /// `compression.type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +73,8 @@ pub struct PartitionSettings {
     pub flush_messages: i64,
     /// `flush.ms`: milliseconds unsynced at most, under `write.caching`.
     pub flush_ms: i64,
+    /// `tidemark.hold.*`, if the topic holds records for a mirror.
+    pub hold: Option<Hold>,
     /// What the log itself is told.
     pub log: LogConfig,
 }
@@ -104,6 +109,14 @@ impl PartitionSettings {
             let share = u32::try_from(log.retention_bytes / VOLATILE_SEGMENTS).unwrap_or(u32::MAX);
             log.segment_bytes = log.segment_bytes.min(share.max(1));
         }
+        let mut hold = Hold::of(settings);
+        if let Some(hold) = &mut hold {
+            if settings.volatile {
+                hold.bytes_max = hold.bytes_max.min(log.retention_bytes.unsigned_abs());
+            }
+            let share = u32::try_from(hold.bytes_max / HOLD_SEGMENTS).unwrap_or(u32::MAX);
+            log.segment_bytes = log.segment_bytes.min(share.max(1));
+        }
         Self {
             // what was stored before there was a largest batch may say more
             max_message_bytes: settings.max_message_bytes.min(BATCH_BYTES_MAX),
@@ -120,6 +133,7 @@ impl PartitionSettings {
             volatile: settings.volatile,
             flush_messages: settings.flush_messages,
             flush_ms: settings.flush_ms,
+            hold,
             log,
         }
     }

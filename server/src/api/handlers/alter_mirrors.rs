@@ -4,7 +4,8 @@
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
     mirror::{
-        AlterMirror, AlterMirrorsRequest, AlterMirrorsResponse, CLAIM, MirroredTopic, Name, PROMOTE, PROMOTED, STOP,
+        AlterMirror, AlterMirrorsRequest, AlterMirrorsResponse, CLAIM, MirroredTopic, Name, PROMOTE, PROMOTED,
+        RECREATE, REVERSE, REVERSED, STOP,
     },
     shape::Shape,
 };
@@ -41,14 +42,19 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
 
 /// `None` for an action that only a later version knows.
 fn change(asked: AlterMirror) -> Option<MirrorChange> {
+    let source = MirrorClaim {
+        source_cluster_id: asked.source_cluster_id,
+        source_topic_id: asked.source_topic_id,
+        source_topic: asked.source_topic,
+        partitions: asked.partitions,
+        configs: asked.configs.into_iter().map(|config| (config.name, config.value)).collect(),
+        known_epoch: Some(asked.mirror_epoch).filter(|epoch| *epoch >= 0),
+    };
     let step = match asked.action {
-        CLAIM => MirrorStep::Claim(MirrorClaim {
-            source_cluster_id: asked.source_cluster_id,
-            source_topic_id: asked.source_topic_id,
-            source_topic: asked.source_topic,
-            partitions: asked.partitions,
-            configs: asked.configs.into_iter().map(|config| (config.name, config.value)).collect(),
-        }),
+        CLAIM => MirrorStep::Claim(source),
+        REVERSE => MirrorStep::Reverse(source),
+        RECREATE => MirrorStep::Recreate(source),
+        REVERSED => MirrorStep::Reversed { epoch: asked.mirror_epoch },
         STOP => MirrorStep::Stop { epoch: asked.mirror_epoch, why: asked.reason.unwrap_or_default() },
         PROMOTE => MirrorStep::Promote,
         PROMOTED => MirrorStep::Promoted { epoch: asked.mirror_epoch },

@@ -4,7 +4,10 @@
 use std::collections::HashSet;
 
 use tidemark_wire::{
-    mirror::{DescribeMirrorsRequest, DescribeMirrorsResponse, MIRRORING, MirroredTopic, PROMOTING, STOPPED, WRITABLE},
+    mirror::{
+        DescribeMirrorsRequest, DescribeMirrorsResponse, MIRRORING, MirroredTopic, PROMOTING, REVERSING, STOPPED,
+        WAITING, WRITABLE,
+    },
     shape::Shape,
 };
 use uuid::Uuid;
@@ -39,6 +42,8 @@ pub(in crate::api) fn described(
         MirrorState::Mirroring => (MIRRORING, None),
         MirrorState::Stopped(why) => (STOPPED, Some(why.clone())),
         MirrorState::Promoting => (PROMOTING, None),
+        MirrorState::Reversing => (REVERSING, None),
+        MirrorState::Waiting => (WAITING, None),
         MirrorState::Promoted => (WRITABLE, None),
     };
     MirroredTopic {

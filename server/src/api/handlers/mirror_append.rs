@@ -105,8 +105,14 @@ impl Target {
 
 impl OnTheirWay {
     async fn answer(self, deadline: Instant) -> MirrorAppendedPartition {
+        let mut committed_end = None;
         let done = async {
-            for append in self.appended? {
+            let appends = self.appended?;
+            // The mirror treats this offset as copied and lets the source delete up to it, so it must be committed.
+            if let Some(partition) = self.partition.as_ref().filter(|_| appends.is_empty()) {
+                committed_end = Some(partition.committed_log_end().await.map_err(|error| refusal(&error))?);
+            }
+            for append in appends {
                 append.done().await.map_err(|error| refusal(&error))?;
             }
             Ok(())
@@ -117,7 +123,7 @@ impl OnTheirWay {
             Ok(()) => (NONE, None),
             Err((error, words)) => (error.code(), Some(words)),
         };
-        let log_end_offset = self.partition.map_or(-1, |partition| partition.log_end_offset());
+        let log_end_offset = committed_end.or_else(|| Some(self.partition?.log_end_offset())).unwrap_or(-1);
         MirrorAppendedPartition { error_code, error_message, log_end_offset, ..self.answer }
     }
 }
@@ -139,7 +145,7 @@ fn check_epoch(image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refus
         ));
     }
     // whoever promotes it ends what its source's producers have left behind
-    let is_fed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting);
+    let is_fed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting | MirrorState::Reversing);
     if asked.mirror_epoch < mirror.epoch || !is_fed {
         return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));
     }

@@ -88,6 +88,9 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
         key: key.clone(),
         value: Some(value.clone()),
     }));
+    if !topic.mirrored_offsets.is_empty() {
+        records.push(MetadataRecord::MirroredOffsets { topic_id, offsets: topic.mirrored_offsets.clone() });
+    }
     let mirror = topic.mirror.iter().cloned();
     records.extend(mirror.map(|mirror| MetadataRecord::TopicMirror { topic_id, mirror }));
     for (partition, info) in (0..).zip(&topic.partitions) {

@@ -40,7 +40,8 @@ const CLIENT_QUOTA: u8 = 16;
 const FEATURE_LEVEL: u8 = 17;
 const OWNER_CONFIG: u8 = 18;
 const TOPIC_MIRROR: u8 = 19;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=LOGIN_SECRET;
+const MIRRORED_OFFSETS: u8 = 23;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=MIRRORED_OFFSETS;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -82,6 +83,7 @@ impl MetadataRecord {
             Self::FeatureLevel { .. } => FEATURE_LEVEL,
             Self::OwnerConfig { .. } => OWNER_CONFIG,
             Self::TopicMirror { .. } => TOPIC_MIRROR,
+            Self::MirroredOffsets { .. } => MIRRORED_OFFSETS,
             Self::Security(record) => record.kind(),
         }
     }
@@ -164,6 +166,10 @@ impl MetadataRecord {
                 out.text(owner.name());
                 out.text(key);
                 out.optional_text(value.as_deref());
+            }
+            Self::MirroredOffsets { topic_id, offsets } => {
+                out.uuid(topic_id);
+                out.list(offsets, |out, offset| out.long(*offset));
             }
             Self::TopicMirror { topic_id, mirror } => {
                 out.uuid(topic_id);
@@ -270,6 +276,9 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
             let owner = ConfigOwner::from_byte(body.byte()?, body.text()?)?;
             MetadataRecord::OwnerConfig { owner, key: body.text()?, value: body.optional_text()? }
         }
+        MIRRORED_OFFSETS => {
+            MetadataRecord::MirroredOffsets { topic_id: body.uuid()?, offsets: body.list(8, FieldReader::long)? }
+        }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
         ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },
@@ -345,6 +354,8 @@ fn write_mirror(out: &mut FieldWriter, mirror: &TopicMirror) {
         }
         MirrorState::Promoting => out.byte(2),
         MirrorState::Promoted => out.byte(3),
+        MirrorState::Reversing => out.byte(4),
+        MirrorState::Waiting => out.byte(5),
     }
 }
 
@@ -356,6 +367,8 @@ fn read_mirror(body: &mut FieldReader) -> Option<TopicMirror> {
         1 => MirrorState::Stopped(body.text()?),
         2 => MirrorState::Promoting,
         3 => MirrorState::Promoted,
+        4 => MirrorState::Reversing,
+        5 => MirrorState::Waiting,
         _ => return None,
     };
     Some(TopicMirror { source_cluster_id, source_topic_id, source_topic, epoch, state })

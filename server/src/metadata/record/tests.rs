@@ -78,6 +78,8 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
         text().prop_map(MirrorState::Stopped),
         Just(MirrorState::Promoting),
         Just(MirrorState::Promoted),
+        Just(MirrorState::Reversing),
+        Just(MirrorState::Waiting),
     ];
     let mirror = (text(), id(), text(), any::<i32>(), state).prop_map(
         |(source_cluster_id, source_topic_id, source_topic, epoch, state)| TopicMirror {
@@ -88,7 +90,11 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
             state,
         },
     );
-    (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror })
+    let offsets = proptest::collection::vec(any::<i64>(), 0..4);
+    prop_oneof![
+        (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
+        (id(), offsets).prop_map(|(topic_id, offsets)| MetadataRecord::MirroredOffsets { topic_id, offsets }),
+    ]
 }
 
 fn id() -> impl Strategy<Value = Uuid> + Clone {

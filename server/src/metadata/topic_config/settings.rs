@@ -154,6 +154,12 @@ pub struct TopicSettings {
     pub volatile: bool,
     /// `tidemark.validate.compressed`.
     pub validates_compressed: bool,
+    /// `tidemark.hold.until.mirrored`.
+    pub holds_until_mirrored: bool,
+    /// `tidemark.hold.bytes`.
+    pub hold_bytes: u64,
+    /// `tidemark.hold.full` is `drop-oldest`.
+    pub hold_drops_oldest: bool,
 }
 
 impl TopicSettings {
@@ -195,6 +201,9 @@ impl TopicSettings {
             flush_ms: long("flush.ms"),
             write_caching: flag("write.caching"),
             volatile: text("tidemark.storage") == "volatile",
+            holds_until_mirrored: flag("tidemark.hold.until.mirrored"),
+            hold_bytes: long("tidemark.hold.bytes").unsigned_abs(),
+            hold_drops_oldest: text("tidemark.hold.full") == "drop-oldest",
             validates_compressed: flag("tidemark.validate.compressed"),
         }
     }
