@@ -1,14 +1,18 @@
 //! The handle that everything else starts from.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
 
 use crate::{
     admin::{Admin, ListedOffset, OffsetSpec, list_offset},
     cluster::{Cluster, Creation, TopicMetadata},
     config::ClientConfig,
+    connection::Traffic,
     error::{ClientError, ReadError},
     reader::{FetchLimits, Fetched, Isolation, fetch_once, fetch_partitions},
     retry::Backoff,
+    security::mismatch,
 };
 
 /// A client of one cluster: metadata cache and connections. Clones share both and are cheap.
@@ -43,8 +47,17 @@ impl Client {
     }
 
     async fn over(cluster: &Arc<Cluster>) -> Result<Self, ClientError> {
-        cluster.describe(Some(&[])).await?;
-        Ok(Self { cluster: Arc::clone(cluster) })
+        match cluster.describe(Some(&[])).await {
+            Ok(_) => Ok(Self { cluster: Arc::clone(cluster) }),
+            Err(error) => Err(mismatch::explain(error, &cluster.config).await),
+        }
+    }
+
+    /// Returns how much longer a broker throttles this kind of request because the client exceeded a quota.
+    ///
+    /// Requests made in that time do not fail; they wait. Use this to reject work instead of queueing it.
+    pub fn throttled_for(&self, traffic: Traffic) -> Option<Duration> {
+        self.cluster.throttled_until(traffic).map(|until| until - Instant::now())
     }
 
     /// Calls that look at the cluster or change it.

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::{
     ClientConfig, ClientError, KafkaError,
-    connection::Connection,
+    connection::{Connection, Traffic},
     error::Subject,
     retry::{Backoff, RetryConfig, after},
 };
@@ -187,15 +187,17 @@ impl Cluster {
         if let Some(open) = open.min_by_key(Connection::throttled_until) {
             return Ok(open);
         }
-        let mut told = ClientError::Invalid("no bootstrap broker is given".to_owned());
+        let mut errors = Vec::new();
         for address in addresses() {
             match self.pool.connection(address, &self.config).await {
                 Ok(connection) => return Ok(connection),
-                Err(error) if hope(&error) >= hope(&told) => told = error,
-                Err(_) => {}
+                // All brokers have the same users, and each failed login delays the next one.
+                Err(error) if error.is_login_failure() => return Err(error),
+                Err(error) => errors.push(error),
             }
         }
-        Err(told)
+        let error = errors.into_iter().max_by_key(precedence);
+        Err(error.unwrap_or_else(|| ClientError::Invalid("no bootstrap broker is given".to_owned())))
     }
 
     /// A connection to the controller, or to any broker where none is known: it passes requests on (KIP-590).
@@ -208,6 +210,10 @@ impl Cluster {
             },
             None => self.any().await,
         }
+    }
+
+    pub(crate) fn throttled_until(&self, traffic: Traffic) -> Option<Instant> {
+        self.pool.throttle(traffic).ahead()
     }
 
     pub(crate) fn retry(&self) -> &RetryConfig {
@@ -224,11 +230,13 @@ impl Known {
     }
 }
 
-/// How likely the broker that failed like this answers soon. Of several that failed, the likeliest decides whether to ask again.
-fn hope(error: &ClientError) -> u8 {
+/// Ranks the errors of several brokers. The highest is reported and decides whether to retry.
+fn precedence(error: &ClientError) -> u8 {
     match error {
-        // somebody listens
-        ClientError::Disconnected { .. } | ClientError::Timeout { .. } => 2,
+        // The broker listens, so it may respond soon.
+        ClientError::Disconnected { .. } | ClientError::Timeout { .. } => 3,
+        // A broker that is down must not hide wrong TLS or SASL settings.
+        ClientError::Invalid(_) | ClientError::Kafka { .. } => 2,
         ClientError::Connect { .. } => 1,
         _ => 0,
     }

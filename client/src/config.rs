@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use crate::{connector::Connector, retry::RetryConfig};
+use crate::{
+    connector::Connector,
+    retry::RetryConfig,
+    security::{Login, Properties, Security, SettingError},
+};
 
 /// Settings of a [`Client`](crate::Client). Start from [`ClientConfig::new`] and change fields.
 #[derive(Debug, Clone)]
@@ -26,7 +30,8 @@ pub struct ClientConfig {
     pub unknown_topic_wait: Duration,
     /// How requests that may be repeated are repeated.
     pub retry: RetryConfig,
-    /// How streams are opened. Default TCP.
+    /// How streams are opened. The default is TCP. The connector also holds the [`Security`], so assign it before you
+    /// call [`Self::with_properties`], [`Self::with_security`] or [`Self::with_login`].
     pub connector: Connector,
 }
 
@@ -45,5 +50,60 @@ impl ClientConfig {
             retry: RetryConfig::default(),
             connector: Connector::default(),
         }
+    }
+
+    /// Applies the settings of a Kafka `client.properties`: `client.id`, `request.timeout.ms`, those that
+    /// [`Security::from_properties`] reads, and `bootstrap.servers` if no address is set yet. Other keys are ignored.
+    ///
+    /// ```no_run
+    /// # use tidemark_client::{ClientConfig, Login, wire::scram::Mechanism};
+    /// # let password = "";
+    /// let config = ClientConfig::new(["a.example:9095"])
+    ///     .with_properties([("security.protocol", "SSL"), ("ssl.truststore.location", "ca.pem")])?
+    ///     .with_login(Login::scram(Mechanism::Sha512, "alice", password));
+    /// # Ok::<(), tidemark_client::SettingError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// A setting is invalid or missing, or its file cannot be used.
+    pub fn with_properties(
+        mut self,
+        pairs: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+    ) -> Result<Self, SettingError> {
+        let properties = Properties::new(pairs);
+        if self.bootstrap.is_empty() {
+            // Kafka's clients ignore a listener name in front of an address.
+            let addresses = properties.list("bootstrap.servers").into_iter().flatten();
+            self.bootstrap = addresses.filter_map(|address| address.rsplit("://").next()).map(str::to_owned).collect();
+        }
+        if let Some(client_id) = properties.get("client.id") {
+            client_id.clone_into(&mut self.client_id);
+        }
+        if let Some(timeout) = properties.get("request.timeout.ms") {
+            let Ok(milliseconds @ 1..) = timeout.parse() else {
+                return Err(SettingError::new("request.timeout.ms", "the value must be a positive whole number"));
+            };
+            self.request_timeout = Duration::from_millis(milliseconds);
+        }
+        Ok(self.with_security(Security::read(&properties)?))
+    }
+
+    /// Replaces the TLS settings and the login.
+    #[must_use]
+    pub fn with_security(mut self, security: Security) -> Self {
+        self.connector.security = security;
+        self
+    }
+
+    /// Replaces the login and keeps the TLS settings.
+    #[must_use]
+    pub fn with_login(mut self, login: Login) -> Self {
+        self.connector.security.login = Some(login);
+        self
+    }
+
+    /// Returns the TLS settings and the login.
+    pub fn security(&self) -> &Security {
+        &self.connector.security
     }
 }

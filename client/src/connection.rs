@@ -4,29 +4,30 @@
 //! One task per connection writes what callers hand it and gives each answer to its caller. It ends, and with it every
 //! call under way, when the stream does, when an answer is late or no answer, or when the last handle is dropped.
 
+mod sasl;
+mod task;
 mod throttle;
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::HashMap,
     io,
     marker::PhantomData,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, PoisonError},
     time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
-    messages::{ApiVersionsRequest, ApiVersionsResponse},
+    messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
 };
-use throttle::Throttle;
+use sasl::{Session, Transport};
+use task::{Caller, Closure, Outgoing, State};
+pub(crate) use throttle::Throttle;
+pub use throttle::Traffic;
 use tokio::{
-    io::{AsyncWrite, AsyncWriteExt, ReadHalf},
-    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
-    time::Instant,
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -34,11 +35,9 @@ use crate::{
     connector::Stream,
     error::{ClientError, Subject},
     kafka_error::KafkaError,
+    security::Login,
     tasks,
-    wire::{
-        Call, decode_answer, encode_request,
-        frame::{FrameError, FrameReader, other_protocol, set_correlation, take_correlation},
-    },
+    wire::{Call, decode_answer, encode_request},
 };
 
 /// ApiVersions' own key, as a broker lists it.
@@ -58,27 +57,7 @@ struct Shared {
     requests: mpsc::Sender<Outgoing>,
     /// What the broker speaks: key to first and last version.
     versions: HashMap<i16, (i16, i16)>,
-    throttle: Arc<Throttle>,
-    ending: Arc<Ending>,
-}
-
-/// Why a connection ended, once it has.
-#[derive(Debug, Default)]
-struct Ending {
-    ended: AtomicBool,
-    asked: Notify,
-    cause: Mutex<Option<String>>,
-    /// What came was no frame.
-    garbled: AtomicBool,
-}
-
-#[derive(Debug)]
-struct Outgoing {
-    frame: BytesMut,
-    reply: Reply,
-    caller: oneshot::Sender<Bytes>,
-    /// Held until the answer is here, even if its caller has gone away.
-    permit: OwnedSemaphorePermit,
+    state: Arc<State>,
 }
 
 /// What the broker will send back.
@@ -120,14 +99,27 @@ impl<C: Call> Started<C> {
 }
 
 impl Connection {
-    /// Speaks ApiVersions over a fresh stream (KIP-511: newest version first, then what the broker says it knows).
+    /// Opens a stream with the configured connector and continues with [`Self::open`].
     ///
     /// # Errors
-    /// The broker does not answer in the connect timeout, or not as a broker does.
+    /// The broker cannot be reached within the connect timeout, or [`Self::open`] fails.
+    pub async fn connect(address: &str, config: &ClientConfig) -> Result<Self, ClientError> {
+        let opening = timeout(config.connect_timeout, config.connector.connect(address)).await;
+        let stream = opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        let stream =
+            stream.map_err(|cause| ClientError::Connect { address: address.to_owned(), cause: cause.to_string() })?;
+        Box::pin(Self::open(address, stream, config)).await
+    }
+
+    /// Sets up a new stream: the TLS handshake if configured, then ApiVersions (KIP-511), then the login if configured.
+    ///
+    /// # Errors
+    /// A step exceeds the connect timeout, the peer is not a broker, or a certificate or the login is rejected.
     pub async fn open(address: &str, stream: Box<dyn Stream>, config: &ClientConfig) -> Result<Self, ClientError> {
+        let stream = encrypt(address, stream, config).await?;
         let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
-        let (ending, throttle) = (Arc::new(Ending::default()), Arc::new(Throttle::default()));
-        tasks::spawn(run(stream, outgoing, config.response_bytes_max, Arc::clone(&throttle), Arc::clone(&ending)));
+        let state = Arc::new(State::default());
+        tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
         let mut shared = Shared {
             address: address.into(),
             client_id: config.client_id.clone(),
@@ -135,16 +127,15 @@ impl Connection {
             in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
             requests,
             versions: HashMap::new(),
-            throttle,
-            ending,
+            state,
         };
-        shared.versions = shared.negotiate().await.map_err(|error| match error {
-            // who answers like that is no broker, and will not be one if asked again
-            ClientError::Disconnected { address, cause } if shared.ending.is_garbled() => {
-                ClientError::Malformed { address, api: ApiVersionsRequest::NAME, cause }
-            }
-            error => error,
+        shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
+            Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
+            _ => error,
         })?;
+        if let Some(login) = config.security().login() {
+            shared.log_in(login).await?;
+        }
         shared.request_timeout = config.request_timeout;
         Ok(Self(Arc::new(shared)))
     }
@@ -190,7 +181,7 @@ impl Connection {
         version_max: i16,
         build: impl FnOnce(i16) -> C,
     ) -> Result<Started<C>, ClientError> {
-        let version = self.version_up_to::<C>(version_max)?;
+        let version = self.0.version_up_to::<C>(version_max)?;
         self.start_at(reply, version, &build(version))
     }
 
@@ -211,27 +202,22 @@ impl Connection {
     /// # Errors
     /// There is none.
     pub fn version_of<C: Call>(&self) -> Result<i16, ClientError> {
-        self.version_up_to::<C>(C::VERSION_MAX)
-    }
-
-    fn version_up_to<C: Call>(&self, version_max: i16) -> Result<i16, ClientError> {
-        let (theirs_min, theirs_max) = self.0.versions.get(&C::KEY).copied().unwrap_or((0, -1));
-        let version = theirs_max.min(version_max);
-        if version >= theirs_min.max(C::VERSIONS.min) {
-            Ok(version)
-        } else {
-            Err(ClientError::UnsupportedVersion { address: self.0.address.to_string(), api: C::NAME })
-        }
+        self.0.version_up_to::<C>(C::VERSION_MAX)
     }
 
     /// Whether it has ended; further calls fail.
     pub fn is_closed(&self) -> bool {
-        self.0.ending.ended.load(Ordering::Acquire)
+        self.0.state.closure().is_some()
     }
 
     /// Until when the broker takes no requests over it, because this client has exceeded a quota; None: it takes them now.
     pub(crate) fn throttled_until(&self) -> Option<Instant> {
-        self.0.throttle.ahead()
+        self.0.state.throttle.ahead()
+    }
+
+    /// Also records this connection's throttle times in `summary`.
+    pub(crate) fn report_throttling_to(&self, summary: &Arc<Throttle>) {
+        self.0.state.throttle.report_to(summary);
     }
 
     /// The broker's `host:port`.
@@ -241,6 +227,29 @@ impl Connection {
 }
 
 impl Shared {
+    fn version_up_to<C: Call>(&self, version_max: i16) -> Result<i16, ClientError> {
+        let (theirs_min, theirs_max) = self.versions.get(&C::KEY).copied().unwrap_or((0, -1));
+        let version = theirs_max.min(version_max);
+        if version >= theirs_min.max(C::VERSIONS.min) {
+            Ok(version)
+        } else {
+            Err(ClientError::UnsupportedVersion { address: self.address.to_string(), api: C::NAME })
+        }
+    }
+
+    async fn log_in(&self, login: &Login) -> Result<(), ClientError> {
+        let mut session = Session {
+            login: login.clone(),
+            address: self.address.to_string(),
+            client_id: self.client_id.clone(),
+            version: self.version_up_to::<SaslAuthenticateRequest>(SaslAuthenticateRequest::VERSION_MAX)?,
+            renew_at: None,
+        };
+        session.log_in(&mut &*self).await?;
+        *self.state.new_session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        Ok(())
+    }
+
     async fn negotiate(&self) -> Result<HashMap<i16, (i16, i16)>, ClientError> {
         let mut version = ApiVersionsRequest::VERSION_MAX;
         loop {
@@ -279,21 +288,30 @@ impl Shared {
     fn decoded<C: Call>(&self, version: i16, body: Bytes) -> Result<C::Response, ClientError> {
         let answer = decode_answer::<C>(version, body).map_err(|error| {
             let cause = error.to_string();
-            self.ending.ask(&cause);
+            self.state.close(Closure::Other(cause.clone()));
             ClientError::Malformed { address: self.address.to_string(), api: C::NAME, cause }
         })?;
-        self.throttle.extend(C::throttle_time_ms(version, &answer));
+        self.state.throttle.extend(C::throttle_time_ms(version, &answer));
         Ok(answer)
     }
 
     async fn transmit<C: Call>(&self, version: i16, request: &C, wait_max: Duration) -> Result<Bytes, ClientError> {
         let frame = encode_request(&self.client_id, version, request).map_err(ClientError::Invalid)?;
+        self.transmit_frame(C::NAME, frame, wait_max).await
+    }
+
+    async fn transmit_frame(
+        &self,
+        api: &'static str,
+        frame: BytesMut,
+        wait_max: Duration,
+    ) -> Result<Bytes, ClientError> {
         let exchange = async {
             let permit = Arc::clone(&self.in_flight).acquire_owned().await.map_err(|_| self.lost())?;
             let replied = self.enqueue(frame, Reply::Frame, permit)?;
             replied.await.map_err(|_| self.lost())
         };
-        self.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(C::NAME, wait_max)))
+        self.state.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(api, wait_max)))
     }
 
     /// There is room for as many requests as there are permits.
@@ -303,8 +321,9 @@ impl Shared {
         reply: Reply,
         permit: OwnedSemaphorePermit,
     ) -> Result<oneshot::Receiver<Bytes>, ClientError> {
-        let (caller, replied) = oneshot::channel();
-        self.requests.try_send(Outgoing { frame, reply, caller, permit }).map_err(|_| self.lost())?;
+        let (response, replied) = oneshot::channel();
+        let caller = Caller { response, _permit: Some(permit) };
+        self.requests.try_send(Outgoing { frame, reply, caller }).map_err(|_| self.lost())?;
         Ok(replied)
     }
 
@@ -314,7 +333,7 @@ impl Shared {
         replied: oneshot::Receiver<Bytes>,
         wait_max: Duration,
     ) -> Result<Bytes, ClientError> {
-        match self.throttle.within(wait_max, replied).await {
+        match self.state.throttle.within(wait_max, replied).await {
             Some(body) => body.map_err(|_| self.lost()),
             None => Err(self.late(api, wait_max)),
         }
@@ -322,124 +341,42 @@ impl Shared {
 
     /// Answers come in order: behind a late one, all are late. So the connection ends.
     fn late(&self, api: &'static str, after: Duration) -> ClientError {
-        self.ending.ask(&format!("no answer to {api} in {after:?}"));
+        self.state.close(Closure::Other(format!("no response to {api} in {after:?}")));
         ClientError::Timeout { address: self.address.to_string(), api, after }
     }
 
     fn lost(&self) -> ClientError {
-        ClientError::Disconnected { address: self.address.to_string(), cause: self.ending.cause() }
+        ClientError::Disconnected { address: self.address.to_string(), cause: self.state.cause().to_owned() }
     }
 }
 
-impl Ending {
-    /// Asks the task to end; the first cause stays.
-    fn ask(&self, cause: &str) {
-        self.cause.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| cause.to_owned());
-        self.ended.store(true, Ordering::Release);
-        self.asked.notify_one();
-    }
-
-    fn is_garbled(&self) -> bool {
-        self.garbled.load(Ordering::Acquire)
-    }
-
-    fn cause(&self) -> String {
-        let cause = self.cause.lock().unwrap_or_else(PoisonError::into_inner);
-        cause.clone().unwrap_or_else(|| "the broker closed it".to_owned())
+impl Transport for &Shared {
+    async fn round_trip(&mut self, frame: BytesMut) -> Result<Bytes, ClientError> {
+        self.transmit_frame("the SASL login", frame, self.request_timeout).await
     }
 }
 
-/// Callers in the order of their requests.
-type Pending = Mutex<VecDeque<Caller>>;
-
-#[derive(Debug)]
-struct Caller {
-    /// What its answer must carry.
-    correlation_id: i32,
-    reply: oneshot::Sender<Bytes>,
-    _permit: OwnedSemaphorePermit,
-}
-
-async fn run(
+/// Runs the TLS handshake if the client is configured for TLS.
+async fn encrypt(
+    address: &str,
     stream: Box<dyn Stream>,
-    outgoing: mpsc::Receiver<Outgoing>,
-    len_max: usize,
-    throttle: Arc<Throttle>,
-    ending: Arc<Ending>,
-) {
-    let (read, write) = tokio::io::split(stream);
-    let pending = Pending::default();
-    let cause = tokio::select! {
-        cause = write_requests(write, outgoing, &throttle, &pending) => cause,
-        cause = read_answers(FrameReader::new(read, len_max), &pending, &ending) => cause,
-        () = ending.asked.notified() => String::new(),
-    };
-    // the cause must be there before callers are let go, which dropping `pending` does
-    ending.ask(&cause);
-    tracing::debug!(cause = ending.cause(), "connection ended");
-}
-
-async fn write_requests(
-    mut stream: impl AsyncWrite + Unpin,
-    mut outgoing: mpsc::Receiver<Outgoing>,
-    throttle: &Throttle,
-    pending: &Pending,
-) -> String {
-    let mut correlation_id = 0_i32;
-    while let Some(Outgoing { mut frame, reply, caller, permit }) = outgoing.recv().await {
-        throttle.over().await;
-        correlation_id = correlation_id.wrapping_add(1);
-        set_correlation(&mut frame, correlation_id);
-        let written = match reply {
-            Reply::Frame => {
-                let caller = Caller { correlation_id, reply: caller, _permit: permit };
-                pending.lock().unwrap_or_else(PoisonError::into_inner).push_back(caller);
-                None
-            }
-            Reply::None => Some(caller),
-        };
-        if let Err(cause) = write_frame(&mut stream, &frame).await {
-            return cause.to_string();
-        }
-        if let Some(caller) = written {
-            let _ = caller.send(Bytes::new());
-        }
+    config: &ClientConfig,
+) -> Result<Box<dyn Stream>, ClientError> {
+    let Some(tls) = &config.security().tls else { return Ok(stream) };
+    let after = config.connect_timeout;
+    match timeout(after, tls.encrypt(address, stream)).await {
+        Ok(result) => result.map_err(|error| setup_error(address, error.into())),
+        Err(_) => Err(ClientError::Timeout { address: address.to_owned(), api: "the TLS handshake", after }),
     }
-    "the client closed it".to_owned()
 }
 
-async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
-    stream.write_all(frame).await?;
-    stream.flush().await
-}
-
-async fn read_answers(
-    mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>,
-    pending: &Pending,
-    ending: &Ending,
-) -> String {
-    loop {
-        let mut frame = match frames.next().await {
-            Ok(Some(frame)) => frame,
-            Ok(None) => return "the broker closed it".to_owned(),
-            Err(FrameError::Length { len, len_max }) => {
-                ending.garbled.store(true, Ordering::Release);
-                let stranger = other_protocol(len).map(ToOwned::to_owned);
-                return stranger.unwrap_or_else(|| FrameError::Length { len, len_max }.to_string());
-            }
-            Err(cause) => return cause.to_string(),
-        };
-        let expected = pending.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-        match (take_correlation(&mut frame), expected) {
-            (Some(found), Some(caller)) if found == caller.correlation_id => {
-                // a caller that has gone away needs no answer
-                let _ = caller.reply.send(frame);
-            }
-            (found, expected) => {
-                let expected = expected.map(|caller| caller.correlation_id);
-                return format!("an answer with correlation id {found:?} came where {expected:?} was due");
-            }
-        }
+/// Builds the error for a connection that closed before its first response. Only network failures are retried.
+fn setup_error(address: &str, closure: Closure) -> ClientError {
+    let address = address.to_owned();
+    match closure {
+        Closure::NotKafka(cause) => ClientError::Malformed { address, api: ApiVersionsRequest::NAME, cause },
+        Closure::Tls(cause) => ClientError::Invalid(format!("TLS with {address} failed: {cause}")),
+        Closure::Other(cause) => ClientError::Disconnected { address, cause },
     }
 }
 

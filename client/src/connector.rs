@@ -7,6 +7,8 @@ use tokio::{
     net::TcpStream,
 };
 
+use crate::Security;
+
 /// What a connection runs over.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -15,7 +17,11 @@ type Opening = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>
 
 /// Opens streams to brokers by their `host:port`. Clones share what it holds.
 #[derive(Clone)]
-pub struct Connector(Arc<dyn Fn(String) -> Opening + Send + Sync>);
+pub struct Connector {
+    open: Arc<dyn Fn(String) -> Opening + Send + Sync>,
+    /// Applied to each stream by `Connection::open`.
+    pub(crate) security: Security,
+}
 
 impl Connector {
     /// Plain TCP with TCP_NODELAY.
@@ -49,25 +55,28 @@ impl Connector {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: Stream + 'static,
     {
-        Self(Arc::new(move |address| {
+        let open = move |address| -> Opening {
             let opening = open(address);
             Box::pin(async move { Ok(Box::new(opening.await?) as Box<dyn Stream>) })
-        }))
+        };
+        Self { open: Arc::new(open), security: Security::default() }
     }
 
     /// The same for these `host:port`, and plain TCP for all others.
     #[must_use]
     pub fn only_for(self, addresses: impl IntoIterator<Item = String>) -> Self {
         let (tcp, addresses) = (Self::tcp(), addresses.into_iter().collect::<Vec<_>>());
-        Self(Arc::new(move |address| {
+        let security = self.security.clone();
+        let open = move |address| {
             let connector = if addresses.contains(&address) { &self } else { &tcp };
-            (connector.0)(address)
-        }))
+            (connector.open)(address)
+        };
+        Self { open: Arc::new(open), security }
     }
 
     /// Opens a stream.
     pub(crate) async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
-        (self.0)(address.to_owned()).await
+        (self.open)(address.to_owned()).await
     }
 }
 
@@ -79,6 +88,6 @@ impl Default for Connector {
 
 impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Connector")
+        f.debug_struct("Connector").field("security", &self.security).finish_non_exhaustive()
     }
 }

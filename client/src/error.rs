@@ -103,6 +103,11 @@ impl ClientError {
         self
     }
 
+    /// Returns whether the broker rejected the password or token.
+    pub fn is_login_failure(&self) -> bool {
+        self.kafka_error().is_some_and(|error| error.code == KafkaError::SASL_AUTHENTICATION_FAILED)
+    }
+
     /// Whether the same request may succeed later.
     pub fn retryable(&self) -> bool {
         match self {

@@ -73,6 +73,22 @@ impl KafkaError {
     pub const INVALID_PRODUCER_EPOCH: i16 = 47;
     /// The broker remembers nothing of the producer id.
     pub const UNKNOWN_PRODUCER_ID: i16 = 59;
+    /// The ACLs do not allow the operation on the topic.
+    pub const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+    /// The ACLs do not allow the operation on the consumer group.
+    pub const GROUP_AUTHORIZATION_FAILED: i16 = 30;
+    /// The ACLs do not allow the operation on the cluster.
+    pub const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
+    /// The ACLs do not allow the use of the transactional id.
+    pub const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
+    /// The listener does not offer the SASL mechanism.
+    pub const UNSUPPORTED_SASL_MECHANISM: i16 = 33;
+    /// The broker did not expect a SASL request.
+    pub const ILLEGAL_SASL_STATE: i16 = 34;
+    /// The cluster has no authorizer.
+    pub const SECURITY_DISABLED: i16 = 54;
+    /// The broker rejected the password or token.
+    pub const SASL_AUTHENTICATION_FAILED: i16 = 58;
 
     /// The error of a code, in this table's words. Code 0 is no error; see [`Self::from_code`].
     pub fn new(code: i16) -> Self {

@@ -72,6 +72,7 @@ mod producer;
 mod reader;
 mod record;
 mod retry;
+mod security;
 mod tasks;
 pub mod timestamp;
 
@@ -79,6 +80,7 @@ pub use admin::Admin;
 pub use append::{ConditionalAppend, IdempotentWriter, StampedRecord};
 pub use client::Client;
 pub use config::ClientConfig;
+pub use connection::Traffic;
 pub use connector::Connector;
 pub use consumer::{Consumer, ConsumerConfig, OffsetReset};
 pub use error::{ClientError, ConsumeError, ProduceError, ReadError};
@@ -90,5 +92,6 @@ pub use reader::{
 };
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
+pub use security::{Login, Security, SettingError};
 pub use tidemark_record::Compression;
 pub use tidemark_wire as wire;

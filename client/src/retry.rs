@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
+use ring::rand::{Random, SystemRandom, generate};
 use tokio::time::{Instant, sleep};
+
+use crate::ClientError;
 
 /// Pauses that double from `pause_min` to `pause_max`, spread by a fifth either way, within `timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +74,12 @@ impl<'a> Backoff<'a> {
 #[allow(clippy::disallowed_methods, reason = "this is the client's seam")]
 pub(crate) fn random() -> u64 {
     RandomState::new().build_hasher().finish()
+}
+
+/// Returns random bytes that are suitable for a nonce or a salt.
+pub(crate) fn secure_random() -> Result<[u8; 32], ClientError> {
+    let random = generate(&SystemRandom::new()).map(Random::expose);
+    random.map_err(|_| ClientError::Invalid("the operating system provides no random numbers".to_owned()))
 }
 
 /// The moment that lies `wait` ahead; far ahead where `wait` is more than a clock can hold.

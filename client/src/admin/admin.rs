@@ -76,6 +76,11 @@ impl Admin {
         }
     }
 
+    /// Sends a read-only request to any broker, with retries.
+    pub(super) async fn query<C: Call + Clone>(&self, request: &C) -> Result<C::Response, ClientError> {
+        self.repeated(|| async { self.cluster().any().await?.call(|_| request.clone()).await }).await
+    }
+
     /// How long a broker may take for a change before it answers what it has.
     pub(super) fn timeout_ms(&self) -> i32 {
         let half: Duration = self.cluster().config.request_timeout / 2;

@@ -3,6 +3,8 @@
 //!
 //! One file per kind of thing. A call about several things answers for each by name, in the order asked.
 
+mod acl;
+mod acls;
 #[allow(clippy::module_inception)]
 mod admin;
 mod cluster;
@@ -14,12 +16,15 @@ mod groups;
 mod mirrors;
 mod offsets;
 mod quorum;
+mod quotas;
 mod reassignments;
 mod share_groups;
 mod topic_deletion;
 mod topics;
 mod transactions;
+mod users;
 
+pub use acl::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType};
 pub use admin::{Admin, Outcomes};
 pub(crate) use admin::{outcome, text, topic_name};
 pub use cluster::{ClusterDescription, FollowerLag, LogDir, LogDirOutcomes, LogDirReplica};
@@ -34,6 +39,8 @@ pub use mirrors::{MirrorClaim, MirrorSource, MirrorState, MirroredTopic};
 pub use offsets::{ListedOffset, OffsetSpec, PartitionOutcomes};
 pub(crate) use offsets::{list_offset, list_offsets};
 pub use quorum::{QuorumDescription, QuorumReplica};
+pub use quotas::{QuotaEntity, QuotaName, QuotaValues};
 pub use reassignments::{OngoingMove, PartitionMove};
 pub use topics::{CreatedTopic, NewTopic, TopicListing};
 pub use transactions::{ProducerState, TransactionDescription, TransactionFilter, TransactionListing};
+pub use users::ScramCredentialInfo;

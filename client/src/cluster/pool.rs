@@ -7,9 +7,12 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use tokio::{sync::OnceCell, time::timeout};
+use tokio::sync::OnceCell;
 
-use crate::{ClientConfig, ClientError, connection::Connection};
+use crate::{
+    ClientConfig, ClientError,
+    connection::{Connection, Throttle, Traffic},
+};
 
 /// Idle connections that are kept per broker for the next loan.
 const IDLE_MAX: usize = 8;
@@ -25,10 +28,22 @@ pub(crate) enum Purpose {
     Coordinator,
 }
 
+impl Purpose {
+    fn traffic(self) -> Traffic {
+        match self {
+            Self::Produce => Traffic::Produce,
+            Self::Fetch => Traffic::Fetch,
+            Self::Coordinator => Traffic::Other,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     shared: Mutex<HashMap<String, Slot>>,
     idle: Mutex<HashMap<(String, Purpose), Vec<Connection>>>,
+    /// Indexed by [`Traffic`].
+    throttles: [Arc<Throttle>; 3],
 }
 
 impl Pool {
@@ -46,7 +61,7 @@ impl Pool {
             }
             Arc::clone(slot)
         };
-        slot.get_or_try_init(|| open(address, config)).await.cloned()
+        slot.get_or_try_init(|| self.open(address, Traffic::Other, config)).await.cloned()
     }
 
     /// The shared connection, if it is open.
@@ -70,7 +85,7 @@ impl Pool {
         };
         match idle {
             Some(connection) => Ok(connection),
-            None => open(address, config).await,
+            None => self.open(address, purpose.traffic(), config).await,
         }
     }
 
@@ -85,12 +100,14 @@ impl Pool {
             stack.push(connection);
         }
     }
-}
 
-async fn open(address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
-    let opening = timeout(config.connect_timeout, config.connector.connect(address)).await;
-    let stream = opening.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-    let stream =
-        stream.map_err(|cause| ClientError::Connect { address: address.to_owned(), cause: cause.to_string() })?;
-    Connection::open(address, stream, config).await
+    pub(super) fn throttle(&self, traffic: Traffic) -> &Arc<Throttle> {
+        &self.throttles[traffic as usize]
+    }
+
+    async fn open(&self, address: &str, traffic: Traffic, config: &ClientConfig) -> Result<Connection, ClientError> {
+        let connection = Connection::connect(address, config).await?;
+        connection.report_throttling_to(self.throttle(traffic));
+        Ok(connection)
+    }
 }

@@ -4,8 +4,8 @@ use bytes::BufMut;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use kafka_protocol::{messages::api_versions_response::ApiVersion, protocol::Encodable};
 use tokio::{
-    io::{AsyncReadExt, DuplexStream},
-    time::{sleep, timeout},
+    io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
+    time::sleep,
 };
 
 use super::*;

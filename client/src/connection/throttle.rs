@@ -3,7 +3,7 @@
 
 use std::{
     pin::pin,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -11,23 +11,43 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::retry::later;
 
+/// The kinds of requests that use separate connections, and that brokers therefore throttle separately.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Traffic {
+    /// Writing records.
+    Produce,
+    /// Reading records.
+    Fetch,
+    /// Metadata, admin and coordinator requests.
+    Other,
+}
+
 /// The end of the time in which no request may be sent.
 #[derive(Debug, Default)]
-pub(super) struct Throttle {
+pub(crate) struct Throttle {
     until: Mutex<Option<Instant>>,
+    /// The longest throttle time of all the client's connections for the same traffic.
+    summary: OnceLock<Arc<Throttle>>,
 }
 
 impl Throttle {
+    pub(super) fn report_to(&self, summary: &Arc<Self>) {
+        self.summary.get_or_init(|| Arc::clone(summary));
+    }
+
     /// What an answer said, from now on. The longer time counts where several answers say one.
     pub(super) fn extend(&self, throttle_time_ms: i32) {
         let Ok(wait_ms @ 1..) = u64::try_from(throttle_time_ms) else { return };
+        if let Some(summary) = self.summary.get() {
+            summary.extend(throttle_time_ms);
+        }
         let said = later(Instant::now(), Duration::from_millis(wait_ms));
         let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
         *until = (*until).max(Some(said));
     }
 
     /// Until when nothing may be sent, if that lies ahead.
-    pub(super) fn ahead(&self) -> Option<Instant> {
+    pub(crate) fn ahead(&self) -> Option<Instant> {
         self.last().filter(|until| *until > Instant::now())
     }
 

@@ -20,7 +20,7 @@ use super::{
     transaction::Open,
     verdict::{Answer, Verdict, judge},
 };
-use crate::{ClientError, ProduceError, cluster::TopicMetadata};
+use crate::{ClientError, KafkaError, ProduceError, cluster::TopicMetadata};
 
 /// Bytes of records without a key that go to one partition before the next has its turn. As much as a full batch of Kafka's clients,
 /// so that a small file is spread, too.
@@ -394,7 +394,19 @@ impl Accumulator {
         let now = Instant::now();
         for place in places {
             while let Some(batch) = self.queue(place).and_then(|queue| queue.take_expired(now)) {
-                self.settle(batch, Outcome::Failed(ProduceError::Client(error.clone())));
+                // `ProduceError::Client` promises that nothing was written.
+                let failure = match batch.maybe_written {
+                    false => ProduceError::Client(error.clone()),
+                    true => ProduceError::Refused {
+                        topic: self.topics.get(place.0).map(|topic| topic.name.clone()).unwrap_or_default(),
+                        partition: place.1,
+                        error: error.kafka_error().cloned().unwrap_or_else(|| {
+                            KafkaError::new(KafkaError::UNKNOWN_SERVER_ERROR).with_message(Some(error.to_string()))
+                        }),
+                        maybe_written: true,
+                    },
+                };
+                self.settle(batch, Outcome::Failed(failure));
             }
             self.active.remove(&place);
         }

@@ -260,6 +260,7 @@ impl Sender {
         match event {
             Event::Connected(broker, result) => {
                 self.connecting.remove(&broker);
+                self.hopeless(None, result.as_ref().err().filter(|error| error.is_login_failure()));
                 let result = result.map(|connection| {
                     self.shared.accumulator().doubt(broker);
                     // what is in flight on a connection that has ended comes back by itself

@@ -85,7 +85,7 @@ pub fn other_protocol(len: i32) -> Option<&'static str> {
         [b'H', b'T', b'T', b'P'] => Some("an HTTP server answers there"),
         [b'S', b'S', b'H', b'-'] => Some("an SSH server answers there"),
         // an alert or a handshake, of any version
-        [0x15 | 0x16, 3, ..] => Some("a TLS server answers there, and this client does not speak TLS"),
+        [0x15 | 0x16, 3, ..] => Some("a TLS server answers there; set security.protocol to SSL or SASL_SSL"),
         _ => None,
     }
 }

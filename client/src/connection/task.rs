@@ -1,0 +1,196 @@
+//! The task that owns a connection's stream. It writes requests, renews the login and passes responses to their callers.
+
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+};
+
+use bytes::{Bytes, BytesMut};
+use tokio::{
+    io::{AsyncWriteExt, ReadHalf, WriteHalf},
+    sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot},
+};
+
+use super::{
+    Reply,
+    sasl::{Session, Transport},
+    throttle::Throttle,
+};
+use crate::{
+    ClientError,
+    connector::Stream,
+    security::tls,
+    wire::frame::{FrameError, FrameReader, other_protocol, set_correlation, take_correlation},
+};
+
+const CLOSED_BY_BROKER: &str = "the broker closed it";
+
+/// The state that the task shares with the handles of its connection.
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub throttle: Throttle,
+    /// The session after the first login, until the task takes it over.
+    pub new_session: Mutex<Option<Session>>,
+    closure: OnceLock<Closure>,
+    closed: Notify,
+}
+
+/// The reason why a connection was closed.
+#[derive(Debug, Clone)]
+pub(super) enum Closure {
+    /// The peer sent bytes that are not a Kafka frame.
+    NotKafka(String),
+    /// The peer rejected the TLS session. In TLS 1.3, a client certificate is rejected only after the handshake.
+    Tls(String),
+    Other(String),
+}
+
+impl From<io::Error> for Closure {
+    fn from(error: io::Error) -> Self {
+        match tls::explain(&error) {
+            Some(cause) => Self::Tls(cause),
+            None if error.kind() == io::ErrorKind::UnexpectedEof => Self::Other(CLOSED_BY_BROKER.to_owned()),
+            None => Self::Other(error.to_string()),
+        }
+    }
+}
+
+impl State {
+    /// Ends the task. Only the first reason is kept.
+    pub fn close(&self, closure: Closure) {
+        self.closure.get_or_init(|| closure);
+        self.closed.notify_one();
+    }
+
+    pub fn closure(&self) -> Option<&Closure> {
+        self.closure.get()
+    }
+
+    pub fn cause(&self) -> &str {
+        match self.closure() {
+            Some(Closure::NotKafka(cause) | Closure::Tls(cause) | Closure::Other(cause)) => cause,
+            None => CLOSED_BY_BROKER,
+        }
+    }
+}
+
+/// A request that waits to be written.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub frame: BytesMut,
+    pub reply: Reply,
+    pub caller: Caller,
+}
+
+#[derive(Debug)]
+pub(super) struct Caller {
+    pub response: oneshot::Sender<Bytes>,
+    /// Held until the response arrives, even if the caller has gone away. The task's own login requests have none.
+    pub _permit: Option<OwnedSemaphorePermit>,
+}
+
+/// The correlation ids and callers of the requests that were written, in order.
+type Pending = Mutex<VecDeque<(i32, Caller)>>;
+
+pub(super) async fn run(
+    address: Arc<str>,
+    stream: Box<dyn Stream>,
+    mut outgoing: mpsc::Receiver<Outgoing>,
+    response_bytes_max: usize,
+    state: Arc<State>,
+) {
+    let (read, stream) = tokio::io::split(stream);
+    let pending = Pending::default();
+    let mut writer = Writer { address: &address, stream, pending: &pending, correlation_id: 0 };
+    // The reason is stored before `pending` is dropped, because that wakes the callers.
+    tokio::select! {
+        () = writer.write_requests(&mut outgoing, &state) => {}
+        closure = read_responses(FrameReader::new(read, response_bytes_max), &pending) => state.close(closure),
+        () = state.closed.notified() => {}
+    }
+    tracing::debug!(%address, cause = state.cause(), "connection ended");
+}
+
+struct Writer<'a> {
+    address: &'a str,
+    stream: WriteHalf<Box<dyn Stream>>,
+    pending: &'a Pending,
+    correlation_id: i32,
+}
+
+impl Writer<'_> {
+    async fn write_requests(&mut self, outgoing: &mut mpsc::Receiver<Outgoing>, state: &State) {
+        let mut session = None;
+        while let Some(request) = outgoing.recv().await {
+            state.throttle.over().await;
+            session = session.or_else(|| state.new_session.lock().unwrap_or_else(PoisonError::into_inner).take());
+            // The timeout of the waiting request also limits the login. An idle connection needs no renewal: brokers
+            // accept a new login after the session has expired.
+            if let Some(session) = session.as_mut().filter(|session| session.needs_renewal())
+                && let Err(error) = Box::pin(session.log_in(self)).await
+            {
+                return state.close(Closure::Other(format!("re-authentication failed: {error}")));
+            }
+            if let Err(error) = self.write(request).await {
+                return state.close(error.into());
+            }
+        }
+        state.close(Closure::Other("the client closed it".to_owned()));
+    }
+
+    async fn write(&mut self, Outgoing { mut frame, reply, caller }: Outgoing) -> io::Result<()> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        set_correlation(&mut frame, self.correlation_id);
+        let waits_for_write = match reply {
+            Reply::Frame => {
+                self.pending.lock().unwrap_or_else(PoisonError::into_inner).push_back((self.correlation_id, caller));
+                None
+            }
+            Reply::None => Some(caller),
+        };
+        self.stream.write_all(&frame).await?;
+        self.stream.flush().await?;
+        if let Some(caller) = waits_for_write {
+            let _ = caller.response.send(Bytes::new());
+        }
+        Ok(())
+    }
+}
+
+impl Transport for Writer<'_> {
+    async fn round_trip(&mut self, frame: BytesMut) -> Result<Bytes, ClientError> {
+        let address = self.address;
+        let lost = |cause| ClientError::Disconnected { address: address.to_owned(), cause };
+        let (response, received) = oneshot::channel();
+        let request = Outgoing { frame, reply: Reply::Frame, caller: Caller { response, _permit: None } };
+        self.write(request).await.map_err(|cause| lost(cause.to_string()))?;
+        received.await.map_err(|_| lost(CLOSED_BY_BROKER.to_owned()))
+    }
+}
+
+async fn read_responses(mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>, pending: &Pending) -> Closure {
+    loop {
+        let mut frame = match frames.next().await {
+            Ok(Some(frame)) => frame,
+            Ok(None) => return Closure::Other(CLOSED_BY_BROKER.to_owned()),
+            Err(error @ FrameError::Length { len, .. }) => {
+                return Closure::NotKafka(other_protocol(len).map_or_else(|| error.to_string(), ToOwned::to_owned));
+            }
+            Err(FrameError::Io(error)) => return error.into(),
+        };
+        let expected = pending.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        match (take_correlation(&mut frame), expected) {
+            (Some(found), Some((expected, caller))) if found == expected => {
+                // The caller may have gone away.
+                let _ = caller.response.send(frame);
+            }
+            (found, expected) => {
+                let expected = expected.map(|(correlation_id, _)| correlation_id);
+                return Closure::Other(format!(
+                    "a response has correlation id {found:?}, but {expected:?} was expected"
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Tokens for OAUTHBEARER: fixed, from a file, or from an identity provider (client credentials, RFC 6749 section 4.4).
+
+use std::{error::Error, path::PathBuf, time::Duration};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
+
+use super::{Properties, SettingError, source::read_file, tls::Tls};
+use crate::{ClientError, Connector, retry::after, wire::Secret};
+
+const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
+const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
+const RESPONSE_BYTES_MAX: usize = 256 * 1024;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) enum TokenSource {
+    Fixed(Secret),
+    /// The file is read for each login, so another program can refresh it.
+    File(PathBuf),
+    Endpoint(Box<Endpoint>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Endpoint {
+    url: Uri,
+    /// The `host:port` of the URL.
+    address: String,
+    tls: Option<Tls>,
+    authorization: Secret,
+    form: String,
+    /// The last token, and the time from which a new one is requested.
+    cached: Mutex<Option<(Secret, Instant)>>,
+}
+
+impl TokenSource {
+    /// `options` are those of `sasl.jaas.config`. As in Kafka, they hold the `ssl.*` settings for the endpoint.
+    pub(super) fn read(properties: &Properties, options: &Properties) -> Result<Self, SettingError> {
+        let invalid = || SettingError::new(URL, "set it to the https:// URL of the token endpoint, or to file:PATH");
+        let url = properties.get(URL).ok_or_else(invalid)?;
+        if let Some(path) = url.strip_prefix("file:") {
+            return Ok(Self::File(path.strip_prefix("//").unwrap_or(path).into()));
+        }
+        let url: Uri = url.parse().map_err(|_| invalid())?;
+        let (tls, default_port) = match url.scheme_str() {
+            Some("https") => (Some(Tls::read(options)?), 443),
+            Some("http") => (None, 80),
+            _ => return Err(invalid()),
+        };
+        let find =
+            |keys: &[&'static str], option| properties.first(keys).map(|(_, value)| value).or(options.get(option));
+        let missing = |key| SettingError::new(key, "the token endpoint needs this setting");
+        let id = find(&[CLIENT_ID, "sasl.oauthbearer.client.id"], "clientid").ok_or_else(|| missing(CLIENT_ID))?;
+        let secret = find(&[CLIENT_SECRET, "sasl.oauthbearer.client.secret"], "clientsecret");
+        let account = format!("{id}:{}", secret.ok_or_else(|| missing(CLIENT_SECRET))?);
+        let scope = find(&["sasl.oauthbearer.scope"], "scope").map(|scope| format!("&scope={}", percent_encode(scope)));
+        Ok(Self::Endpoint(Box::new(Endpoint {
+            address: format!("{}:{}", url.host().ok_or_else(invalid)?, url.port_u16().unwrap_or(default_port)),
+            url,
+            tls,
+            authorization: format!("Basic {}", BASE64_STANDARD.encode(account)).into(),
+            form: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
+            cached: Mutex::default(),
+        })))
+    }
+
+    /// Returns the token for the next login.
+    pub(crate) async fn token(&self) -> Result<Secret, ClientError> {
+        match self {
+            Self::Fixed(token) => Ok(token.clone()),
+            Self::File(path) => match read_file(path) {
+                Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().into()),
+                Err(cause) => Err(ClientError::Invalid(format!("{URL}: cannot read {}: {cause}", path.display()))),
+            },
+            Self::Endpoint(endpoint) => Box::pin(endpoint.token()).await,
+        }
+    }
+}
+
+impl Endpoint {
+    /// Reuses a token for half of its lifetime. Connections that log in at the same time share one request.
+    async fn token(&self) -> Result<Secret, ClientError> {
+        let mut cached = self.cached.lock().await;
+        if let Some((token, _)) = cached.as_ref().filter(|(_, refresh_at)| Instant::now() < *refresh_at) {
+            return Ok(token.clone());
+        }
+        let name = format!("the token endpoint {}", self.address);
+        let response = timeout(REQUEST_TIMEOUT, self.post()).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let (status, body) =
+            response.map_err(|cause| ClientError::Connect { address: name.clone(), cause: cause.to_string() })?;
+        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(ClientError::Connect { address: name, cause: status.to_string() });
+        }
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let Some(token) = body["access_token"].as_str().filter(|_| status.is_success()) else {
+            return Err(ClientError::Invalid(format!(
+                "{name} returned {status} and no token; check the URL, the client id, the secret and the scope"
+            )));
+        };
+        let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(0));
+        *cached = Some((token.into(), after(lifetime / 2)));
+        Ok(token.into())
+    }
+
+    async fn post(&self) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
+        let mut stream = Connector::tcp().connect(&self.address).await?;
+        if let Some(tls) = &self.tls {
+            stream = tls.encrypt(&self.address, stream).await?;
+        }
+        let request = Request::post(self.url.path_and_query().map_or("/", |path| path.as_str()))
+            .header(header::HOST, self.url.authority().map_or("", |authority| authority.as_str()))
+            .header(header::AUTHORIZATION, self.authorization.expose())
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .header(header::ACCEPT, "application/json")
+            .body(self.form.clone())?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        let exchange = async move {
+            let (head, body) = sender.send_request(request).await?.into_parts();
+            Ok((head.status, Limited::new(body, RESPONSE_BYTES_MAX).collect().await?.to_bytes()))
+        };
+        // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
+        tokio::join!(exchange, connection).0
+    }
+}
+
+fn percent_encode(text: &str) -> String {
+    let encode = |byte: u8| if byte.is_ascii_alphanumeric() { char::from(byte).into() } else { format!("%{byte:02X}") };
+    text.bytes().map(encode).collect()
+}
