@@ -1,11 +1,22 @@
 //! The state that a handler works with: the client and producer of its principal, and the state of the whole bridge.
 
-use std::sync::Arc;
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+};
 
 use tidemark_client::{Client, Producer, ProducerConfig};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
-use crate::{BridgeConfig, MetricsPage, body::BodyRoom, durable::StreamCache, metrics::Counters, room::Room};
+use crate::{
+    BridgeConfig, Host, MetricsPage,
+    access::Sessions,
+    body::BodyRoom,
+    durable::StreamCache,
+    metrics::Counters,
+    rest::{Instances, PeerConnections},
+    room::Room,
+};
 
 /// What a request carries beside its value: key, headers and the batch's own bytes.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
@@ -18,6 +29,10 @@ pub(crate) struct Bridge(Arc<Session>);
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
+    pub(crate) principal: Arc<str>,
+    /// The address of the client that opened the session. Where ACLs apply, each address has its own session.
+    pub(crate) address: IpAddr,
+    pub(crate) peer_connections: PeerConnections,
     shared: Arc<Shared>,
 }
 
@@ -28,6 +43,11 @@ pub(crate) struct Shared {
     pub(crate) answers: Room,
     pub(crate) counters: Counters,
     pub(crate) durable_streams: StreamCache,
+    pub(crate) host: Host,
+    pub(crate) sessions: Sessions,
+    pub(crate) instances: Instances,
+    /// Reading the cluster id needs no permission.
+    pub(crate) cluster_id: OnceCell<String>,
     pub(crate) metrics_page: MetricsPage,
     /// Turns true when the bridge is to stop: nobody waits for records any more.
     pub(crate) stopping: watch::Receiver<bool>,
@@ -37,6 +57,7 @@ impl Bridge {
     pub(crate) fn new(
         client: Client,
         config: BridgeConfig,
+        host: Host,
         metrics_page: MetricsPage,
         stopping: watch::Receiver<bool>,
     ) -> Self {
@@ -46,13 +67,31 @@ impl Bridge {
             config,
             counters: Counters::default(),
             durable_streams: StreamCache::default(),
+            host,
+            sessions: Sessions::default(),
+            instances: Instances::default(),
+            cluster_id: OnceCell::new(),
             metrics_page,
             stopping,
         };
-        Self::with_client(Arc::new(shared), client)
+        Self::with_client(Arc::new(shared), client, "User:ANONYMOUS".into(), Ipv4Addr::LOCALHOST.into())
     }
 
-    fn with_client(shared: Arc<Shared>, client: Client) -> Self {
+    /// Returns the same bridge for another caller.
+    pub(crate) fn new_session(&self, client: Client, principal: Arc<str>, address: IpAddr) -> Self {
+        Self::with_client(Arc::clone(&self.shared), client, principal, address)
+    }
+
+    pub(crate) fn is_same_session(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Whether another handle to this session exists, for example in a request or a consumer instance.
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
+    fn with_client(shared: Arc<Shared>, client: Client, principal: Arc<str>, address: IpAddr) -> Self {
         let config = &shared.config;
         let usual = ProducerConfig::default();
         let producing = ProducerConfig {
@@ -61,7 +100,14 @@ impl Bridge {
             delivery_timeout: config.delivery_timeout,
             ..usual
         };
-        Self(Arc::new(Session { producer: Producer::new(client.clone(), producing), client, shared }))
+        Self(Arc::new(Session {
+            producer: Producer::new(client.clone(), producing),
+            client,
+            principal,
+            address,
+            peer_connections: PeerConnections::default(),
+            shared,
+        }))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{AllowedOrigin, TrustedProxy};
+use crate::{AllowedOrigin, Dialect, TrustedProxy};
 
 /// Settings of the bridge. Start from the default and change fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +45,12 @@ pub struct BridgeConfig {
     pub trusted_proxies: Vec<TrustedProxy>,
     /// How long answers under way may take once the bridge is told to stop. Default 5 s.
     pub shutdown_timeout: Duration,
+    /// The dialect of the routes below `/topics` and `/consumers`. Default Strimzi.
+    pub rest_dialect: Dialect,
+    /// The largest number of consumer instances. Default 1,000.
+    pub consumers_max: usize,
+    /// The time without a request after which a consumer instance expires. Default 5 min.
+    pub consumer_timeout: Duration,
 }
 
 impl Default for BridgeConfig {
@@ -68,6 +74,9 @@ impl Default for BridgeConfig {
             allowed_origins: Vec::new(),
             trusted_proxies: Vec::new(),
             shutdown_timeout: Duration::from_secs(5),
+            rest_dialect: Dialect::default(),
+            consumers_max: 1000,
+            consumer_timeout: Duration::from_secs(300),
         }
     }
 }

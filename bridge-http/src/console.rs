@@ -18,9 +18,11 @@ pub(crate) fn routes() -> Vec<Route> {
     let style = || async { file("text/css; charset=utf-8", include_str!("console/style.css")) };
     vec![
         Route::new(Method::GET, "/console/script.js", "getConsoleScript", script)
+            .public()
             .summary("Returns the script of the page at /.")
             .status(200, "The script."),
         Route::new(Method::GET, "/console/style.css", "getConsoleStyle", style)
+            .public()
             .summary("Returns the style sheet of the page at /.")
             .status(200, "The style sheet."),
     ]

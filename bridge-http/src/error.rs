@@ -25,6 +25,7 @@ pub(crate) enum Kind {
     InvalidParameter,
     InvalidHeader,
     InvalidBody,
+    Unauthorized,
     Forbidden,
     UnknownPath,
     UnknownTopic,
@@ -63,6 +64,7 @@ impl Kind {
             Self::InvalidParameter => ("invalid-parameter", 400, "a query parameter is not valid"),
             Self::InvalidHeader => ("invalid-header", 400, "a header is not valid"),
             Self::InvalidBody => ("invalid-body", 400, "the body is not what its headers say"),
+            Self::Unauthorized => ("unauthorized", 401, "the request has no valid credentials"),
             Self::Forbidden => ("forbidden", 403, "this is not allowed"),
             Self::UnknownPath => ("unknown-path", 404, "there is nothing at this path"),
             Self::UnknownTopic => ("unknown-topic", 404, "there is no such topic"),
@@ -153,7 +155,8 @@ impl Problem {
             KafkaError::UNKNOWN_TOPIC_OR_PARTITION => Kind::UnknownTopic,
             17 => Kind::InvalidTopic,
             10 | 18 => Kind::TooLarge,
-            29 | 31 => Kind::Forbidden,
+            29 | 30 | 31 | 53 => Kind::Forbidden,
+            58 => return crate::access::unauthorized(),
             32 | 42 | 44 | 76 | 87 => Kind::RecordRefused,
             56 => Kind::StorageUnavailable,
             89 => Kind::Throttled,
@@ -284,7 +287,7 @@ impl IntoResponse for Problem {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         if let Some(seconds) = kind.retry_after_s() {
-            headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
+            headers.entry(RETRY_AFTER).or_insert(HeaderValue::from(seconds));
         }
         let status = StatusCode::from_u16(kind.row().1).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         (status, headers, body).into_response()

@@ -30,16 +30,20 @@ const READY_IN: Duration = Duration::from_secs(2);
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::new(Method::GET, "/", "getRoot", root)
+            .public()
             .summary("Returns the name and version of the bridge, and links to its main routes. Browsers get a page.")
             .response(200, "text/html", string())
             .response(200, "application/json", object(&[("name", string()), ("version", string()), ("links", any())])),
         Route::new(Method::GET, "/healthy", "getHealth", healthy)
+            .public()
             .summary("Succeeds while the process is running.")
             .response(200, "application/json", object(&[("healthy", boolean())])),
         Route::new(Method::GET, "/ready", "getReadiness", ready)
+            .public()
             .summary("Succeeds while the bridge can serve requests.")
             .response(200, "application/json", object(&[("ready", boolean()), ("brokers", unsigned())])),
         Route::new(Method::GET, "/metrics", "getMetrics", metrics)
+            .public()
             .summary("Returns the metrics of the process in the Prometheus text format.")
             .response(200, "text/plain", string()),
     ]

@@ -76,6 +76,7 @@
 //! [`BridgeConfig::trusted_proxies`], `Forwarded`, `X-Forwarded-Host`, `X-Forwarded-Proto` and `X-Forwarded-Prefix` say which
 //! host that is, and how links begin. The proxy must set these headers, or remove them from what clients send.
 
+mod access;
 mod body;
 mod bridge;
 mod coding;
@@ -89,6 +90,7 @@ mod format;
 mod guard;
 mod headers;
 mod health;
+mod host;
 mod json_body;
 mod keep_alive;
 mod lanes;
@@ -106,6 +108,7 @@ mod proxy;
 mod query;
 mod question;
 mod replay;
+mod rest;
 mod room;
 mod route;
 mod router;
@@ -118,10 +121,13 @@ mod topic_replay;
 
 use std::sync::Arc;
 
+pub use access::PassthroughLogins;
 pub use config::BridgeConfig;
+pub use host::{Accepted, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls};
 pub use origin::AllowedOrigin;
 pub use proxy::TrustedProxy;
-pub use server::serve;
+pub use rest::Dialect;
+pub use server::{serve, serve_in};
 
 /// Writes the process's counters in Prometheus' text format, each line ended.
 pub type MetricsPage = Arc<dyn Fn() -> String + Send + Sync>;

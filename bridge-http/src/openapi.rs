@@ -19,7 +19,7 @@ use crate::{
 
 pub(crate) fn routes() -> Vec<Route> {
     let route = |path, id| {
-        Route::new(Method::GET, path, id, serve).summary("Returns this description.").response(
+        Route::new(Method::GET, path, id, serve).public().summary("Returns this description.").response(
             200,
             "application/json",
             any(),
@@ -46,7 +46,15 @@ fn document(routes: Vec<Route>, prefix: &str) -> Value {
         "openapi": "3.1.0",
         "info": {"title": "Tidemark HTTP bridge", "version": env!("CARGO_PKG_VERSION")},
         "servers": [{"url": if prefix.is_empty() { "/" } else { prefix }}],
-        "components": {"schemas": {"Problem": problem}},
+        "security": [{}, {"basic": []}, {"bearer": []}, {"certificate": []}],
+        "components": {
+            "schemas": {"Problem": problem},
+            "securitySchemes": {
+                "basic": {"type": "http", "scheme": "basic"},
+                "bearer": {"type": "http", "scheme": "bearer"},
+                "certificate": {"type": "mutualTLS"},
+            },
+        },
     });
     for Route { method, path, mut operation, .. } in routes {
         complete_responses(&mut operation["responses"]);

@@ -35,6 +35,11 @@ pub(crate) fn encode_name(bytes: &[u8]) -> String {
     encode(bytes, |_, byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_.~".contains(&byte))
 }
 
+/// Encodes one segment of a URL's path.
+pub(crate) fn encode_segment(text: &str) -> String {
+    encode(text.as_bytes(), |_, byte| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte))
+}
+
 fn encode(bytes: &[u8], stays: impl Fn(usize, u8) -> bool) -> String {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     let mut out = String::with_capacity(bytes.len());

@@ -1,7 +1,10 @@
 //! Proxies in front of the bridge: which ones are believed, and what they say about how a client asked (RFC 7239, and the
 //! `X-Forwarded-` headers that most send). Not here: what follows from it.
 
-use std::{net::IpAddr, str::FromStr};
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    str::FromStr,
+};
 
 use axum::http::{
     HeaderMap, HeaderName,
@@ -49,7 +52,7 @@ impl FromStr for TrustedProxy {
 pub(crate) struct Asked {
     /// Host and port, as in a `Host` header.
     pub(crate) host: Option<String>,
-    /// `http` or `https`, if a proxy said it.
+    /// `http` or `https`, if a proxy reported it or the connection uses TLS.
     pub(crate) scheme: Option<String>,
     /// What stands before the bridge's own paths: empty, or a path without a slash at its end.
     pub(crate) prefix: String,
@@ -77,6 +80,22 @@ impl Asked {
             prefix: extended(&X_FORWARDED_PREFIX).and_then(|prefix| path(&prefix)).unwrap_or_default(),
         }
     }
+}
+
+/// Returns the address of the client if `peer` is a trusted proxy that forwards a request for it. A client that the proxy
+/// does not name by address has the unspecified address, so that it does not get the permissions of the proxy's host.
+pub(crate) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[TrustedProxy]) -> Option<IpAddr> {
+    let is_trusted = |address: IpAddr| trusted.iter().any(|proxy| proxy.contains(address));
+    if !is_trusted(peer) {
+        return None;
+    }
+    let mut clients = list(headers, &X_FORWARDED_FOR);
+    if clients.is_empty() {
+        clients
+            .extend(list(headers, &FORWARDED).into_iter().map(|element| parameter(element, "for").unwrap_or_default()));
+    }
+    let client = *said_by_trusted(&clients, Some, is_trusted).first()?;
+    Some(node_address(client).map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.to_canonical()))
 }
 
 /// Each proxy adds an element at the end, which names who asked it: the elements that trusted proxies added.

@@ -4,20 +4,31 @@
 
 use std::sync::Arc;
 
-use axum::{extract::Request, handler::Handler, http::Method, response::Response};
+use axum::{
+    extract::Request,
+    handler::Handler,
+    http::Method,
+    response::{IntoResponse, Response},
+};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::bridge::Bridge;
+use crate::{BridgeConfig, bridge::Bridge, error::Problem};
 
 /// A handler without its type, so that the table can hold it.
 pub(crate) type BoxedHandler = Arc<dyn Fn(Request, Bridge) -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// Turns a problem into the error response of a route's API.
+pub(crate) type ProblemRenderer = fn(Problem, &BridgeConfig) -> Response;
 
 /// A row of the route table.
 pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) handler: BoxedHandler,
+    /// Whether the route needs no login.
+    pub(crate) is_public: bool,
+    pub(crate) render_problem: ProblemRenderer,
     /// The OpenAPI operation object. `openapi` adds the path parameters and the default error response.
     pub(crate) operation: Value,
 }
@@ -34,8 +45,29 @@ impl Route {
         Self::boxed(method, path, id, handler)
     }
 
-    fn boxed(method: Method, path: &'static str, id: &str, handler: BoxedHandler) -> Self {
-        Self { method, path, handler, operation: json!({"operationId": id, "parameters": [], "responses": {}}) }
+    pub(crate) fn boxed(method: Method, path: &'static str, id: &str, handler: BoxedHandler) -> Self {
+        let operation = json!({"operationId": id, "parameters": [], "responses": {}});
+        Self {
+            method,
+            path,
+            handler,
+            is_public: false,
+            render_problem: |problem, _| problem.into_response(),
+            operation,
+        }
+    }
+
+    /// Serves the route without a login. Its handler gets the bridge's own client, and must not reveal topics or records.
+    pub(crate) fn public(mut self) -> Self {
+        self.is_public = true;
+        self.operation["security"] = json!([]);
+        self
+    }
+
+    /// Gives the route another error format than problem details.
+    pub(crate) fn errors(mut self, media_type: &str, schema: Value, render_problem: ProblemRenderer) -> Self {
+        self.operation["responses"]["default"]["content"][media_type]["schema"] = schema;
+        Self { render_problem, ..self }
     }
 
     /// Sets the sentence that says what the route does.
@@ -52,6 +84,14 @@ impl Route {
     /// Describes an optional request header.
     pub(crate) fn header(self, name: &str, schema: Value, description: &str) -> Self {
         self.parameter("header", name, schema, description)
+    }
+
+    /// Marks the parameter that was described last as required.
+    pub(crate) fn required(mut self) -> Self {
+        if let Some(parameter) = self.operation["parameters"].as_array_mut().and_then(|all| all.last_mut()) {
+            parameter["required"] = true.into();
+        }
+        self
     }
 
     fn parameter(mut self, location: &str, name: &str, schema: Value, description: &str) -> Self {

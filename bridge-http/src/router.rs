@@ -8,6 +8,7 @@ use axum::{
 };
 
 use crate::{
+    access,
     bridge::Bridge,
     error::{Kind, Problem},
     route::Route,
@@ -22,6 +23,7 @@ pub(crate) fn table() -> Vec<Route> {
         crate::replay::routes(),
         crate::produce::routes(),
         crate::durable::routes(),
+        crate::rest::routes(),
         crate::console::routes(),
     ];
     modules.into_iter().flatten().collect()
@@ -30,10 +32,22 @@ pub(crate) fn table() -> Vec<Route> {
 /// Builds the router. The server validates each path before it calls the router.
 pub(crate) fn router(bridge: Bridge) -> Router {
     let mut router = Router::new();
-    for Route { method, path, handler, .. } in table() {
+    for Route { method, path, handler, is_public, render_problem, .. } in table() {
         // Only methods that HTTP does not define lack a filter.
         let Ok(filter) = MethodFilter::try_from(method) else { continue };
-        router = router.route(path, on(filter, move |State(bridge), request: Request| handler(request, bridge)));
+        let serve = move |State(bridge), request: Request| async move {
+            if is_public {
+                return handler(request, bridge).await;
+            }
+            let (head, body) = request.into_parts();
+            match access::admit(&bridge, &head, path).await {
+                Ok((session, expires_ms)) => {
+                    access::end_at_expiry(handler(Request::from_parts(head, body), session).await, expires_ms)
+                }
+                Err(problem) => render_problem(problem, &bridge.config),
+            }
+        };
+        router = router.route(path, on(filter, serve));
     }
     router.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed).with_state(bridge)
 }

@@ -18,7 +18,8 @@ use tokio::{
 use tower::Service;
 
 use crate::{
-    BridgeConfig, MetricsPage,
+    Accepted, BridgeConfig, ByteStream, Host, MetricsPage,
+    access::Source,
     bridge::Bridge,
     error::Problem,
     guard::{AnswerBody, Exchange, Guarded},
@@ -49,21 +50,44 @@ pub async fn serve(
     metrics_page: MetricsPage,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
+    serve_in(Host::default(), listener, client, config, metrics_page, shutdown).await
+}
+
+/// Like [`serve`], with the TLS, logins and peers of `host`.
+///
+/// # Errors
+/// The same as [`serve`].
+pub async fn serve_in(
+    host: Host,
+    listener: TcpListener,
+    client: Client,
+    config: BridgeConfig,
+    metrics_page: MetricsPage,
+    shutdown: impl Future<Output = ()>,
+) -> io::Result<()> {
     let (stop, stopping) = watch::channel(false);
-    let bridge = Bridge::new(client, config, metrics_page, stopping);
+    let bridge = Bridge::new(client, config, host, metrics_page, stopping);
     let routes = router::router(bridge.clone());
     let mut connections = JoinSet::new();
     let mut shutdown = std::pin::pin!(shutdown);
+    let mut session_expiry = std::pin::pin!(bridge.sessions.expire());
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
+            // The other node has counted the client's connection against its own limit.
+            Some(Accepted { stream, address, identity }) = accept_peer(&bridge) => {
+                let source = Source { address, identity, is_encrypted: false, is_peer: true };
+                connections.spawn(connection(bridge.clone(), routes.clone(), stream, source));
+                continue;
+            }
+            () = &mut session_expiry => continue,
             Some(_) = connections.join_next() => continue,
             () = &mut shutdown => break,
         };
         match accepted {
             Ok((stream, _)) if connections.len() >= bridge.config.connections_max => refuse(&bridge, stream),
             Ok((stream, peer)) => {
-                connections.spawn(connection(bridge.clone(), routes.clone(), stream, peer.ip()));
+                connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, peer.ip().to_canonical()));
             }
             Err(error) => {
                 tracing::warn!(%error, "no connection can be accepted");
@@ -78,8 +102,14 @@ pub async fn serve(
         tracing::warn!(open = connections.len(), "connections were cut");
         connections.shutdown().await;
     }
-    bridge.producer.close().await;
+    // If no coordinator responds, the instances leave their groups by the session timeout.
+    let instances = timeout(bridge.config.shutdown_timeout, bridge.instances.close());
+    let _ = tokio::join!(instances, bridge.sessions.close(), bridge.producer.close());
     Ok(())
+}
+
+async fn accept_peer(bridge: &Bridge) -> Option<Accepted> {
+    bridge.host.peers.as_ref()?.accept().await
 }
 
 /// Says that there are too many connections, as far as that goes without waiting.
@@ -89,22 +119,38 @@ fn refuse(bridge: &Bridge, stream: TcpStream) {
         content-type: application/problem+json\r\n\r\n\
         {\"type\":\"/problems/overloaded\",\"title\":\"too much is asked of the bridge at the moment\",\"status\":503,\
         \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
-    if let Ok(mut stream) = stream.into_std() {
+    // A response over TLS would need a handshake.
+    if let (None, Ok(mut stream)) = (&bridge.host.tls, stream.into_std()) {
         let _ = stream.write(ANSWER);
         let _ = stream.shutdown(std::net::Shutdown::Write);
     }
 }
 
-/// Serves one connection to its end.
-async fn connection(bridge: Bridge, routes: Router, stream: TcpStream, peer: IpAddr) {
-    let _open = Held::new(&bridge.counters.connections);
+/// Performs the TLS handshake if the bridge serves HTTPS, and then serves the connection.
+async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, address: IpAddr) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "a connection is gone");
         return;
     }
+    let Accepted { stream, address, identity } = match &bridge.host.tls {
+        None => Accepted { stream: Box::new(stream), address, identity: None },
+        Some(tls) => match timeout(bridge.config.head_timeout, tls.accept(stream, address)).await {
+            Ok(Ok(accepted)) => accepted,
+            // The acceptor logs failed handshakes.
+            Ok(Err(_)) | Err(_) => return,
+        },
+    };
+    let source = Source { address, identity, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
+    connection(bridge, routes, stream, source).await;
+}
+
+/// Serves one connection to its end.
+async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>, source: Source) {
+    let _open = Held::new(&bridge.counters.connections);
+    let source = Arc::new(source);
     let exchange = Arc::new(Exchange::default());
     let guarded = Guarded::new(stream, Arc::clone(&exchange), &bridge.config);
-    let service = service_fn(|request| answer(&bridge, &routes, &exchange, peer, request));
+    let service = service_fn(|request| answer(&bridge, &routes, &exchange, &source, request));
     let mut serving = std::pin::pin!(
         http1::Builder::new()
             .max_headers(bridge.config.headers_max)
@@ -127,14 +173,14 @@ async fn answer(
     bridge: &Bridge,
     routes: &Router,
     exchange: &Arc<Exchange>,
-    peer: IpAddr,
+    source: &Arc<Source>,
     request: Request<Incoming>,
 ) -> Result<Response<AnswerBody>, std::convert::Infallible> {
     let method = request.method().clone();
     let kept = keep_alive::is_wanted(&request);
     let mut response = match exchange.refusal() {
         Some(refusal) => Problem::from(refusal).into_response(),
-        None => judged(bridge, routes, exchange, peer, request).await,
+        None => judged(bridge, routes, exchange, source, request).await,
     };
     if kept && !*bridge.stopping.borrow() {
         keep_alive::announce(response.headers_mut(), bridge.config.idle_timeout);
@@ -149,10 +195,13 @@ async fn judged(
     bridge: &Bridge,
     routes: &Router,
     exchange: &Arc<Exchange>,
-    peer: IpAddr,
+    source: &Arc<Source>,
     mut request: Request<Incoming>,
 ) -> Response<Body> {
-    let asked = Asked::of(request.headers(), peer, &bridge.config.trusted_proxies);
+    let mut asked = Asked::of(request.headers(), source.address, &bridge.config.trusted_proxies);
+    if source.is_encrypted {
+        asked.scheme.get_or_insert_with(|| "https".to_owned());
+    }
     let page = match Page::judge(request.headers(), &asked, &bridge.config.allowed_origins) {
         Ok(page) => page,
         Err(problem) => return problem.into_response(),
@@ -164,6 +213,7 @@ async fn judged(
     } else {
         request.extensions_mut().insert(Arc::clone(exchange));
         request.extensions_mut().insert(Arc::new(asked));
+        request.extensions_mut().insert(Arc::clone(source));
         match routes.clone().call(request).await {
             Ok(response) => response,
             Err(never) => match never {},

@@ -1,0 +1,101 @@
+//! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401 or 429.
+
+use std::{io, time::Duration};
+
+use axum::{
+    body::{Body, HttpBody},
+    http::{HeaderValue, Method, header::RETRY_AFTER, request::Parts},
+    response::Response,
+};
+use futures_util::{StreamExt, stream};
+use tidemark_client::Traffic;
+use tokio::time::sleep;
+
+use super::credential::{self, unauthorized};
+use crate::{
+    LoginFailure,
+    bridge::Bridge,
+    error::{Kind, Problem},
+};
+
+/// `Retry-After` counts whole seconds, so a request waits out a shorter throttle instead of failing.
+const THROTTLE_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Returns the session of the caller, and the time at which its credential expires. `path` is that of the route.
+pub(crate) async fn admit(bridge: &Bridge, head: &Parts, path: &str) -> Result<(Bridge, Option<i64>), Problem> {
+    let (session, expires_ms) = authenticate(bridge, head).await?;
+    match session.client.throttled_for(traffic(&head.method, path)) {
+        Some(wait) if wait > THROTTLE_WAIT_MAX => {
+            let seconds = wait.as_secs() + 1;
+            let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
+            Err(Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds)))
+        }
+        _ => Ok((session, expires_ms)),
+    }
+}
+
+async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i64>), Problem> {
+    let Some(logins) = &bridge.host.logins else { return Ok((bridge.clone(), None)) };
+    let (credential, address) = credential::read(head, &bridge.config.trusted_proxies, logins.checks_credentials())?;
+    let caller = match logins.log_in(credential, address).await {
+        Ok(Some(caller)) => caller,
+        Ok(None) => return Ok((bridge.clone(), None)),
+        Err(LoginFailure::Rejected) => return Err(unauthorized()),
+        Err(LoginFailure::Unavailable(error)) => return Err(error.into()),
+    };
+    let expires_ms = caller.identity.expires_ms;
+    if expires_ms.is_some_and(|expires_ms| time_until(expires_ms).is_zero()) {
+        // A renewed certificate needs a new connection.
+        return Err(unauthorized().closing());
+    }
+    // The future is boxed because it is large, and a bridge without logins never needs it.
+    Ok((Box::pin(bridge.sessions.get(bridge, caller, address)).await?, expires_ms))
+}
+
+/// Returns the quota that a route uses. A caller that has written too much can still read and commit.
+fn traffic(method: &Method, path: &str) -> Traffic {
+    let has_records = path.contains("/records") || path.starts_with("/v1/ds/");
+    match *method {
+        Method::GET if has_records => Traffic::Fetch,
+        Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
+        _ => Traffic::Other,
+    }
+}
+
+/// Cuts off a streamed response when the caller's credential expires. The client can resume with a new one.
+pub(crate) fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
+    let Some(expires_ms) = expires_ms.filter(|_| response.body().size_hint().exact().is_none()) else {
+        return response;
+    };
+    let expiry = Box::pin(sleep(time_until(expires_ms)));
+    response.map(|body| {
+        Body::from_stream(stream::try_unfold((body.into_data_stream(), expiry), |(mut body, mut expiry)| async {
+            // An error, unlike a regular end, shows the client that the response is incomplete.
+            let next = tokio::select! {
+                biased;
+                () = &mut expiry => return Err(io::Error::other("the credential has expired")),
+                next = body.next() => next.transpose().map_err(io::Error::other)?,
+            };
+            Ok(next.map(|bytes| (bytes, (body, expiry))))
+        }))
+    })
+}
+
+fn time_until(time_ms: i64) -> Duration {
+    Duration::from_millis(time_ms.saturating_sub(jiff::Timestamp::now().as_millisecond()).try_into().unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_endless_response_fails_when_the_credential_expires() {
+        let events = stream::iter([io::Result::Ok("event")]).chain(stream::pending());
+        let in_an_hour = jiff::Timestamp::now().as_millisecond() + 3_600_000;
+        let mut body =
+            end_at_expiry(Response::new(Body::from_stream(events)), Some(in_an_hour)).into_body().into_data_stream();
+        assert_eq!(body.next().await.unwrap().unwrap(), "event");
+        assert!(body.next().await.unwrap().is_err());
+    }
+}

@@ -1,0 +1,112 @@
+//! The services that the program around the bridge provides: TLS, logins, and connections to other brokers' bridges.
+//!
+//! The bridge has no users and no ACLs of its own. It executes each request through a client that is connected as the
+//! caller, so the brokers decide what the caller may do.
+
+use std::{io, net::IpAddr, sync::Arc};
+
+use futures_util::future::BoxFuture;
+use tidemark_client::{ClientConfig, ClientError};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+
+/// The optional services. The default is plain HTTP without logins and without forwarding.
+#[derive(Clone, Default)]
+pub struct Host {
+    /// Makes the bridge serve HTTPS.
+    pub tls: Option<Arc<dyn Tls>>,
+    /// Authenticates callers. Without it, all requests use the bridge's own client.
+    pub logins: Option<Arc<dyn Logins>>,
+    /// Lets any node serve any consumer instance.
+    pub peers: Option<Arc<dyn Peers>>,
+}
+
+/// A connection that carries HTTP.
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
+
+/// An accepted connection.
+pub struct Accepted {
+    /// The stream, after decryption.
+    pub stream: Box<dyn ByteStream>,
+    /// The address of the client.
+    pub address: IpAddr,
+    /// The identity from a client certificate, or from the node that forwards requests.
+    pub identity: Option<Identity>,
+}
+
+/// Accepts TLS connections.
+pub trait Tls: Send + Sync {
+    /// Performs the handshake. The bridge limits its duration.
+    fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<Accepted>>;
+}
+
+/// Connects the bridges of one cluster. The receiving bridge trusts the principal and the address.
+pub trait Peers: Send + Sync {
+    /// The id of this node.
+    fn node_id(&self) -> i32;
+    /// Opens a connection to another node's bridge for the client `principal` at `address`.
+    fn connect<'a>(
+        &'a self,
+        node_id: i32,
+        principal: &'a str,
+        address: IpAddr,
+    ) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>>;
+    /// Waits for a connection from another node. The future must be safe to cancel.
+    fn accept(&self) -> BoxFuture<'_, Option<Accepted>>;
+}
+
+/// Authenticates the callers of the bridge.
+pub trait Logins: Send + Sync {
+    /// Whether the bridge reads `Authorization`. Without security settings, that header is meant for a proxy.
+    fn checks_credentials(&self) -> bool;
+    /// Checks the credential of one request. `None` means that the request may use the bridge's own client.
+    fn log_in(&self, credential: Credential, address: IpAddr) -> BoxFuture<'_, Result<Option<Caller>, LoginFailure>>;
+}
+
+/// The proof of identity in a request. It does not implement `Debug`, because it contains secrets.
+pub enum Credential {
+    /// The request is anonymous.
+    None,
+    /// HTTP Basic.
+    Password {
+        /// The user name.
+        user: String,
+        /// The password.
+        password: String,
+    },
+    /// HTTP Bearer.
+    Token(String),
+    /// The identity of the connection, which is already verified.
+    Connection(Identity),
+}
+
+/// An authenticated client.
+#[derive(Debug, Clone)]
+pub struct Identity {
+    /// The principal, such as `User:alice`. It owns the consumer instances that it creates.
+    pub principal: Arc<str>,
+    /// When the token or certificate expires, in milliseconds since 1970.
+    pub expires_ms: Option<i64>,
+}
+
+/// The result of a successful login.
+pub struct Caller {
+    /// The authenticated client.
+    pub identity: Identity,
+    /// Callers with the same key have the same permissions, and share one client.
+    pub session_key: Vec<u8>,
+    /// Returns the settings of that client. The bridge calls it only if it has no client for the key.
+    pub client_config: Box<dyn FnOnce() -> ClientConfig + Send>,
+}
+
+/// The reason why a login did not succeed.
+#[derive(Debug)]
+pub enum LoginFailure {
+    /// The credential is missing or wrong. The response is the same for every cause.
+    Rejected,
+    /// The cluster could not check the credential.
+    Unavailable(ClientError),
+}

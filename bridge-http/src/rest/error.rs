@@ -1,0 +1,170 @@
+//! Errors of the REST APIs: `{"error_code":…,"message":…}`.
+//!
+//! `crate::error` decides the status for an error of the cluster. This file adds the errors of consumer groups and of
+//! topic creation, and Confluent's codes.
+
+use axum::{
+    http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
+    response::{IntoResponse, Response},
+};
+use serde_json::{Value, json};
+use tidemark_client::{ClientError, ConsumeError, KafkaError, ProduceError, ReadError};
+
+use super::{
+    Dialect,
+    call::{JSON, V2_JSON, json_response},
+};
+use crate::error::{Kind, Problem};
+
+/// Confluent's error codes. The first three digits are the HTTP status.
+pub(super) mod code {
+    pub(crate) const BAD_REQUEST: u16 = 400;
+    pub(crate) const NOT_FOUND: u16 = 404;
+    pub(crate) const CONFLICT: u16 = 409;
+    pub(crate) const TOO_LARGE: u16 = 413;
+    pub(crate) const UNSUPPORTED_MEDIA_TYPE: u16 = 415;
+    pub(crate) const UNPROCESSABLE: u16 = 422;
+    pub(crate) const INTERNAL: u16 = 500;
+    pub(crate) const REJECTED_BY_KAFKA: u16 = 40002;
+    pub(crate) const NOT_AUTHENTICATED: u16 = 40101;
+    pub(crate) const NOT_AUTHORIZED: u16 = 40301;
+    pub(crate) const UNKNOWN_TOPIC: u16 = 40401;
+    pub(crate) const UNKNOWN_PARTITION: u16 = 40402;
+    pub(crate) const UNKNOWN_INSTANCE: u16 = 40403;
+    pub(crate) const FORMAT_MISMATCH: u16 = 40601;
+    pub(crate) const INSTANCE_EXISTS: u16 = 40902;
+    pub(crate) const ILLEGAL_STATE: u16 = 40903;
+    pub(crate) const INVALID_CONSUMER_CONFIG: u16 = 42204;
+    pub(crate) const INVALID_PAYLOAD: u16 = 42206;
+    pub(crate) const INVALID_BATCH: u16 = 42208;
+    pub(crate) const KAFKA_ERROR: u16 = 50002;
+    pub(crate) const RETRIABLE_KAFKA_ERROR: u16 = 50003;
+    pub(crate) const BROKER_UNAVAILABLE: u16 = 50302;
+}
+
+/// The failure of a request, or of one record in it.
+#[derive(Debug, Clone)]
+pub(super) struct RestError {
+    /// One of [`code`], or an HTTP status.
+    pub(super) code: u16,
+    pub(super) message: String,
+    /// Response headers such as `Retry-After`.
+    headers: Option<Box<HeaderMap>>,
+}
+
+impl RestError {
+    pub(super) fn new(code: u16, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), headers: None }
+    }
+
+    /// An error with the status 503 and `Retry-After`.
+    pub(super) fn unavailable(message: impl Into<String>) -> Self {
+        Problem::new(Kind::BrokerUnavailable, message).into()
+    }
+
+    pub(super) fn status(&self) -> u16 {
+        if self.code < 1000 { self.code } else { self.code / 100 }
+    }
+
+    /// Fails a whole request if none of its records was written because of the caller's permissions or the cluster's
+    /// state. Many clients look only at the status.
+    pub(super) fn check_whole_request<T>(results: &[Result<T, Self>]) -> Result<(), Self> {
+        match Self::if_all_failed(results) {
+            Some(error) if matches!(error.status(), 401 | 403 | 429 | 503 | 507) => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the first error if all results are errors.
+    pub(super) fn if_all_failed<T>(results: &[Result<T, Self>]) -> Option<&Self> {
+        results.first()?.as_ref().err().filter(|_| results.iter().all(Result::is_err))
+    }
+
+    pub(super) fn to_json(&self, dialect: Dialect) -> Value {
+        let code = if dialect == Dialect::Strimzi { self.status() } else { self.code };
+        json!({"error_code": code, "message": self.message})
+    }
+
+    pub(super) fn into_v2_response(self, dialect: Dialect) -> Response {
+        let mut body = self.to_json(dialect);
+        if dialect == Dialect::Strimzi && self.code == code::BAD_REQUEST {
+            body["validation_errors"] = json!([self.message]);
+        }
+        self.respond(V2_JSON, &body)
+    }
+
+    pub(super) fn into_v3_response(self) -> Response {
+        let body = self.to_json(Dialect::Confluent);
+        self.respond(JSON, &body)
+    }
+
+    fn respond(self, media_type: &'static str, body: &Value) -> Response {
+        let status = StatusCode::from_u16(self.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        (status, *self.headers.unwrap_or_default(), json_response(media_type, body)).into_response()
+    }
+}
+
+impl From<Problem> for RestError {
+    fn from(problem: Problem) -> Self {
+        let body = problem.to_json();
+        let mut message = body["detail"].as_str().unwrap_or_default().to_owned();
+        if body["maybe_written"] == true {
+            message.push_str("; the record may have been written");
+        }
+        let (mut head, _) = problem.into_response().into_parts();
+        head.headers.remove(CONTENT_TYPE);
+        let code = match head.status.as_u16() {
+            401 => code::NOT_AUTHENTICATED,
+            403 => code::NOT_AUTHORIZED,
+            404 if body["type"] == "/problems/unknown-partition" => code::UNKNOWN_PARTITION,
+            404 => code::UNKNOWN_TOPIC,
+            500 => code::KAFKA_ERROR,
+            503 => code::BROKER_UNAVAILABLE,
+            status => status,
+        };
+        Self { code, message, headers: Some(Box::new(head.headers)) }
+    }
+}
+
+impl From<ClientError> for RestError {
+    fn from(error: ClientError) -> Self {
+        let code = match error.kafka_error().map(|error: &KafkaError| error.name) {
+            Some("TOPIC_ALREADY_EXISTS") => code::CONFLICT,
+            Some(
+                "ILLEGAL_GENERATION" | "UNKNOWN_MEMBER_ID" | "INCONSISTENT_GROUP_PROTOCOL" | "GROUP_MAX_SIZE_REACHED",
+            ) => code::ILLEGAL_STATE,
+            Some("REBALANCE_IN_PROGRESS") => return Self::unavailable(error.to_string()),
+            Some("OFFSET_METADATA_TOO_LARGE" | "POLICY_VIOLATION" | "TOPIC_DELETION_DISABLED") => {
+                code::REJECTED_BY_KAFKA
+            }
+            Some(name) if name.starts_with("INVALID_") => code::REJECTED_BY_KAFKA,
+            _ => return Problem::from(error).into(),
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<ProduceError> for RestError {
+    fn from(error: ProduceError) -> Self {
+        Problem::from(error).into()
+    }
+}
+
+impl From<ReadError> for RestError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Client(error) => error.into(),
+            ReadError::OffsetOutOfRange { .. } => Self::new(code::REJECTED_BY_KAFKA, error.to_string()),
+            ReadError::Damaged { .. } => Problem::from(error).into(),
+        }
+    }
+}
+
+impl From<ConsumeError> for RestError {
+    fn from(error: ConsumeError) -> Self {
+        match error {
+            ConsumeError::Read(error) => error.into(),
+            ConsumeError::NoOffset { .. } => Self::new(code::ILLEGAL_STATE, error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Version 3: one record of a produce request, and its delivery report.
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::{Value, json, value::RawValue};
+use tidemark_client::ProducerRecord;
+
+use super::cluster::Cluster;
+use crate::{
+    bridge::Bridge,
+    rest::{
+        call::{Call, parse},
+        embedded_format::{EmbeddedFormat, needs_schema_registry},
+        error::{RestError, code},
+        produce::{HeaderRequest, QueuedRecord, RecordWriter, decode_timestamp},
+    },
+    schema::{any, array, nullable, object, one_of, string, unsigned},
+};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RecordRequest<'a> {
+    /// The id of an entry in a batch, which `produce` reads.
+    #[serde(rename = "id")]
+    _id: Option<&'a RawValue>,
+    partition_id: Option<i32>,
+    #[serde(borrow)]
+    headers: Option<Vec<HeaderRequest<'a>>>,
+    key: Option<Data<'a>>,
+    value: Option<Data<'a>>,
+    timestamp: Option<&'a RawValue>,
+}
+
+/// A key or a value.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Data<'a> {
+    #[serde(rename = "type")]
+    format: Option<String>,
+    #[serde(borrow)]
+    data: Option<&'a RawValue>,
+    #[serde(alias = "schema_id", alias = "schema_version")]
+    schema: Option<&'a RawValue>,
+}
+
+pub(super) fn schema(more_members: &[(&str, Value)]) -> Value {
+    let data = || object(&[("type?", one_of(&["BINARY", "JSON", "STRING"])), ("data?", any())]);
+    let headers = array(object(&[("name", string()), ("value?", nullable(string()))]));
+    let members = [
+        ("partition_id?", unsigned()),
+        ("headers?", headers),
+        ("key?", data()),
+        ("value?", data()),
+        ("timestamp?", string()),
+    ];
+    object(&[more_members, &members].concat())
+}
+
+/// The topic that a request writes to.
+pub(super) struct Destination {
+    pub(super) bridge: Bridge,
+    cluster_id: String,
+    topic: String,
+}
+
+impl Destination {
+    pub(super) async fn of(call: &Call) -> Result<Self, RestError> {
+        Ok(Self {
+            bridge: call.bridge.clone(),
+            cluster_id: Cluster::of(call).await?.id,
+            topic: call.topic()?.to_owned(),
+        })
+    }
+
+    /// Writes records in order, and returns a report or an error for each.
+    pub(super) async fn write(&self, records: &[Bytes]) -> Vec<Result<Value, RestError>> {
+        let mut writer = RecordWriter::new(&self.bridge);
+        let mut queued = Vec::new();
+        for json in records {
+            queued.push(self.queue(&mut writer, json).await);
+        }
+        let mut reports = Vec::new();
+        for record in queued {
+            reports.push(complete_report(record).await);
+        }
+        reports
+    }
+
+    async fn queue(&self, writer: &mut RecordWriter, json: &[u8]) -> Result<(QueuedRecord, Value), RestError> {
+        let request: RecordRequest = parse(json)?;
+        let mut report = json!({"error_code": 200, "cluster_id": self.cluster_id, "topic_name": self.topic});
+        let record = ProducerRecord {
+            topic: self.topic.clone(),
+            partition: request.partition_id,
+            key: decode("key", request.key, &mut report)?,
+            value: decode("value", request.value, &mut report)?,
+            headers: request.headers.into_iter().flatten().map(HeaderRequest::decode).collect::<Result<_, _>>()?,
+            timestamp_ms: request.timestamp.map(|json| decode_timestamp(json.get().trim_matches('"'))).transpose()?,
+        };
+        Ok((writer.queue(record).await?, report))
+    }
+}
+
+/// Decodes a key or a value, and adds its type and size to the report.
+fn decode(member: &str, data: Option<Data<'_>>, report: &mut Value) -> Result<Option<Bytes>, RestError> {
+    let Some(Data { format, data, schema }) = data else { return Ok(None) };
+    if schema.is_some() {
+        return Err(needs_schema_registry());
+    }
+    let format = format.as_deref().unwrap_or("JSON");
+    let bytes = EmbeddedFormat::from_name(format, code::BAD_REQUEST)?.decode(member, data)?;
+    report[member] = json!({"type": format.to_ascii_uppercase(), "size": bytes.as_ref().map_or(0, Bytes::len)});
+    Ok(bytes)
+}
+
+async fn complete_report(queued: Result<(QueuedRecord, Value), RestError>) -> Result<Value, RestError> {
+    let (record, mut report) = queued?;
+    let position = record.acknowledged().await?;
+    report["partition_id"] = position.partition.into();
+    report["offset"] = position.offset.into();
+    report["timestamp"] =
+        jiff::Timestamp::from_millisecond(position.timestamp_ms).ok().map(|time| time.to_string()).into();
+    Ok(report)
+}
