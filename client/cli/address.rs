@@ -1,5 +1,7 @@
 //! Addresses as people write them. Not here: names that a resolver has to look up.
 
+use std::net::IpAddr;
+
 /// Where Kafka clients connect unless somebody says otherwise.
 const KAFKA_PORT: u16 = 9092;
 
@@ -29,6 +31,15 @@ pub(crate) fn with_port(text: &str) -> Result<String, String> {
         Some(Ok(port @ 1..)) => Ok(format!("{host}:{port}")),
         Some(_) => Err(format!("`{text}` has no port between 1 and 65535 behind the colon")),
     }
+}
+
+/// Returns `HOST:PORT`, with brackets around an IPv6 address.
+pub(crate) fn join(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::{
-    cluster::ClusterCommand, completion::Completion, consume::Consume, failure::Failure, group::GroupCommand,
-    log::LogCommand, mirror::MirrorCommand, partition::PartitionCommand, produce::Produce, server::Server,
-    topic::TopicCommand, txn::TxnCommand,
+    acl::AclCommand, cert::CertCommand, cluster::ClusterCommand, completion::Completion, consume::Consume,
+    failure::Failure, group::GroupCommand, log::LogCommand, mirror::MirrorCommand, partition::PartitionCommand,
+    produce::Produce, quota::QuotaCommand, server::Server, topic::TopicCommand, txn::TxnCommand, user::UserCommand,
 };
 
 const EXAMPLES: &str = "\
@@ -50,6 +50,18 @@ enum Command {
     /// Moves partitions to other brokers, and chooses who leads them
     #[command(subcommand)]
     Partition(PartitionCommand),
+    /// Creates and renews the certificates of a secure cluster
+    #[command(subcommand)]
+    Cert(CertCommand),
+    /// Manages users and their passwords
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Allows and denies access to topics, consumer groups and the cluster
+    #[command(subcommand)]
+    Acl(AclCommand),
+    /// Limits the throughput of users, clients and IP addresses
+    #[command(subcommand)]
+    Quota(QuotaCommand),
     /// Looks into log files of a stopped broker, and mends them
     #[command(subcommand)]
     Log(LogCommand),
@@ -70,6 +82,10 @@ impl Cli {
             Command::Cluster(cluster) => cluster.run(),
             Command::Mirror(mirror) => mirror.run(),
             Command::Partition(partition) => partition.run(),
+            Command::Cert(cert) => cert.run(),
+            Command::User(user) => user.run(),
+            Command::Acl(acl) => acl.run(),
+            Command::Quota(quota) => quota.run(),
             Command::Log(log) => log.run(),
             Command::Completion(completion) => completion.run(Self::command()),
         }

@@ -6,7 +6,7 @@ use clap::Args;
 use tidemark_client::{Client, ClientConfig, ClientError};
 use tokio::time::timeout;
 
-use crate::{address, failure::Failure, logging, output};
+use crate::{address, client_file::ClientFile, failure::Failure, logging, output};
 
 /// Where the cluster is.
 #[derive(Debug, Clone, Args)]
@@ -21,6 +21,9 @@ pub(crate) struct Bootstrap {
         value_parser = address::with_port
     )]
     bootstrap: Vec<String>,
+    /// A Kafka client.properties with TLS and login settings; its bootstrap.servers is the default for --bootstrap
+    #[arg(long, value_name = "FILE", env = "TIDEMARK_CLIENT_CONFIG", value_parser = ClientFile::read)]
+    client_config: Option<ClientFile>,
 }
 
 /// Asked where nobody says where.
@@ -33,7 +36,12 @@ const QUIET_MAX: Duration = Duration::from_secs(2);
 impl Bootstrap {
     /// For commands that name several clusters.
     pub(crate) fn of(bootstrap: Vec<String>) -> Self {
-        Self { bootstrap }
+        Self { bootstrap, client_config: None }
+    }
+
+    /// Uses the settings of a client file.
+    pub(crate) fn with_file(self, client_config: Option<ClientFile>) -> Self {
+        Self { client_config, ..self }
     }
 
     /// A client of the cluster.
@@ -53,7 +61,11 @@ impl Bootstrap {
 
     /// An empty variable in the environment says nothing.
     fn given(&self) -> impl Iterator<Item = &str> {
-        self.bootstrap.iter().map(String::as_str).filter(|address| !address.is_empty())
+        let addresses = match &self.client_config {
+            Some(file) if self.bootstrap.iter().all(String::is_empty) => file.bootstrap(),
+            _ => &self.bootstrap,
+        };
+        addresses.iter().map(String::as_str).filter(|address| !address.is_empty())
     }
 
     fn addresses(&self) -> impl Iterator<Item = &str> {
@@ -62,9 +74,8 @@ impl Bootstrap {
 
     /// Settings of a client of the cluster.
     pub(crate) fn config(&self) -> ClientConfig {
-        let mut config = ClientConfig::new(self.addresses());
-        "tidemark-cli".clone_into(&mut config.client_id);
-        config
+        let bootstrap = self.addresses().map(str::to_owned).collect();
+        ClientConfig { bootstrap, ..self.client_config.clone().unwrap_or_default().config() }
     }
 }
 

@@ -75,6 +75,24 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
             `tidemark cluster status` shows those that run"
         }
         KafkaError::NON_EMPTY_GROUP => "stop its consumers first; `tidemark group describe GROUP` shows them",
+        KafkaError::SASL_AUTHENTICATION_FAILED => {
+            "check the credentials in the client's settings; the broker's log has the details"
+        }
+        KafkaError::TOPIC_AUTHORIZATION_FAILED => {
+            "an administrator can allow it: `tidemark acl allow USER OPERATION TOPIC`"
+        }
+        KafkaError::GROUP_AUTHORIZATION_FAILED => {
+            "an administrator can allow it: `tidemark acl allow USER OPERATION --group GROUP`"
+        }
+        KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
+            "an administrator can allow it: `tidemark acl allow USER produce --transactional-id ID`"
+        }
+        KafkaError::CLUSTER_AUTHORIZATION_FAILED => {
+            "use an administrator's --client-config, or get an ACL; the broker's log names the denied operation"
+        }
+        KafkaError::SECURITY_DISABLED => {
+            "start the brokers with authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+        }
         _ => return None,
     })
 }
@@ -85,6 +103,9 @@ impl From<ClientError> for Failure {
         match &error {
             ClientError::Connect { .. } => failure
                 .next("is a broker running there? `tidemark server` starts one; --bootstrap HOST:PORT names another"),
+            ClientError::Invalid(cause) | ClientError::Malformed { cause, .. } if cause.contains("security.protocol") => {
+                failure.next("put the client's settings into a file and pass it with --client-config FILE")
+            }
             ClientError::Malformed { .. } => failure.next(
                 "name the Kafka port: `tidemark server` prints it behind `listening kafka=`, and it is 9092 unless changed",
             ),

@@ -3,7 +3,10 @@
 //! Commands that look at a cluster are clients of it and work against any Kafka-compatible broker; `server` assembles the
 //! broker; `log` reads files. Not here: anything that another program could not do through the crates' public doors.
 
+mod acl;
 mod address;
+mod cert;
+mod client_file;
 mod cluster;
 mod command;
 mod completion;
@@ -20,12 +23,15 @@ mod partition;
 mod position;
 mod produce;
 mod progress;
+mod propagation;
+mod quota;
 mod report;
 mod separator;
 mod server;
 mod time;
 mod topic;
 mod txn;
+mod user;
 
 use std::process::ExitCode;
 

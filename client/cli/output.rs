@@ -1,6 +1,9 @@
 //! Standard output, buffered; and whether somebody watches.
 
-use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
+use std::{
+    io::{self, BufWriter, IsTerminal, Stdout, Write},
+    path::Path,
+};
 
 use serde_json::Value;
 
@@ -48,6 +51,32 @@ pub(crate) fn progress_is_seen() -> bool {
 /// Brokers as people write them: `1,2,3`.
 pub(crate) fn ids(brokers: &[i32]) -> String {
     brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// Formats a path so that it can be pasted into a shell.
+pub(crate) fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|next| next.is_alphanumeric() || "/._-:@".contains(next));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+/// Prints items as JSON lines, or as a table if there are any. Control characters in the table are replaced.
+pub(crate) fn list<const N: usize>(
+    as_json: bool,
+    columns: [&str; N],
+    items: impl IntoIterator<Item = (Value, [String; N])>,
+) -> io::Result<()> {
+    let (mut out, mut rows) = (stdout(), vec![columns.map(str::to_owned).to_vec()]);
+    for (object, cells) in items {
+        match as_json {
+            true => writeln!(out, "{object}")?,
+            false => rows.push(cells.map(|cell| cell.replace(char::is_control, "\u{fffd}")).to_vec()),
+        }
+    }
+    if rows.len() > 1 {
+        table(&mut out, &rows)?;
+    }
+    out.flush()
 }
 
 /// Prints rows with columns of equal width; the last is not padded.

@@ -35,6 +35,7 @@ impl Add {
         let dir = std::path::absolute(&self.dir).unwrap_or(self.dir);
         let mut cluster = LocalCluster::load(&dir)?;
         let mut node = cluster.plan_observer()?;
+        cluster.add_certificates(&node)?;
         node.start(&cluster)?;
         cluster.nodes.push(node.clone());
         cluster.save()?;

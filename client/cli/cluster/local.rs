@@ -20,6 +20,8 @@ pub(super) struct LocalNode {
     pub kafka: u16,
     pub http: u16,
     pub raft: u16,
+    /// The port for logins with a password. Only a secure cluster has one; its `kafka` port takes certificates.
+    pub sasl: Option<u16>,
     /// Where its data are; none: in the cluster's directory.
     pub data: Option<PathBuf>,
     /// Whether it votes on the metadata.
@@ -37,8 +39,8 @@ pub(super) struct LocalCluster {
 
 impl LocalCluster {
     /// A new one, on free ports.
-    pub fn plan(dir: &Path, count: i32) -> Result<Self, Failure> {
-        Ok(Self { dir: dir.to_path_buf(), nodes: on_free_ports(1..=count)? })
+    pub fn plan(dir: &Path, count: i32, secure: bool) -> Result<Self, Failure> {
+        Ok(Self { dir: dir.to_path_buf(), nodes: on_free_ports(1..=count, secure)? })
     }
 
     /// A new one of a lone broker's data, and so many brokers in all; the others have no vote yet.
@@ -51,7 +53,7 @@ impl LocalCluster {
         })?;
         let others = (1..).filter(|id| *id != first);
         let ids = std::iter::once(first).chain(others).take(usize::try_from(count).unwrap_or(1));
-        let mut nodes = on_free_ports(ids)?;
+        let mut nodes = on_free_ports(ids, false)?;
         for (place, node) in nodes.iter_mut().enumerate() {
             (node.voter, node.data) = (place == 0, (place == 0).then(|| data.to_path_buf()));
         }
@@ -61,7 +63,7 @@ impl LocalCluster {
     /// One more broker, without a vote.
     pub fn plan_observer(&self) -> Result<LocalNode, Failure> {
         let id = self.nodes.iter().map(|node| node.id).max().unwrap_or(0) + 1;
-        let planned = on_free_ports(id..=id)?.into_iter().next();
+        let planned = on_free_ports(id..=id, self.is_secure())?.into_iter().next();
         planned.map(|node| LocalNode { voter: false, ..node }).ok_or_else(|| Failure::new("no broker could be planned"))
     }
 
@@ -91,8 +93,11 @@ impl LocalCluster {
     /// Writes it down.
     pub fn save(&self) -> Result<(), Failure> {
         let nodes = self.nodes.iter().map(|node| {
-            let LocalNode { id, kafka, http, raft, data, voter, pid } = node;
-            json!({ "id": id, "kafka": kafka, "http": http, "raft": raft, "data": data, "voter": voter, "pid": pid })
+            let LocalNode { id, kafka, http, raft, sasl, data, voter, pid } = node;
+            json!({
+                "id": id, "kafka": kafka, "http": http, "raft": raft, "sasl": sasl,
+                "data": data, "voter": voter, "pid": pid,
+            })
         });
         let text = json!({ "nodes": nodes.collect::<Vec<_>>() }).to_string();
         let (path, temporary) = (self.dir.join(FILE), self.dir.join("cluster.json.tmp"));
@@ -140,20 +145,28 @@ impl LocalNode {
     /// Where it is, for people.
     pub fn place(&self) -> String {
         let Self { id, kafka, http, raft, pid, .. } = self;
-        format!("broker {id}: kafka 127.0.0.1:{kafka}, http 127.0.0.1:{http}, raft 127.0.0.1:{raft}, process {pid}")
+        let clients = match self.sasl {
+            Some(sasl) => format!("ssl 127.0.0.1:{kafka}, sasl_ssl 127.0.0.1:{sasl}, https 127.0.0.1:{http}"),
+            None => format!("kafka 127.0.0.1:{kafka}, http 127.0.0.1:{http}"),
+        };
+        format!("broker {id}: {clients}, raft 127.0.0.1:{raft}, process {pid}")
     }
 
     /// The same for programs. `ready`: it answers clients.
     pub fn object(&self, ready: bool) -> Value {
         let address = |port: u16| format!("127.0.0.1:{port}");
-        json!({
+        let mut object = json!({
             "broker": self.id,
             "kafka": address(self.kafka),
             "http": address(self.http),
             "raft": address(self.raft),
             "pid": self.pid,
             "ready": ready,
-        })
+        });
+        if let Some(sasl) = self.sasl {
+            object["sasl_ssl"] = address(sasl).into();
+        }
+        object
     }
 }
 
@@ -170,7 +183,7 @@ fn broker_of(data: &Path) -> Result<i32, Failure> {
     id.ok_or_else(|| no_data("it has no node.id"))
 }
 
-fn on_free_ports(ids: impl Iterator<Item = i32>) -> Result<Vec<LocalNode>, Failure> {
+fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<LocalNode>, Failure> {
     // all are held until all are found, so that none is handed out twice
     let mut held = Vec::new();
     let mut free = || -> Result<u16, Failure> {
@@ -180,8 +193,11 @@ fn on_free_ports(ids: impl Iterator<Item = i32>) -> Result<Vec<LocalNode>, Failu
         held.push(listener);
         Ok(port)
     };
-    ids.map(|id| Ok(LocalNode { id, kafka: free()?, http: free()?, raft: free()?, data: None, voter: true, pid: 0 }))
-        .collect()
+    ids.map(|id| {
+        let sasl = secure.then(&mut free).transpose()?;
+        Ok(LocalNode { id, kafka: free()?, http: free()?, raft: free()?, sasl, data: None, voter: true, pid: 0 })
+    })
+    .collect()
 }
 
 fn node(value: &Value) -> Option<LocalNode> {
@@ -192,6 +208,7 @@ fn node(value: &Value) -> Option<LocalNode> {
         kafka: port("kafka")?,
         http: port("http")?,
         raft: port("raft")?,
+        sasl: port("sasl"),
         data: value["data"].as_str().map(PathBuf::from),
         voter: value["voter"].as_bool()?,
         pid: number("pid")?,
@@ -224,7 +241,7 @@ mod tests {
     fn a_cluster_is_found_as_it_was_written() {
         let dir = tempfile::tempdir().unwrap();
         assert!(!LocalCluster::exists(dir.path()) && LocalCluster::load(dir.path()).is_err());
-        let mut cluster = LocalCluster::plan(dir.path(), 3).unwrap();
+        let mut cluster = LocalCluster::plan(dir.path(), 3, true).unwrap();
         cluster.node_mut(2).unwrap().pid = 77;
         assert!(cluster.node_mut(4).is_err());
         let voters = cluster.voters();

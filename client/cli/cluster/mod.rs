@@ -10,6 +10,7 @@ mod local;
 mod process;
 mod recover;
 mod remove;
+mod secure;
 mod start;
 mod status;
 mod target;

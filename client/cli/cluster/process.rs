@@ -61,8 +61,7 @@ impl LocalCluster {
 
     async fn found(&self, ids: &[i32]) -> Result<(), Failure> {
         let begun = Instant::now();
-        let bootstrap = self.bootstrap();
-        let client = Client::connect(ClientConfig::new(bootstrap.split(','))).await?;
+        let client = Client::connect(self.client_config()?).await?;
         loop {
             let brokers = client.admin().describe_cluster().await?.brokers;
             let missing = ids.iter().filter(|id| brokers.iter().all(|broker| broker.id != **id));
@@ -102,7 +101,11 @@ impl LocalNode {
         let (out, address) = (log.try_clone().map_err(open)?, |port: u16| format!("127.0.0.1:{port}"));
         let mut command = Command::new(program);
         command.args(["server", "--node-id", &self.id.to_string(), "--voters", &cluster.voters()]);
-        command.args(["--listen", &address(self.kafka), "--http", &address(self.http), "--raft", &address(self.raft)]);
+        match cluster.server_file(self) {
+            Some(file) => command.arg("--config").arg(file),
+            None => command.args(["--listen", &address(self.kafka), "--http", &address(self.http)]),
+        };
+        command.args(["--raft", &address(self.raft)]);
         command.arg("--data").arg(cluster.data(self.id));
         command.stdin(Stdio::null()).stdout(out).stderr(log).process_group(0);
         let child =
@@ -120,7 +123,7 @@ impl LocalNode {
                 .next(format!("{} says why", cluster.log(self.id).display()))
         };
         loop {
-            let config = ClientConfig::new([address.as_str()]);
+            let config = ClientConfig { bootstrap: vec![address.clone()], ..cluster.client_config()? };
             if matches!(tokio::time::timeout(ASK_WITHIN, Client::connect(config)).await, Ok(Ok(_))) {
                 return Ok(());
             }

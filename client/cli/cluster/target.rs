@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tidemark_client::{Client, ClientConfig};
+use tidemark_client::Client;
 
 use super::local::LocalCluster;
 use crate::{
@@ -42,7 +42,12 @@ impl Target {
     pub async fn client(&self) -> Result<Client, Failure> {
         match self.local()? {
             Some(cluster) => {
-                let config = ClientConfig::new(cluster.bootstrap().split(','));
+                let mut config = cluster.client_config()?;
+                // An identity from --client-config takes precedence over the cluster's super user.
+                let given = self.bootstrap.config();
+                if cluster.is_secure() && given.security().uses_tls() && self.bootstrap.is_among(&cluster.bootstrap()) {
+                    config = config.with_security(given.security().clone());
+                }
                 let client = reach(config, || cluster.silence()).await;
                 client.map_err(|failure| cluster.silence().unwrap_or(failure))
             }

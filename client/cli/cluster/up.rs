@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use tidemark_client::{Client, ClientConfig};
+use tidemark_client::Client;
 
 use super::{
     local::LocalCluster,
@@ -15,11 +15,12 @@ const EXAMPLES: &str = "\
 Examples:
   tidemark cluster up                             three brokers, data in ./tidemark-cluster
   tidemark cluster up --nodes 5 --dir /tmp/five
+  tidemark cluster up --secure                    with TLS, logins and ACLs
   tidemark cluster up --from tidemark-data        a lone broker's data become those of three brokers
   tidemark cluster kill 2; tidemark cluster status; tidemark cluster start 2
   tidemark cluster down                           stops them; `up` starts them again with their data
 
-With --json, a line per broker:
+With --json, a line per broker; a secure cluster adds the address `sasl_ssl`:
   {\"broker\":1,\"kafka\":\"127.0.0.1:40001\",\"http\":\"127.0.0.1:40002\",\"raft\":\"127.0.0.1:40003\",\"pid\":4242,\"ready\":true}";
 
 /// Starts a cluster of several brokers on this machine
@@ -34,6 +35,9 @@ pub(crate) struct Up {
     /// Makes the cluster of the data of a lone broker, which must be stopped; they stay where they are
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
+    /// Create certificates, and require TLS, logins and ACLs
+    #[arg(long, conflicts_with = "from")]
+    secure: bool,
     /// Where the cluster is kept
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster")]
     dir: PathBuf,
@@ -59,7 +63,7 @@ impl Up {
         let mut cluster = match &self.from {
             _ if LocalCluster::exists(&dir) => LocalCluster::load(&dir)?,
             Some(from) => LocalCluster::plan_from(&dir, &std::path::absolute(from).unwrap_or(from.clone()), nodes)?,
-            None => LocalCluster::plan(&dir, nodes)?,
+            None => LocalCluster::plan(&dir, nodes, self.secure)?,
         };
         let voters = cluster.nodes.iter().filter(|node| node.voter).count();
         let is_another = self.nodes.is_some_and(|nodes| usize::try_from(nodes) != Ok(voters));
@@ -68,10 +72,16 @@ impl Up {
             return Err(Failure::new(format!("{} holds a cluster of {voters} voters", dir.display()))
                 .next("leave --nodes and --from out to start it, or name another place with --dir"));
         }
+        if self.secure && !cluster.is_secure() {
+            return Err(Failure::new(format!("{} holds a cluster without TLS", dir.display()))
+                .next("name another directory with --dir"));
+        } else if self.secure && !LocalCluster::exists(&dir) {
+            cluster.create_certificates()?;
+        }
         cluster.save()?;
         start(&mut cluster, self.json).await?;
         if grows {
-            let client = Client::connect(ClientConfig::new(cluster.bootstrap().split(','))).await?;
+            let client = Client::connect(cluster.client_config()?).await?;
             let all: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
             vote(&client.admin(), &all, Some(&mut cluster), if self.json { keep_quiet } else { tell }).await?;
         }
@@ -79,7 +89,12 @@ impl Up {
             return Ok(());
         }
         output::say("try:")?;
-        output::say(&format!("  export TIDEMARK_BOOTSTRAP={}", cluster.bootstrap()))?;
+        if cluster.is_secure() {
+            output::say(&format!("  export TIDEMARK_CLIENT_CONFIG={}", output::shell_word(&cluster.admin_file())))?;
+            output::say("  tidemark user add alice\n  tidemark acl allow alice produce,consume orders")?;
+        } else {
+            output::say(&format!("  export TIDEMARK_BOOTSTRAP={}", cluster.bootstrap()))?;
+        }
         match grows {
             true => {
                 let all: Vec<String> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();

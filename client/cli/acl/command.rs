@@ -1,0 +1,197 @@
+//! The subcommands of `tidemark acl`.
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use tidemark_client::admin::{Acl, AclFilter, AclPermission, PatternType, ResourceType};
+
+use super::rule::{CLUSTER_NAME, Rule, spelling};
+use crate::{
+    connect::{self, Bootstrap},
+    failure::Failure,
+    output, propagation,
+    user::user_name,
+};
+
+const ALLOW_EXAMPLES: &str = "
+  tidemark acl allow alice read orders
+  tidemark acl allow alice consume orders --group billing           read the topic as a member of the group
+  tidemark acl allow alice produce orders --transactional-id shop   create and write the topic, also in transactions
+  tidemark acl allow CN=plant-7 produce plant-7. --prefix --host 10.0.0.7
+  tidemark acl allow ops describe,describe-configs '*' --cluster";
+
+const DENY_EXAMPLES: &str = "
+  tidemark acl deny alice read salaries
+  tidemark acl deny '*' all '*' --host 10.0.0.66";
+
+const LIST_EXAMPLES: &str = "
+  tidemark acl list
+  tidemark acl list alice                           includes the ACLs for all users
+  tidemark acl list --topic orders                  includes prefixes and '*'";
+
+const REMOVE_EXAMPLES: &str = "
+  tidemark acl remove alice consume orders --group billing          undoes `acl allow` with the same arguments
+  tidemark acl remove alice read salaries --deny                    undoes `acl deny`
+  tidemark acl remove alice --all";
+
+const COLUMNS: [&str; 7] = ["PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
+
+fn help(examples: &str) -> String {
+    let object = r#"{"principal":"User:alice","permission":"allow","operation":"read","resource":"topic","name":"orders","pattern":"literal","host":"*"}"#;
+    format!("Examples:{examples}\n\nWith --json, a line per ACL:\n  {object}")
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AclCommand {
+    /// Allows operations on topics, consumer groups, transactional ids or the cluster
+    #[command(after_help = help(ALLOW_EXAMPLES))]
+    Allow(Change),
+    /// Denies operations, even if another ACL allows them
+    #[command(after_help = help(DENY_EXAMPLES))]
+    Deny(Change),
+    /// Lists ACLs
+    #[command(after_help = help(LIST_EXAMPLES))]
+    List(List),
+    /// Removes ACLs and prints them
+    #[command(after_help = help(REMOVE_EXAMPLES))]
+    Remove(Remove),
+}
+
+impl AclCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Allow(change) => connect::run(change.create(AclPermission::Allow)),
+            Self::Deny(change) => connect::run(change.create(AclPermission::Deny)),
+            Self::List(list) => connect::run(list.run()),
+            Self::Remove(remove) => connect::run(remove.run()),
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Change {
+    #[command(flatten)]
+    rule: Rule,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl Change {
+    async fn create(self, permission: AclPermission) -> Result<(), Failure> {
+        let acls = self.rule.acls(permission)?;
+        let is_wildcard = |acl: &Acl| acl.name == "*" && acl.pattern == PatternType::Literal;
+        if let Some(acl) = acls.iter().find(|acl| acl.name.contains('*') && !is_wildcard(acl)) {
+            output::note(&format!(
+                "warning: the star in `{}` is not a wildcard; use --prefix without a star, or '*' alone without --prefix",
+                acl.name
+            ));
+        }
+        let admin = self.bootstrap.client().await?.admin();
+        admin.create_acls(&acls).await?;
+        propagation::wait(&self.bootstrap, &admin, async |broker| {
+            let applied = broker.describe_acls(&self.principal_filter()).await?;
+            Ok(acls.iter().all(|acl| applied.binary_search(acl).is_ok()))
+        })
+        .await;
+        print(self.json, acls)
+    }
+
+    fn principal_filter(&self) -> AclFilter {
+        AclFilter { principal: Some(self.rule.principal()), ..AclFilter::default() }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Remove {
+    /// Remove ACLs that deny, instead of ACLs that allow
+    #[arg(long)]
+    deny: bool,
+    /// Remove all of the user's ACLs, including those that deny
+    #[arg(long, conflicts_with_all = ["deny", "operations", "group", "transactional_id", "cluster", "prefix", "host"])]
+    all: bool,
+    #[command(flatten)]
+    change: Change,
+}
+
+impl Remove {
+    async fn run(self) -> Result<(), Failure> {
+        let Self { deny, all, change } = self;
+        let permission = if deny { AclPermission::Deny } else { AclPermission::Allow };
+        let filters = match all {
+            true => vec![change.principal_filter()],
+            false => change.rule.acls(permission)?.iter().map(AclFilter::from).collect(),
+        };
+        let admin = change.bootstrap.client().await?.admin();
+        let removed = admin.delete_acls(&filters).await?;
+        if removed.is_empty() {
+            return Err(Failure::new(format!("{} has no such ACL", change.rule.principal()))
+                .next("`tidemark acl list` shows the ACLs; --deny, --prefix and --host must match too"));
+        } else if removed.len() < filters.len() {
+            output::note(&format!("warning: only {} of the {} ACLs existed", removed.len(), filters.len()));
+        }
+        propagation::wait(&change.bootstrap, &admin, async |broker| {
+            let remaining = broker.describe_acls(&change.principal_filter()).await?;
+            Ok(removed.iter().all(|acl| remaining.binary_search(acl).is_err()))
+        })
+        .await;
+        print(change.json, removed)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    /// Only the ACLs that apply to this user
+    #[arg(value_parser = user_name)]
+    user: Option<String>,
+    /// Only the ACLs that apply to this topic
+    #[arg(long, group = "resource")]
+    topic: Option<String>,
+    /// Only the ACLs that apply to this consumer group
+    #[arg(long, group = "resource")]
+    group: Option<String>,
+    /// Only the ACLs that apply to this transactional id
+    #[arg(long, group = "resource", value_name = "ID")]
+    transactional_id: Option<String>,
+    /// Only the ACLs on the cluster itself
+    #[arg(long, group = "resource")]
+    cluster: bool,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl List {
+    async fn run(self) -> Result<(), Failure> {
+        let resources = [
+            (ResourceType::Topic, self.topic),
+            (ResourceType::Group, self.group),
+            (ResourceType::TransactionalId, self.transactional_id),
+            (ResourceType::Cluster, self.cluster.then(|| CLUSTER_NAME.to_owned())),
+        ];
+        let (resource_type, name) = resources.into_iter().find_map(|(kind, name)| Some((kind, name?))).unzip();
+        let filter = AclFilter { resource_type, name, pattern: Some(PatternType::Match), ..AclFilter::default() };
+        let mut acls = self.bootstrap.client().await?.admin().describe_acls(&filter).await?;
+        if let Some(user) = &self.user {
+            acls.retain(|acl| acl.principal.strip_prefix("User:").is_some_and(|name| name == user || name == "*"));
+        }
+        if acls.is_empty() && !self.json {
+            output::note("no ACLs found; `tidemark acl allow USER OPERATION TOPIC` adds one");
+        }
+        print(self.json, acls)
+    }
+}
+
+fn print(as_json: bool, mut acls: Vec<Acl>) -> Result<(), Failure> {
+    acls.sort_by(|one, other| one.principal.cmp(&other.principal));
+    let rows = acls.into_iter().map(|acl| {
+        let [permission, operation, resource, pattern] =
+            [acl.permission.name(), acl.operation.name(), acl.resource_type.name(), acl.pattern.name()].map(spelling);
+        let cells = [acl.principal, permission, operation, resource, acl.name, pattern, acl.host];
+        (COLUMNS.into_iter().map(spelling).zip(cells.clone()).collect::<Value>(), cells)
+    });
+    Ok(output::list(as_json, COLUMNS, rows)?)
+}

@@ -1,0 +1,6 @@
+//! `tidemark acl`. `rule` translates the arguments into Kafka's ACLs, and `command` sends and prints them.
+
+mod command;
+mod rule;
+
+pub(crate) use command::AclCommand;

@@ -1,0 +1,57 @@
+//! The `client.properties` file that `--client-config` names. The client library interprets its keys.
+
+use tidemark_client::ClientConfig;
+use tidemark_properties::Property;
+
+use crate::address;
+
+/// The settings of a client file. The default is that of a command without a file.
+#[derive(Debug, Clone)]
+pub(crate) struct ClientFile(Box<ClientConfig>);
+
+impl Default for ClientFile {
+    fn default() -> Self {
+        Self(Box::new(ClientConfig { client_id: "tidemark-cli".to_owned(), ..ClientConfig::new::<String>([]) }))
+    }
+}
+
+impl ClientFile {
+    /// Reads the file and the certificates that it names. An empty path, as from an empty variable, means no file.
+    /// The error does not repeat the path, because clap prints it.
+    pub(crate) fn read(path: &str) -> Result<Self, String> {
+        if path.is_empty() {
+            return Ok(Self::default());
+        }
+        let properties = read_properties(path)?;
+        let pairs = properties.iter().map(|property| (&property.key, &property.value));
+        let mut config = Self::default().config().with_properties(pairs).map_err(|error| {
+            match properties.iter().rfind(|property| property.key.eq_ignore_ascii_case(&error.key)) {
+                Some(property) => format!("line {}: {error}", property.line),
+                None => error.to_string(),
+            }
+        })?;
+        for address in &mut config.bootstrap {
+            *address = address::with_port(address).map_err(|cause| format!("bootstrap.servers: {cause}"))?;
+        }
+        Ok(Self(Box::new(config)))
+    }
+
+    /// Returns the addresses in `bootstrap.servers`, if any.
+    pub(crate) fn bootstrap(&self) -> &[String] {
+        &self.0.bootstrap
+    }
+
+    pub(crate) fn config(&self) -> ClientConfig {
+        (*self.0).clone()
+    }
+}
+
+/// Reads a client file without interpreting its keys.
+pub(crate) fn read_properties(path: &str) -> Result<Vec<Property>, String> {
+    #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
+    let bytes = std::fs::read(path).map_err(|cause| format!("cannot read the file: {cause}"))?;
+    if bytes.starts_with(b"-----BEGIN") {
+        return Err("this is a PEM file; name the client.properties that refers to it".to_owned());
+    }
+    tidemark_properties::parse(&bytes).map_err(|cause| cause.to_string())
+}

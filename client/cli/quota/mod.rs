@@ -1,0 +1,6 @@
+//! `tidemark quota`. `rate` parses and formats the values, and `command` has the subcommands.
+
+mod command;
+mod rate;
+
+pub(crate) use command::QuotaCommand;

@@ -1,0 +1,199 @@
+//! The subcommands of `tidemark user`. A user has one credential for each SCRAM mechanism.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, value_parser};
+use serde_json::json;
+use tidemark_client::{Admin, ClientError, wire::scram::Mechanism};
+
+use super::password;
+use crate::{
+    address,
+    connect::{self, Bootstrap},
+    failure::Failure,
+    output, propagation,
+};
+
+const ADD_EXAMPLES: &str = r#"Examples:
+  tidemark user add alice                           prompts for the password
+  tidemark user add alice --password-file secret.txt
+
+With --json:
+  {"user":"alice","result":"added"}"#;
+
+const PASSWORD_EXAMPLES: &str = r#"Examples:
+  tidemark user password alice                      prompts for the new password
+  tidemark user password alice < secret.txt
+
+With --json:
+  {"user":"alice","result":"updated"}"#;
+
+const LIST_EXAMPLES: &str = r#"Examples:
+  tidemark user list
+
+With --json, a line per user:
+  {"user":"alice","mechanisms":["SCRAM-SHA-256","SCRAM-SHA-512"]}"#;
+
+const REMOVE_EXAMPLES: &str = r#"Examples:
+  tidemark user remove alice                        prevents new logins
+  tidemark acl remove alice --all                   also stops the connections that are open
+
+With --json:
+  {"user":"alice","result":"removed"}"#;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Adds a user who can log in with SCRAM, PLAIN or HTTP Basic
+    #[command(after_help = ADD_EXAMPLES)]
+    Add(SetPassword),
+    /// Lists the users who have a password
+    #[command(after_help = LIST_EXAMPLES)]
+    List(List),
+    /// Changes a user's password
+    #[command(after_help = PASSWORD_EXAMPLES)]
+    Password(SetPassword),
+    /// Removes a user's password; the user's ACLs and quotas remain
+    #[command(after_help = REMOVE_EXAMPLES)]
+    Remove(User),
+}
+
+impl UserCommand {
+    pub(crate) fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Add(command) => connect::run(command.add()),
+            Self::List(command) => connect::run(command.run()),
+            Self::Password(command) => connect::run(command.change()),
+            Self::Remove(user) => connect::run(user.remove()),
+        }
+    }
+}
+
+/// Parses a user name, with or without the prefix `User:`.
+pub(crate) fn user_name(text: &str) -> Result<String, String> {
+    let name =
+        text.split_once(':').filter(|(kind, _)| kind.eq_ignore_ascii_case("User")).map_or(text, |(_, name)| name);
+    if name.is_empty() || name.trim() != name || name.contains(char::is_control) {
+        return Err("a user name must not be empty, have spaces around it or contain control characters".to_owned());
+    }
+    Ok(name.to_owned())
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct User {
+    /// The user's name
+    #[arg(value_name = "USER", value_parser = user_name)]
+    name: String,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl User {
+    async fn remove(self) -> Result<(), Failure> {
+        let admin = self.bootstrap.client().await?.admin();
+        for mechanism in self.require(&admin).await? {
+            admin.delete_scram_credential(&self.name, mechanism).await?;
+        }
+        self.report(&admin, &[], "removed").await
+    }
+
+    async fn mechanisms(&self, admin: &Admin) -> Result<Vec<Mechanism>, ClientError> {
+        let credentials = admin.describe_scram_credentials().await?.into_iter();
+        Ok(credentials
+            .filter(|credential| credential.user == self.name)
+            .map(|credential| credential.mechanism)
+            .collect())
+    }
+
+    /// Returns the mechanisms of a user who must exist.
+    async fn require(&self, admin: &Admin) -> Result<Vec<Mechanism>, Failure> {
+        let mechanisms = self.mechanisms(admin).await?;
+        if mechanisms.is_empty() {
+            return Err(
+                Failure::new(format!("user {} does not exist", self.name)).next("`tidemark user list` shows the users")
+            );
+        }
+        Ok(mechanisms)
+    }
+
+    /// Prints the result once all brokers list the expected mechanisms.
+    async fn report(&self, admin: &Admin, expected: &[Mechanism], result: &str) -> Result<(), Failure> {
+        propagation::wait(&self.bootstrap, admin, async |broker| Ok(self.mechanisms(broker).await? == expected)).await;
+        let object = json!({ "user": self.name, "result": result });
+        Ok(output::result(self.json, &object, &format!("user {} {result}", self.name))?)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SetPassword {
+    /// Read the password from the first line of this file [default: prompt, or read piped input]
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// The iteration count of the password hash, from 4096 to 16384
+    #[arg(long, value_name = "N", default_value_t = 4096, value_parser = value_parser!(u32).range(4096..=16384))]
+    iterations: u32,
+    #[command(flatten)]
+    user: User,
+}
+
+impl SetPassword {
+    async fn add(self) -> Result<(), Failure> {
+        let admin = self.user.bootstrap.client().await?.admin();
+        if !self.user.mechanisms(&admin).await?.is_empty() {
+            return Err(Failure::new(format!("user {} already exists", self.user.name))
+                .next("`tidemark user password` changes the password"));
+        }
+        self.store(&admin, "added").await
+    }
+
+    async fn change(self) -> Result<(), Failure> {
+        let admin = self.user.bootstrap.client().await?.admin();
+        self.user.require(&admin).await?;
+        self.store(&admin, "updated").await
+    }
+
+    async fn store(&self, admin: &Admin, result: &str) -> Result<(), Failure> {
+        let brokers = admin.describe_cluster().await?.brokers;
+        let is_local = brokers.iter().all(|broker| address::is_loopback(&broker.host));
+        if !is_local && !self.user.bootstrap.config().security().uses_tls() {
+            return Err(Failure::new("the credential would cross the network unencrypted")
+                .next("connect with TLS: --client-config certs/admin/client.properties"));
+        }
+        let password = password::read(&self.user.name, self.password_file.as_deref())?;
+        // The protocol allows only one change per user in a request.
+        let set =
+            |mechanism| admin.set_scram_credential(&self.user.name, mechanism, password.expose(), self.iterations);
+        set(Mechanism::Sha256).await?;
+        set(Mechanism::Sha512).await.map_err(|error| {
+            Failure::new(error)
+                .next("only SCRAM-SHA-256 has the new password; set it again with `tidemark user password`")
+        })?;
+        self.user.report(admin, &Mechanism::ALL, result).await
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    bootstrap: Bootstrap,
+}
+
+impl List {
+    async fn run(self) -> Result<(), Failure> {
+        let credentials = self.bootstrap.client().await?.admin().describe_scram_credentials().await?;
+        if credentials.is_empty() && !self.json {
+            output::note("no users; `tidemark user add NAME` adds one");
+        }
+        let rows = credentials.chunk_by(|one, next| one.user == next.user).map(|credentials| {
+            let user = credentials[0].user.clone();
+            let mechanisms: Vec<_> = credentials.iter().map(|credential| credential.mechanism.name()).collect();
+            (json!({ "user": user, "mechanisms": mechanisms }), [user, mechanisms.join(",")])
+        });
+        Ok(output::list(self.json, ["USER", "MECHANISMS"], rows)?)
+    }
+}

@@ -1,0 +1,184 @@
+//! A broker that runs with the files from `tidemark cert init`, and a directory to run commands in.
+
+use std::{
+    fs,
+    io::Write,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::Mutex,
+};
+
+use harness::{Process, wait::PATIENCE};
+use serde_json::Value;
+use tempfile::TempDir;
+use tidemark_client::{ClientConfig, Login};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+
+/// The result of a command.
+#[derive(Debug)]
+pub struct Output {
+    code: Option<i32>,
+    stdout: String,
+    stderr: String,
+}
+
+impl Output {
+    /// Asserts that the command succeeded, and returns its stdout.
+    #[track_caller]
+    pub fn success(self) -> String {
+        assert_eq!(self.code, Some(0), "{self:?}");
+        self.stdout
+    }
+
+    /// Asserts that the command failed with a message that contains `text`.
+    #[track_caller]
+    pub fn fails_with(self, text: &str) {
+        assert!(self.code == Some(1) && self.stderr.contains(text), "expected `{text}`: {self:?}");
+    }
+}
+
+/// A temporary working directory. Command lines are split at spaces.
+pub struct Workspace {
+    dir: TempDir,
+    /// The value of `TIDEMARK_CLIENT_CONFIG`.
+    pub client_config: &'static str,
+    /// Everything that the commands have printed.
+    pub transcript: Mutex<String>,
+}
+
+impl Workspace {
+    pub fn new() -> Self {
+        Self { dir: tempfile::tempdir().unwrap(), client_config: "", transcript: Mutex::default() }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    pub fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(BINARY);
+        command.args(line.split_whitespace()).current_dir(self.dir.path());
+        command.env_remove("TIDEMARK_BOOTSTRAP").env_remove("TIDEMARK_LOG");
+        command.env("TIDEMARK_CLIENT_CONFIG", self.client_config);
+        command
+    }
+
+    pub fn run(&self, line: &str) -> Output {
+        self.run_with_input(line, "")
+    }
+
+    /// Runs a command. If it succeeds with `--json`, the output must have the form that its help shows.
+    pub fn run_with_input(&self, line: &str, input: &str) -> Output {
+        let mut command = self.command(line);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        // A command that fails may not read its input.
+        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+        let output = child.wait_with_output().unwrap();
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        self.transcript.lock().unwrap().extend([stdout.as_str(), &stderr]);
+        let words: Vec<_> = line.split_whitespace().collect();
+        if ["cert", "user", "acl", "quota"].contains(&words[0]) && words.contains(&"--json") && !stdout.is_empty() {
+            harness::documented::hold(Path::new(BINARY), &words[..2], &stdout);
+        }
+        Output { code: output.status.code(), stdout, stderr }
+    }
+
+    /// Reads a `client.properties` for the client library.
+    pub fn load(&self, name: &str) -> ClientConfig {
+        let properties = tidemark_properties::parse(self.read(name).as_bytes()).unwrap();
+        ClientConfig::new::<&str>([]).with_properties(properties.iter().map(|one| (&one.key, &one.value))).unwrap()
+    }
+}
+
+/// One broker with ACLs and the listeners `SSL`, `SASL_SSL`, `PLAINTEXT` and HTTPS on free ports.
+///
+/// Its files are in `certs/127.0.0.1` of the workspace, and commands run as the super user of `certs/admin`.
+pub struct SecureBroker {
+    pub process: Process,
+    pub workspace: Workspace,
+    banner: Value,
+}
+
+impl SecureBroker {
+    /// Starts the broker with further lines for its `server.properties`.
+    pub fn start(settings: &str) -> Self {
+        Self::start_in(Workspace::new(), settings)
+    }
+
+    /// Starts the broker in a workspace that already holds files that the settings name.
+    pub fn start_in(mut workspace: Workspace, settings: &str) -> Self {
+        workspace.run("cert init certs --node 127.0.0.1").success();
+        let generated = workspace.read("certs/127.0.0.1/server.properties");
+        let needs_fixed_port = |line: &&str| {
+            ["tidemark.raft.", "listener.name.raft.", "controller.", "advertised."]
+                .iter()
+                .any(|key| line.starts_with(key))
+        };
+        let mut lines: Vec<_> = generated.lines().filter(|line| !needs_fixed_port(line)).collect();
+        lines.extend([
+            "listeners=SSL://127.0.0.1:0,SASL_SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+            "tidemark.http.listener=https://127.0.0.1:0",
+            "group.initial.rebalance.delay.ms=0",
+            settings,
+        ]);
+        workspace.write("certs/127.0.0.1/server.properties", &lines.join("\n"));
+        let process =
+            Process::start(workspace.command("server --config certs/127.0.0.1/server.properties --json --log debug"));
+        let banner = process.await_line(PATIENCE, |line| serde_json::from_str(line).ok()).unwrap();
+        workspace.client_config = "certs/admin/client.properties";
+        let broker = Self { process, workspace, banner };
+        broker.point_at("SSL", broker.workspace.client_config);
+        broker.point_at("SASL_SSL", "certs/client.properties.example");
+        broker
+    }
+
+    pub fn address(&self, listener: &str) -> SocketAddr {
+        self.banner["listeners"][listener].as_str().unwrap().parse().unwrap()
+    }
+
+    pub fn https(&self) -> SocketAddr {
+        self.banner["http"].as_str().unwrap().parse().unwrap()
+    }
+
+    pub fn run(&self, line: &str) -> Output {
+        self.workspace.run(line)
+    }
+
+    /// Adds a user, and writes `NAME.properties` for a SCRAM login.
+    pub fn add_user(&self, name: &str, password: &str) {
+        self.workspace.run_with_input(&format!("user add {name} --json"), password).success();
+        let example = self.workspace.read("certs/client.properties.example");
+        self.workspace.write(&format!("{name}.properties"), &fill_in(&example, name, password));
+    }
+
+    /// Creates `certs/NAME/client.pem` and `certs/NAME/client.properties` for the principal `User:CN=NAME`.
+    pub fn add_certificate(&self, name: &str) {
+        self.run(&format!("cert client certs {name} --json")).success();
+        self.point_at("SSL", &format!("certs/{name}/client.properties"));
+    }
+
+    /// Returns the client settings for a login on the `SASL_SSL` listener.
+    pub fn config(&self, login: Login) -> ClientConfig {
+        self.workspace.load("certs/client.properties.example").with_login(login)
+    }
+
+    fn point_at(&self, listener: &str, file: &str) {
+        let settings = format!("{}bootstrap.servers={}\n", self.workspace.read(file), self.address(listener));
+        self.workspace.write(file, &settings);
+    }
+}
+
+/// Completes the text of `client.properties.example`.
+pub fn fill_in(example: &str, name: &str, password: &str) -> String {
+    example.replace("\"NAME\"", &format!("\"{name}\"")).replace("\"PASSWORD\"", &format!("\"{password}\""))
+}
