@@ -16,6 +16,7 @@ pub mod net;
 pub mod node;
 pub mod os;
 pub mod partition;
+pub mod quota;
 pub mod raft;
 pub mod tasks;
 pub mod transport;

@@ -1,75 +1,127 @@
-//! What a request needs permission for (Kafka `AclOperation`, `ResourceType`). Not here: checking it (the security issue).
+//! The permission checks that handlers call. `auth` evaluates the ACLs.
+//!
+//! A handler checks a permission before it looks whether the resource exists, so that a denial reveals nothing.
+//! Without an authorizer, every check passes after one branch.
 
-/// What is asked about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Resource {
-    /// The topics that the request names.
-    Topic,
-    /// The cluster.
-    Cluster,
-    /// The transactional id, where the request has one.
-    TransactionalId,
-    /// The groups that the request names.
-    Group,
-}
+use std::fmt::Display;
 
-/// What is done to it; the numbers are those of authorized-operations bit fields.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Operation {
-    /// Read records.
-    Read = 3,
-    /// Write records.
-    Write = 4,
-    /// Make it.
-    Create = 5,
-    /// Take it away.
-    Delete = 6,
-    /// Change it.
-    Alter = 7,
-    /// See that it is there.
-    Describe = 8,
-    /// Act as a broker.
-    ClusterAction = 9,
-    /// See its settings.
-    DescribeConfigs = 10,
-    /// Change its settings.
-    AlterConfigs = 11,
-    /// Get a producer id without a transaction.
-    IdempotentWrite = 12,
-}
+use kafka_protocol::error::ResponseError;
 
-/// One permission.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Access(pub Operation, pub Resource);
+use super::context::RequestContext;
+use crate::{
+    auth::{Permissions, audit},
+    group::TopicFilter,
+    metadata::{CLUSTER_NAME, Operation, ResourceType},
+};
 
-/// Nobody asked for authorized operations.
-pub(super) const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
+/// The value of an authorized-operations field that the client did not request.
+pub(super) const OPERATIONS_NOT_REQUESTED: i32 = i32::MIN;
 
-impl Resource {
-    /// Every operation that there is for it, as a bit field: what a client may do where nobody is denied anything.
-    pub(super) fn all_operations(self) -> i32 {
+impl RequestContext {
+    /// Requires a permission on a topic. Like all `authorize` functions, this writes a denial to the audit log.
+    pub(super) fn authorize_topic(&self, operation: Operation, name: &str) -> Result<(), ResponseError> {
+        self.authorize(operation, ResourceType::Topic, name, ResponseError::TopicAuthorizationFailed)
+    }
+
+    /// Requires a permission on a consumer group.
+    pub(super) fn authorize_group(&self, operation: Operation, id: &str) -> Result<(), ResponseError> {
+        self.authorize(operation, ResourceType::Group, id, ResponseError::GroupAuthorizationFailed)
+    }
+
+    /// Requires a permission on a transactional id.
+    pub(super) fn authorize_transaction(&self, operation: Operation, id: &str) -> Result<(), ResponseError> {
+        self.authorize(operation, ResourceType::TransactionalId, id, ResponseError::TransactionalIdAuthorizationFailed)
+    }
+
+    /// Requires a permission on the cluster.
+    pub(super) fn authorize_cluster(&self, operation: Operation) -> Result<(), ResponseError> {
+        self.authorize(operation, ResourceType::Cluster, CLUSTER_NAME, ResponseError::ClusterAuthorizationFailed)
+    }
+
+    /// Requires a permission on either the cluster or the topic, as creating and deleting topics do.
+    pub(super) fn authorize_cluster_or_topic(&self, operation: Operation, name: &str) -> Result<(), ResponseError> {
+        if self.may_on_cluster(operation) { Ok(()) } else { self.authorize_topic(operation, name) }
+    }
+
+    fn authorize(
+        &self,
+        operation: Operation,
+        resource: ResourceType,
+        name: &str,
+        denial: ResponseError,
+    ) -> Result<(), ResponseError> {
+        if self.may(operation, resource, name) {
+            return Ok(());
+        }
+        audit::denied(&self.connection.principal, self.connection.peer, operation, resource, name);
+        Err(denial)
+    }
+
+    /// Checks a permission without logging a denial. Use it to filter a list, or for the first of two alternatives.
+    pub(super) fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+        self.check(|permissions| permissions.allows(operation, resource, name))
+    }
+
+    pub(super) fn may_on_cluster(&self, operation: Operation) -> bool {
+        self.may(operation, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    pub(super) fn may_describe_topic(&self, name: &str) -> bool {
+        self.may(Operation::Describe, ResourceType::Topic, name)
+    }
+
+    pub(super) fn may_write_any_topic(&self) -> bool {
+        self.check(|permissions| permissions.allows_any_topic(Operation::Write))
+    }
+
+    fn check(&self, check: impl FnOnce(&Permissions<'_>) -> bool) -> bool {
+        self.broker.config.authorizer.as_ref().is_none_or(|authorizer| {
+            let image = self.broker.controller.image();
+            check(&authorizer.permissions(image.acls(), &self.connection.principal, self.connection.peer))
+        })
+    }
+
+    /// The topics that this client may find with a regular expression, or `None` if there is no authorizer.
+    pub(super) fn describable_topics(&self) -> Option<TopicFilter> {
+        let authorizer = self.broker.config.authorizer.clone()?;
+        let image = self.broker.controller.image_handle().clone();
+        let (principal, address) = (self.connection.principal.clone(), self.connection.peer);
+        Some(TopicFilter::new(image.applied(), move |name| {
+            authorizer.permissions(image.load().acls(), &principal, address).allows(
+                Operation::Describe,
+                ResourceType::Topic,
+                name,
+            )
+        }))
+    }
+
+    /// The bit field of all operations that the client may perform on a topic or a consumer group (KIP-430).
+    pub(super) fn authorized_operations(&self, resource: ResourceType, name: &str) -> i32 {
         use Operation::{
             Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
         };
-        let operations: &[Operation] = match self {
-            Self::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
-            Self::Cluster => &[Create, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite, Alter, Describe],
-            Self::TransactionalId => &[Describe, Write],
-            Self::Group => &[Read, Describe, Delete, DescribeConfigs, AlterConfigs],
+        let operations: &[Operation] = match resource {
+            ResourceType::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
+            ResourceType::Cluster => {
+                &[Create, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite, Alter, Describe]
+            }
+            ResourceType::Group => &[Read, Describe, Delete, DescribeConfigs, AlterConfigs],
+            _ => &[],
         };
-        operations.iter().fold(0, |bits, operation| bits | 1 << *operation as u8)
+        let allowed = operations.iter().filter(|operation| self.may(**operation, resource, name));
+        allowed.fold(0, |bits, operation| bits | 1 << *operation as u8)
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// The same bit field for the cluster. It is empty unless the client may describe the cluster.
+    pub(super) fn authorized_cluster_operations(&self) -> i32 {
+        match self.may_on_cluster(Operation::Describe) {
+            true => self.authorized_operations(ResourceType::Cluster, CLUSTER_NAME),
+            false => 0,
+        }
+    }
 
-    #[test]
-    fn bit_fields_are_those_of_a_broker_without_an_authorizer() {
-        assert_eq!(Resource::Topic.all_operations(), 3576);
-        assert_eq!(Resource::Cluster.all_operations(), 8096);
-        assert_eq!(Resource::Group.all_operations(), 3400);
+    /// Writes a change that this client made to the audit log.
+    pub(super) fn audit(&self, event: &'static str, subject: impl Display) {
+        audit::changed(&self.connection.principal, self.connection.peer, event, &subject);
     }
 }

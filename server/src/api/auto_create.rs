@@ -10,14 +10,30 @@ use kafka_protocol::{
     },
 };
 
-use super::{context::RequestContext, error_code::ErrorCode, forwarded, topic::text};
+use super::{
+    context::RequestContext, error_code::ErrorCode, forwarded, internal_topic::is_internal, throttle::MutationCharge,
+    topic::text,
+};
 use crate::controller::NewTopic;
 
 /// How long a client waits at most for topics that are made on the way: it asks again anyway.
 pub(super) const AUTO_CREATE_WAIT_MS: i32 = 2_000;
 
-/// Makes topics, here or by the controller. What is refused is asked for again, and refused again.
+/// Creates topics within the client's mutation quota. The caller has checked the permissions. Failures are only logged,
+/// because the client repeats its request.
 pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
+    let mut charge = MutationCharge::new(context, true);
+    let mut admitted = topics.to_vec();
+    admitted.retain(|topic| {
+        let partitions = context.broker.controller.partitions_asked(std::slice::from_ref(topic));
+        is_internal(&topic.name) || charge.admit(&topic.name, partitions).is_ok()
+    });
+    if !admitted.is_empty() {
+        create_admitted(context, &admitted).await;
+    }
+}
+
+async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
     let refused: Vec<Refused> = match context.broker.forward.clone() {
         None => {
             let made = context.broker.controller.create_topics(topics, false).await;

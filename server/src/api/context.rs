@@ -9,8 +9,14 @@ use super::{
     unacknowledged::Unacknowledged,
 };
 use crate::{
-    auth::Principal, controller::Controller, group::GroupCoordinator, metadata::GROUP_VERSION, os::clock::Clock,
-    partition::Partitions, txn::TxnCoordinator,
+    auth::{Authorizer, Principal},
+    controller::Controller,
+    group::GroupCoordinator,
+    metadata::GROUP_VERSION,
+    os::clock::Clock,
+    partition::Partitions,
+    quota::{ClientQuotas, QuotaUsage},
+    txn::TxnCoordinator,
 };
 
 /// The broker's services, shared by all connections.
@@ -70,6 +76,10 @@ pub struct ApiConfig {
     pub transactions_topic: InternalTopic,
     /// Which events are shown.
     pub loggers: Arc<Loggers>,
+    /// The authorizer, or `None` if ACLs are off.
+    pub authorizer: Option<Arc<Authorizer>>,
+    /// How much of their quotas clients have used.
+    pub quota_usage: Arc<QuotaUsage>,
 }
 
 impl Default for ApiConfig {
@@ -83,6 +93,8 @@ impl Default for ApiConfig {
             offsets_topic: InternalTopic::default(),
             transactions_topic: InternalTopic::default(),
             loggers: Arc::default(),
+            authorizer: None,
+            quota_usage: Arc::default(),
         }
     }
 }
@@ -140,4 +152,26 @@ pub struct RequestContext {
     pub client_id: Option<StrBytes>,
     /// The broker that the client asked: another one where it forwarded the request.
     pub received_by: i32,
+    /// The quotas that applied to the client when the request arrived.
+    pub(super) quotas: ClientQuotas,
+}
+
+impl RequestContext {
+    /// The context of a request that this broker received.
+    pub(super) fn new(
+        broker: &Arc<BrokerServices>,
+        connection: Arc<ConnectionInfo>,
+        version: i16,
+        client_id: Option<StrBytes>,
+    ) -> Self {
+        let quotas = match &connection.principal {
+            principal if principal.is_broker() => ClientQuotas::default(),
+            principal => ClientQuotas::find(
+                &broker.controller.image(),
+                principal.name(),
+                client_id.as_deref().unwrap_or_default(),
+            ),
+        };
+        Self { broker: broker.clone(), connection, version, client_id, received_by: broker.node_id, quotas }
+    }
 }

@@ -5,9 +5,10 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{
         AddRaftVoterResponse, AlterClientQuotasResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
-        CreatePartitionsResponse, CreateTopicsResponse, DeleteTopicsResponse, ElectLeadersResponse,
-        FindCoordinatorResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, MetadataResponse,
-        RemoveRaftVoterResponse, UnregisterBrokerResponse, UpdateFeaturesResponse,
+        AlterUserScramCredentialsResponse, CreateAclsResponse, CreatePartitionsResponse, CreateTopicsResponse,
+        DeleteAclsResponse, DeleteTopicsResponse, ElectLeadersResponse, FindCoordinatorResponse,
+        IncrementalAlterConfigsResponse, InitProducerIdResponse, MetadataResponse, RemoveRaftVoterResponse,
+        UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
 use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
@@ -50,6 +51,9 @@ answers! {
         let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
         partitions.any(|partition| is(partition.error_code))
     };
+    CreateAclsResponse: |answer, is| answer.results.iter().any(|acl| is(acl.error_code));
+    DeleteAclsResponse: |answer, is| answer.filter_results.iter().any(|filter| is(filter.error_code));
+    AlterUserScramCredentialsResponse: |answer, is| answer.results.iter().any(|user| is(user.error_code));
     AlterMirrorsResponse: |answer, is| answer.topics.iter().any(|topic| is(topic.error_code));
     ReportMirroredResponse: |answer, is| is(answer.error_code);
     AddRaftVoterResponse: |answer, is| is(answer.error_code);

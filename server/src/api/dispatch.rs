@@ -3,25 +3,25 @@
 //! One row per API says its versions, shape, handler and what a caller must be allowed; ApiVersions answers from it.
 //! Not here: sockets, and what handlers do.
 
-use std::{str::FromStr, sync::Arc, time::Duration};
+use std::{net::IpAddr, str::FromStr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use kafka_protocol::{
     messages::{
         AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest, AlterClientQuotasRequest,
-        AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, ApiKey,
-        ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest,
-        CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
-        DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
-        DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest,
-        DescribeQuorumRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
-        DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest,
-        HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-        ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-        ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-        OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, SaslAuthenticateRequest,
-        SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
-        WriteTxnMarkersRequest,
+        AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest,
+        AlterUserScramCredentialsRequest, ApiKey, ApiVersionsRequest, ConsumerGroupDescribeRequest,
+        ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+        DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+        DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+        DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+        DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest,
+        FetchRequest, FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+        JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+        ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest, OffsetCommitRequest,
+        OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest,
+        SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+        UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
     },
     protocol::{Decodable, Message, Request, StrBytes},
 };
@@ -32,35 +32,32 @@ use tidemark_wire::{
 };
 
 use super::{
-    access::{
-        Access,
-        Operation::{
-            Alter, AlterConfigs as OpAlterConfigs, ClusterAction, Create, Delete, Describe,
-            DescribeConfigs as OpDescribeConfigs, IdempotentWrite, Read, Write,
-        },
-        Resource::{Cluster, Group, Topic, TransactionalId},
-    },
     context::{BrokerServices, ConnectionInfo, RequestContext},
     forwarded::{ToController, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
-        alter_partition_reassignments, alter_replica_log_dirs, api_versions, conditional_append,
-        consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions, create_topics, delete_acls,
-        delete_groups, delete_records, delete_topics, describe_acls, describe_client_quotas, describe_cluster,
-        describe_configs, describe_groups, describe_log_dirs, describe_mirrors, describe_producers, describe_quorum,
-        describe_readiness, describe_sequence, describe_topic_partitions, describe_transactions,
-        describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
-        incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
-        list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
-        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, sasl_authenticate,
-        sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features, write_txn_markers,
+        alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
+        conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions,
+        create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
+        describe_client_quotas, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
+        describe_mirrors, describe_producers, describe_quorum, describe_readiness, describe_sequence,
+        describe_topic_partitions, describe_transactions, describe_user_scram_credentials, elect_leaders, end_txn,
+        fetch, find_coordinator, heartbeat, idempotent_append, incremental_alter_configs, init_producer_id, join_group,
+        leave_group, list_config_resources, list_groups, list_offsets, list_partition_reassignments, list_transactions,
+        metadata, mirror_append, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
+        remove_raft_voter, sasl_authenticate, sasl_handshake, sync_group, txn_offset_commit, unregister_broker,
+        update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
     reply::{Handling, Part, ReplyHeader},
+    throttle,
     topic_ids::{self, TOPIC_IDS_SINCE},
 };
-use crate::metrics::{Counter, Histogram, Registry};
+use crate::{
+    metrics::{Counter, Histogram, Registry},
+    quota::Quota,
+};
 
 /// Reads from a body how many milliseconds its answer may take.
 type TimeoutOf = fn(Bytes, i16) -> Result<i32, String>;
@@ -76,9 +73,6 @@ pub(super) struct Api {
     /// First and last version that is handled.
     pub(super) versions: (i16, i16),
     pub(super) shape: &'static Shape,
-    /// What a caller must be allowed.
-    #[allow(dead_code, reason = "for the authorizer, which comes with the security issue")]
-    pub(super) access: &'static [Access],
     /// The controller answers it, within this time.
     pub(super) forwarded: Option<TimeoutOf>,
     /// Decodes a body whose shape was judged, and handles it.
@@ -94,14 +88,13 @@ pub(super) struct Api {
 /// answers it. With a decoder at the end: of a version that kafka-protocol does not decode, the last one. With `up to` and a version: the
 /// last one, whose request is that of the last version that kafka-protocol knows.
 macro_rules! api {
-    ($name:ident, $file:ident, $request:ty, $access:expr) => {
+    ($name:ident, $file:ident, $request:ty) => {
         Api {
             name: stringify!($name),
             key: <$request as Request>::KEY,
             advertised_since: <$request as Message>::VERSIONS.min,
             versions: (<$request as Message>::VERSIONS.min, <$request as Message>::VERSIONS.max),
             shape: &$file::REQUEST,
-            access: $access,
             forwarded: None,
             handle: |context, body| Ok($file::handle(context, decoded::<$request>(body, context.version)?)),
             decode: |body, version| decoded::<$request>(body, version).map(drop),
@@ -109,7 +102,7 @@ macro_rules! api {
             round_trip: tests::round_trip::<$request>,
         }
     };
-    ($name:ident, $file:ident, $request:ty, $access:expr, version $version:ident by $decoded:path) => {
+    ($name:ident, $file:ident, $request:ty, version $version:ident by $decoded:path) => {
         Api {
             versions: (<$request as Message>::VERSIONS.min, $version),
             handle: |context, body| {
@@ -125,10 +118,10 @@ macro_rules! api {
                 ..$version => tests::round_trip::<$request>(body, version),
                 _ => $decoded(body).map(drop),
             },
-            ..api!($name, $file, $request, $access)
+            ..api!($name, $file, $request)
         }
     };
-    ($name:ident, $file:ident, $request:ty, $access:expr, up to $version:path) => {
+    ($name:ident, $file:ident, $request:ty, up to $version:path) => {
         Api {
             versions: (<$request as Message>::VERSIONS.min, $version),
             handle: |context, body| {
@@ -142,16 +135,16 @@ macro_rules! api {
             round_trip: |body, version| {
                 tests::round_trip::<$request>(body, version.min(<$request as Message>::VERSIONS.max))
             },
-            ..api!($name, $file, $request, $access)
+            ..api!($name, $file, $request)
         }
     };
-    ($name:ident, $file:ident, $request:ty, $access:expr, within $timeout_ms:expr) => {
+    ($name:ident, $file:ident, $request:ty, within $timeout_ms:expr) => {
         Api {
             forwarded: Some(|body, version| {
                 let timeout_ms: fn(&$request) -> i32 = $timeout_ms;
                 decoded(body, version).map(|request| timeout_ms(&request))
             }),
-            ..api!($name, $file, $request, $access)
+            ..api!($name, $file, $request)
         }
     };
 }
@@ -161,244 +154,111 @@ pub(super) static APIS: &[Api] = &[
     Api {
         // old librdkafka looks for version 0 here and gives up without it (KAFKA-18659)
         advertised_since: 0,
-        ..api!(Produce, produce, ProduceRequest, &[Access(Write, Topic), Access(Write, TransactionalId)])
+        ..api!(Produce, produce, ProduceRequest)
     },
-    api!(Fetch, fetch, FetchRequest, &[Access(Read, Topic)]),
+    api!(Fetch, fetch, FetchRequest),
     api!(
         ListOffsets,
         list_offsets,
         ListOffsetsRequest,
-        &[Access(Describe, Topic)],
         up to list_offsets::VERSION_MAX
     ),
-    api!(Metadata, metadata, MetadataRequest, &[Access(Describe, Topic)]),
+    api!(Metadata, metadata, MetadataRequest),
     api!(
         OffsetCommit,
         offset_commit,
         OffsetCommitRequest,
-        &[Access(Read, Group), Access(Read, Topic)],
         version TOPIC_IDS_SINCE by topic_ids::offset_commit
     ),
     api!(
         OffsetFetch,
         offset_fetch,
         OffsetFetchRequest,
-        &[Access(Describe, Group), Access(Describe, Topic)],
         version TOPIC_IDS_SINCE by topic_ids::offset_fetch
     ),
-    api!(
-        FindCoordinator,
-        find_coordinator,
-        FindCoordinatorRequest,
-        &[Access(Describe, Group), Access(Describe, TransactionalId)]
-    ),
-    api!(JoinGroup, join_group, JoinGroupRequest, &[Access(Read, Group)]),
-    api!(Heartbeat, heartbeat, HeartbeatRequest, &[Access(Read, Group)]),
-    api!(LeaveGroup, leave_group, LeaveGroupRequest, &[Access(Read, Group)]),
-    api!(SyncGroup, sync_group, SyncGroupRequest, &[Access(Read, Group)]),
-    api!(DescribeGroups, describe_groups, DescribeGroupsRequest, &[Access(Describe, Group)]),
-    api!(ListGroups, list_groups, ListGroupsRequest, &[Access(Describe, Cluster), Access(Describe, Group)]),
-    api!(SaslHandshake, sasl_handshake, SaslHandshakeRequest, &[]),
-    api!(ApiVersions, api_versions, ApiVersionsRequest, &[]),
-    api!(
-        CreateTopics,
-        create_topics,
-        CreateTopicsRequest,
-        &[Access(Create, Cluster), Access(Create, Topic)],
-        within | request | request.timeout_ms
-    ),
-    api!(
-        DeleteTopics,
-        delete_topics,
-        DeleteTopicsRequest,
-        &[Access(Delete, Topic)],
-        within | request | request.timeout_ms
-    ),
-    api!(DeleteRecords, delete_records, DeleteRecordsRequest, &[Access(Delete, Topic)]),
-    api!(
-        InitProducerId,
-        init_producer_id,
-        InitProducerIdRequest,
-        &[Access(Write, TransactionalId), Access(IdempotentWrite, Cluster)]
-    ),
-    api!(OffsetForLeaderEpoch, offset_for_leader_epoch, OffsetForLeaderEpochRequest, &[Access(Describe, Topic)]),
-    api!(
-        AddPartitionsToTxn,
-        add_partitions_to_txn,
-        AddPartitionsToTxnRequest,
-        &[Access(Write, TransactionalId), Access(Write, Topic), Access(ClusterAction, Cluster)]
-    ),
-    api!(
-        AddOffsetsToTxn,
-        add_offsets_to_txn,
-        AddOffsetsToTxnRequest,
-        &[Access(Write, TransactionalId), Access(Read, Group)]
-    ),
-    api!(EndTxn, end_txn, EndTxnRequest, &[Access(Write, TransactionalId)]),
-    api!(WriteTxnMarkers, write_txn_markers, WriteTxnMarkersRequest, &[Access(ClusterAction, Cluster)]),
-    api!(
-        TxnOffsetCommit,
-        txn_offset_commit,
-        TxnOffsetCommitRequest,
-        &[Access(Write, TransactionalId), Access(Read, Group), Access(Read, Topic)]
-    ),
-    api!(DescribeAcls, describe_acls, DescribeAclsRequest, &[Access(Describe, Cluster)]),
-    api!(CreateAcls, create_acls, CreateAclsRequest, &[Access(Alter, Cluster)]),
-    api!(DeleteAcls, delete_acls, DeleteAclsRequest, &[Access(Alter, Cluster)]),
-    api!(
-        DescribeConfigs,
-        describe_configs,
-        DescribeConfigsRequest,
-        &[Access(OpDescribeConfigs, Topic), Access(OpDescribeConfigs, Cluster)]
-    ),
-    api!(
-        AlterConfigs,
-        alter_configs,
-        AlterConfigsRequest,
-        &[Access(OpAlterConfigs, Topic), Access(OpAlterConfigs, Cluster)],
-        within | _ | WAIT_DEFAULT_MS
-    ),
-    api!(AlterReplicaLogDirs, alter_replica_log_dirs, AlterReplicaLogDirsRequest, &[Access(Alter, Cluster)]),
+    api!(FindCoordinator, find_coordinator, FindCoordinatorRequest),
+    api!(JoinGroup, join_group, JoinGroupRequest),
+    api!(Heartbeat, heartbeat, HeartbeatRequest),
+    api!(LeaveGroup, leave_group, LeaveGroupRequest),
+    api!(SyncGroup, sync_group, SyncGroupRequest),
+    api!(DescribeGroups, describe_groups, DescribeGroupsRequest),
+    api!(ListGroups, list_groups, ListGroupsRequest),
+    api!(SaslHandshake, sasl_handshake, SaslHandshakeRequest),
+    api!(ApiVersions, api_versions, ApiVersionsRequest),
+    api!(CreateTopics, create_topics, CreateTopicsRequest, within | request | request.timeout_ms),
+    api!(DeleteTopics, delete_topics, DeleteTopicsRequest, within | request | request.timeout_ms),
+    api!(DeleteRecords, delete_records, DeleteRecordsRequest),
+    api!(InitProducerId, init_producer_id, InitProducerIdRequest),
+    api!(OffsetForLeaderEpoch, offset_for_leader_epoch, OffsetForLeaderEpochRequest),
+    api!(AddPartitionsToTxn, add_partitions_to_txn, AddPartitionsToTxnRequest),
+    api!(AddOffsetsToTxn, add_offsets_to_txn, AddOffsetsToTxnRequest),
+    api!(EndTxn, end_txn, EndTxnRequest),
+    api!(WriteTxnMarkers, write_txn_markers, WriteTxnMarkersRequest),
+    api!(TxnOffsetCommit, txn_offset_commit, TxnOffsetCommitRequest),
+    api!(DescribeAcls, describe_acls, DescribeAclsRequest),
+    api!(CreateAcls, create_acls, CreateAclsRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(DeleteAcls, delete_acls, DeleteAclsRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(DescribeConfigs, describe_configs, DescribeConfigsRequest),
+    api!(AlterConfigs, alter_configs, AlterConfigsRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(AlterReplicaLogDirs, alter_replica_log_dirs, AlterReplicaLogDirsRequest),
     api!(
         DescribeLogDirs,
         describe_log_dirs,
         DescribeLogDirsRequest,
-        &[Access(Describe, Cluster)],
         up to describe_log_dirs::VERSION_MAX
     ),
-    api!(SaslAuthenticate, sasl_authenticate, SaslAuthenticateRequest, &[]),
-    api!(
-        CreatePartitions,
-        create_partitions,
-        CreatePartitionsRequest,
-        &[Access(Alter, Topic)],
-        within | request | request.timeout_ms
-    ),
-    api!(DeleteGroups, delete_groups, DeleteGroupsRequest, &[Access(Delete, Group)]),
-    api!(
-        ElectLeaders,
-        elect_leaders,
-        ElectLeadersRequest,
-        &[Access(Alter, Cluster)],
-        within | request | request.timeout_ms
-    ),
+    api!(SaslAuthenticate, sasl_authenticate, SaslAuthenticateRequest),
+    api!(CreatePartitions, create_partitions, CreatePartitionsRequest, within | request | request.timeout_ms),
+    api!(DeleteGroups, delete_groups, DeleteGroupsRequest),
+    api!(ElectLeaders, elect_leaders, ElectLeadersRequest, within | request | request.timeout_ms),
     api!(
         IncrementalAlterConfigs,
         incremental_alter_configs,
         IncrementalAlterConfigsRequest,
-        &[Access(OpAlterConfigs, Topic), Access(OpAlterConfigs, Cluster)],
         within | _ | WAIT_DEFAULT_MS
     ),
     api!(
         AlterPartitionReassignments,
         alter_partition_reassignments,
         AlterPartitionReassignmentsRequest,
-        &[Access(Alter, Cluster)],
         within | request | request.timeout_ms
     ),
     api!(
         ListPartitionReassignments,
         list_partition_reassignments,
         ListPartitionReassignmentsRequest,
-        &[Access(Describe, Cluster)],
         within | request | request.timeout_ms
     ),
-    api!(OffsetDelete, offset_delete, OffsetDeleteRequest, &[Access(Delete, Group), Access(Read, Topic)]),
+    api!(OffsetDelete, offset_delete, OffsetDeleteRequest),
+    api!(DescribeClientQuotas, describe_client_quotas, DescribeClientQuotasRequest),
+    api!(AlterClientQuotas, alter_client_quotas, AlterClientQuotasRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(DescribeUserScramCredentials, describe_user_scram_credentials, DescribeUserScramCredentialsRequest),
     api!(
-        DescribeClientQuotas,
-        describe_client_quotas,
-        DescribeClientQuotasRequest,
-        &[Access(OpDescribeConfigs, Cluster)]
-    ),
-    api!(
-        AlterClientQuotas,
-        alter_client_quotas,
-        AlterClientQuotasRequest,
-        &[Access(OpAlterConfigs, Cluster)],
+        AlterUserScramCredentials,
+        alter_user_scram_credentials,
+        AlterUserScramCredentialsRequest,
         within | _ | WAIT_DEFAULT_MS
     ),
-    api!(
-        DescribeUserScramCredentials,
-        describe_user_scram_credentials,
-        DescribeUserScramCredentialsRequest,
-        &[Access(Describe, Cluster)]
-    ),
-    api!(
-        DescribeQuorum,
-        describe_quorum,
-        DescribeQuorumRequest,
-        &[Access(Describe, Cluster)],
-        within | _ | WAIT_DEFAULT_MS
-    ),
-    api!(
-        UpdateFeatures,
-        update_features,
-        UpdateFeaturesRequest,
-        &[Access(Alter, Cluster)],
-        within | request | request.timeout_ms
-    ),
-    api!(DescribeCluster, describe_cluster, DescribeClusterRequest, &[Access(Describe, Cluster)]),
-    api!(DescribeProducers, describe_producers, DescribeProducersRequest, &[Access(Read, Topic)]),
-    api!(
-        UnregisterBroker,
-        unregister_broker,
-        UnregisterBrokerRequest,
-        &[Access(Alter, Cluster)],
-        within | _ | WAIT_DEFAULT_MS
-    ),
-    api!(
-        DescribeTransactions,
-        describe_transactions,
-        DescribeTransactionsRequest,
-        &[Access(Describe, TransactionalId), Access(Describe, Topic)]
-    ),
-    api!(ListTransactions, list_transactions, ListTransactionsRequest, &[Access(Describe, TransactionalId)]),
-    api!(
-        ConsumerGroupHeartbeat,
-        consumer_group_heartbeat,
-        ConsumerGroupHeartbeatRequest,
-        &[Access(Read, Group), Access(Describe, Topic)]
-    ),
-    api!(
-        ConsumerGroupDescribe,
-        consumer_group_describe,
-        ConsumerGroupDescribeRequest,
-        &[Access(Describe, Group), Access(Describe, Topic)]
-    ),
-    api!(ListConfigResources, list_config_resources, ListConfigResourcesRequest, &[Access(OpDescribeConfigs, Cluster)]),
-    api!(
-        DescribeTopicPartitions,
-        describe_topic_partitions,
-        DescribeTopicPartitionsRequest,
-        &[Access(Describe, Topic)]
-    ),
-    api!(
-        AddRaftVoter,
-        add_raft_voter,
-        AddRaftVoterRequest,
-        &[Access(Alter, Cluster)],
-        within | request | request.timeout_ms
-    ),
-    api!(
-        RemoveRaftVoter,
-        remove_raft_voter,
-        RemoveRaftVoterRequest,
-        &[Access(Alter, Cluster)],
-        within | _ | WAIT_DEFAULT_MS
-    ),
-    api!(MirrorAppend, mirror_append, MirrorAppendRequest, &[Access(Write, Topic)]),
-    api!(
-        AlterMirrors,
-        alter_mirrors,
-        AlterMirrorsRequest,
-        &[Access(Alter, Cluster)],
-        within | request | request.timeout_ms
-    ),
-    api!(DescribeMirrors, describe_mirrors, DescribeMirrorsRequest, &[Access(Describe, Topic)]),
-    api!(ConditionalAppend, conditional_append, ConditionalAppendRequest, &[Access(Write, Topic)]),
-    api!(IdempotentAppend, idempotent_append, IdempotentAppendRequest, &[Access(Write, Topic)]),
-    api!(DescribeSequence, describe_sequence, DescribeSequenceRequest, &[Access(Write, Topic)]),
-    api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest, &[]),
+    api!(DescribeQuorum, describe_quorum, DescribeQuorumRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(UpdateFeatures, update_features, UpdateFeaturesRequest, within | request | request.timeout_ms),
+    api!(DescribeCluster, describe_cluster, DescribeClusterRequest),
+    api!(DescribeProducers, describe_producers, DescribeProducersRequest),
+    api!(UnregisterBroker, unregister_broker, UnregisterBrokerRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(DescribeTransactions, describe_transactions, DescribeTransactionsRequest),
+    api!(ListTransactions, list_transactions, ListTransactionsRequest),
+    api!(ConsumerGroupHeartbeat, consumer_group_heartbeat, ConsumerGroupHeartbeatRequest),
+    api!(ConsumerGroupDescribe, consumer_group_describe, ConsumerGroupDescribeRequest),
+    api!(ListConfigResources, list_config_resources, ListConfigResourcesRequest),
+    api!(DescribeTopicPartitions, describe_topic_partitions, DescribeTopicPartitionsRequest),
+    api!(AddRaftVoter, add_raft_voter, AddRaftVoterRequest, within | request | request.timeout_ms),
+    api!(RemoveRaftVoter, remove_raft_voter, RemoveRaftVoterRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(MirrorAppend, mirror_append, MirrorAppendRequest),
+    api!(AlterMirrors, alter_mirrors, AlterMirrorsRequest, within | request | request.timeout_ms),
+    api!(DescribeMirrors, describe_mirrors, DescribeMirrorsRequest),
+    api!(ConditionalAppend, conditional_append, ConditionalAppendRequest),
+    api!(IdempotentAppend, idempotent_append, IdempotentAppendRequest),
+    api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),
+    api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
 ];
 
 impl Api {
@@ -479,6 +339,8 @@ pub struct Dispatched {
     pub handling: Handling,
     /// For [`Dispatcher::answered`].
     pub api: usize,
+    /// The milliseconds for which the connection must not be read, because its client exceeds a quota.
+    pub throttle_ms: i32,
 }
 
 /// Takes frames to handlers. Shared by all connections.
@@ -521,32 +383,38 @@ impl Dispatcher {
             && let Some((row, _)) = Api::find(api_key).filter(|(_, api)| !api.serves(api_version))
         {
             let header = ReplyHeader { correlation_id, tagged: false };
-            return Ok(Dispatched { header, handling: api_versions::unsupported(), api: row });
+            return Ok(Dispatched { header, handling: api_versions::unsupported(), api: row, throttle_ms: 0 });
         }
         let Judged { row, api, version, client_id, body } = Judged::of(frame.clone())?;
-        let context = RequestContext {
-            broker: self.broker.clone(),
-            connection: connection.clone(),
-            version,
-            client_id,
-            received_by: self.broker.node_id,
-        };
+        let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16
             && incremental_alter_configs::is_about_loggers(body.clone(), version);
-        let handling = match api.forwarded.zip(self.broker.forward.clone()).filter(|_| !is_own) {
-            None => api.handle(&context, body).map_err(undecodable)?,
-            Some((timeout_ms, forward)) => {
-                let timeout_ms = timeout_ms(body.clone(), version).map_err(undecodable)?;
-                ToController { api, context, forward, frame, body, timeout_ms }.handling()
+        let (handling, throttle_ms) = throttle::metered(&context, api.key, frame.len(), || {
+            match api.forwarded.zip(self.broker.forward.clone()).filter(|_| !is_own) {
+                None => api.handle(&context, body).map_err(undecodable),
+                Some((timeout_ms, forward)) => {
+                    let timeout_ms = timeout_ms(body.clone(), version).map_err(undecodable)?;
+                    Ok(ToController { api, context: context.clone(), forward, frame, body, timeout_ms }.handling())
+                }
             }
-        };
+        })?;
         if let Some(metrics) = self.metrics.get(row) {
             metrics.requests.increment();
         }
         // old clients read ApiVersions' answer before they know what the broker speaks, so its header never has tags
         let tagged = api.is_flexible(version) && api.key != ApiKey::ApiVersions as i16;
-        Ok(Dispatched { header: ReplyHeader { correlation_id, tagged }, handling, api: row })
+        Ok(Dispatched { header: ReplyHeader { correlation_id, tagged }, handling, api: row, throttle_ms })
+    }
+
+    /// Counts a new connection against the `connection_creation_rate` of its address.
+    ///
+    /// # Errors
+    /// The quota is exceeded. The connection must be held for the returned time and then closed.
+    pub fn admit_connection(&self, address: IpAddr) -> Result<(), Duration> {
+        let Some(quota) = Quota::of_address(&self.broker.controller.image(), address) else { return Ok(()) };
+        let charged = self.broker.config.quota_usage.try_charge(&quota, 1.0);
+        charged.map_err(|throttle_ms| Duration::from_millis(throttle_ms.unsigned_abs().into()))
     }
 
     /// A broker setting that was changed since the start.

@@ -1,6 +1,6 @@
 //! The only place where errors of the rooms below become Kafka's error codes. Not here: which answer carries them.
 
-use kafka_protocol::error::ResponseError;
+use kafka_protocol::{error::ResponseError, protocol::StrBytes};
 
 use crate::{
     controller::{ControllerError, ProposeError},
@@ -29,6 +29,19 @@ pub(super) fn fenced_since(since: i16, version: i16, error: ResponseError) -> Re
         ResponseError::ProducerFenced if version < since => ResponseError::InvalidProducerEpoch,
         error => error,
     }
+}
+
+/// The error message for a request that an ACL or a quota does not allow.
+pub(super) fn denial_message(denial: ResponseError) -> &'static str {
+    match denial {
+        ResponseError::ThrottlingQuotaExceeded => "The quota controller_mutation_rate is exceeded. Try again later.",
+        _ => "The ACLs do not allow this request. The broker's audit log names the missing permission.",
+    }
+}
+
+/// [`denial_message`] as the value of a response's `error_message` field.
+pub(super) fn denial_text(denial: ResponseError) -> Option<StrBytes> {
+    Some(StrBytes::from_static_str(denial_message(denial)))
 }
 
 impl ErrorCode for ControllerError {

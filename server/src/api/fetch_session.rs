@@ -101,6 +101,14 @@ pub(super) struct OpenFetch {
 }
 
 impl OpenFetch {
+    /// The id of the session that the request continues, or 0.
+    pub(super) fn established_session_id(&self) -> i32 {
+        match self.kind {
+            Kind::Incremental { id, .. } => id,
+            _ => NO_SESSION,
+        }
+    }
+
     /// Whether there is or may be a session that remembers what is told.
     pub(super) fn has_session(&self) -> bool {
         !matches!(self.kind, Kind::Sessionless)

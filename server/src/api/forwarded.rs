@@ -9,16 +9,18 @@ use kafka_protocol::{
     messages::{CreateTopicsRequest, CreateTopicsResponse},
     protocol::{Decodable, Message},
 };
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
     between_brokers,
     context::{BrokerServices, ConnectionInfo, RequestContext},
     dispatch::{Api, Judged},
     forward::{Forward, ForwardError},
+    peer_request::PeerRequest,
+    propagation,
     reply::{Handling, Part, Reply},
 };
-use crate::controller::Role;
+use crate::{auth::Principal, controller::Role};
 
 /// Between two tries.
 const RETRY: Duration = Duration::from_millis(50);
@@ -62,7 +64,7 @@ impl ToController {
                 }
                 (Role::Observer { leader: None }, None) => None,
                 (Role::Observer { leader: Some(leader) }, None) | (Role::Observer { .. }, Some(leader)) => {
-                    match timeout_at(deadline, self.forward.forward(leader, self.frame.clone())).await {
+                    match timeout_at(deadline, self.send_to(leader)).await {
                         Ok(Ok(body)) => return Ok(Reply { parts: vec![Part::Bytes(body)], ..Reply::default() }),
                         Ok(Err(ForwardError::NotController { leader: other })) => {
                             hint = other.filter(|other| *other != leader && *other != controller.node_id());
@@ -89,6 +91,24 @@ impl ToController {
         }
     }
 
+    /// Sends the request with the client's identity. A controller of an older release refuses the envelope. It gets the
+    /// plain request instead, unless ACLs are on, which it would not enforce.
+    async fn send_to(&self, controller: i32) -> Result<Bytes, ForwardError> {
+        let client = &self.context.connection;
+        let envelope = PeerRequest::Envelope {
+            principal: client.principal.clone(),
+            address: client.peer,
+            is_encrypted: client.is_encrypted,
+            frame: self.frame.clone(),
+        };
+        match self.forward.forward(controller, envelope.encode()).await {
+            Err(ForwardError::Refused(_)) if self.context.broker.config.authorizer.is_none() => {
+                self.forward.forward(controller, self.frame.clone()).await
+            }
+            result => result,
+        }
+    }
+
     async fn answer_here(&self) -> Result<Reply, String> {
         self.api.handle(&self.context, self.body.clone())?.reply().await
     }
@@ -100,6 +120,19 @@ impl ToController {
 /// This broker is not the controller, or takes no such request. Nothing was done.
 pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
     let refused = |why: String| ForwardError::Refused(why);
+    let (frame, client) = match PeerRequest::decode(frame).ok_or_else(|| refused("the message is malformed".into()))? {
+        PeerRequest::Plain(frame) => (frame, None),
+        PeerRequest::Envelope { principal, address, is_encrypted, frame } => {
+            let mut client = ConnectionInfo::new("".into(), 0, address).with_principal(principal);
+            client.is_encrypted = is_encrypted;
+            (frame, Some(client))
+        }
+        PeerRequest::AwaitMetadata(offset) => {
+            // The sender's timeout is shorter, so it reports a broker that stays behind.
+            let reached = timeout(2 * propagation::WAIT_MAX, broker.controller.image_handle().reached(offset)).await;
+            return reached.map(|()| Bytes::new()).map_err(|_| refused("the metadata has not arrived".into()));
+        }
+    };
     let judged = Judged::of(frame).map_err(|refusal| refused(refusal.to_string()))?;
     let is_asked = between_brokers::ASKED.contains(&judged.api.key);
     if judged.api.forwarded.is_none() && !is_asked {
@@ -111,13 +144,12 @@ pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
     if !is_asked && matches!(broker.controller.role(), Role::Observer { .. }) {
         return Err(not_controller());
     }
-    let connection = ConnectionInfo::new("".into(), 0, Ipv4Addr::UNSPECIFIED.into());
+    // An older release forwards without an envelope, and all of its clients are anonymous.
+    let connection =
+        client.unwrap_or_else(|| without_address(if is_asked { Principal::broker() } else { Principal::anonymous() }));
     let context = RequestContext {
-        broker: broker.clone(),
-        connection: Arc::new(connection),
-        version: judged.version,
-        client_id: judged.client_id,
         received_by: from,
+        ..RequestContext::new(broker, Arc::new(connection), judged.version, judged.client_id)
     };
     let reply = judged.api.handle(&context, judged.body).map_err(refused)?.reply().await.map_err(refused)?;
     if reply.not_controller {
@@ -133,6 +165,10 @@ pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
     Ok(body.freeze())
 }
 
+fn without_address(principal: Principal) -> ConnectionInfo {
+    ConnectionInfo::new("".into(), 0, Ipv4Addr::UNSPECIFIED.into()).with_principal(principal)
+}
+
 /// Makes topics for a client that only asked about them, as a CreateTopics request of this broker's own.
 pub(super) async fn create_topics(
     context: &RequestContext,
@@ -142,7 +178,7 @@ pub(super) async fn create_topics(
     let version = <CreateTopicsRequest as Message>::VERSIONS.max;
     let frame = between_brokers::frame(request, version)?;
     let Judged { api, body, .. } = Judged::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
-    let context = RequestContext { version, ..context.clone() };
+    let context = RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), version, None);
     let timeout_ms = request.timeout_ms;
     let reply = ToController { api, context, forward, frame, body, timeout_ms }.answer().await?;
     let Some(Part::Bytes(mut answer)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };

@@ -6,10 +6,13 @@ use std::collections::HashMap;
 use kafka_protocol::error::ResponseError;
 use uuid::Uuid;
 
-use super::error_code::{ErrorCode, NONE};
+use super::{
+    context::RequestContext,
+    error_code::{ErrorCode, NONE},
+};
 use crate::{
     group::{GroupError, PartitionResults},
-    metadata::Image,
+    metadata::Operation,
 };
 
 /// A topic as a request names it.
@@ -38,23 +41,36 @@ pub(super) struct GroupTopics<P> {
 }
 
 impl<P> GroupTopics<P> {
-    /// What is not there is answered with UNKNOWN_TOPIC_OR_PARTITION (3), or UNKNOWN_TOPIC_ID (100).
-    pub(super) fn sort(image: &Image, asked: Vec<AskedTopic<P>>, index: impl Fn(&P) -> i32) -> Self {
+    /// Sets aside the topics that the client may not read and the partitions that do not exist. If `authorized` is an
+    /// error, every partition gets that error.
+    pub(super) fn sort(
+        context: &RequestContext,
+        authorized: Result<(), ResponseError>,
+        asked: Vec<AskedTopic<P>>,
+        index: impl Fn(&P) -> i32,
+    ) -> Self {
+        let image = context.broker.controller.image();
         let split = asked.into_iter().map(|AskedTopic { name, topic_id, partitions }| {
             let topic = match topic_id.is_nil() {
                 true => image.topic(&name),
                 false => image.topic_by_id(topic_id),
             };
+            let checked = authorized.and_then(|()| match topic {
+                None if !topic_id.is_nil() => Err(ResponseError::UnknownTopicId),
+                _ => context.authorize_topic(Operation::Read, topic.map_or(&name, |topic| &topic.name)),
+            });
+            let topic = topic.filter(|_| checked.is_ok());
+            let error = checked.err().unwrap_or(ResponseError::UnknownTopicOrPartition);
             let has = |partition: &P| topic.is_some_and(|topic| topic.partition(index(partition)).is_some());
             let (there, missing): (Vec<_>, Vec<_>) = partitions.into_iter().partition(has);
-            (name, topic_id, topic, there, missing)
+            (name, topic_id, topic, error, there, missing)
         });
         let split: Vec<_> = split.collect();
         // where anything is missing, Kafka answers for a topic that stands twice once
         let merges = split.iter().any(|(.., missing)| !missing.is_empty());
         let mut places: HashMap<(String, Uuid), usize> = HashMap::new();
         let mut sorted = Self { known: Vec::new(), answers: Vec::with_capacity(split.len()) };
-        for (name, topic_id, topic, there, missing) in split {
+        for (name, topic_id, topic, error, there, missing) in split {
             if topic.is_some() && there.is_empty() && missing.is_empty() {
                 continue;
             }
@@ -65,11 +81,7 @@ impl<P> GroupTopics<P> {
                 places.insert((name.clone(), topic_id), place);
                 sorted.answers.push(AnsweredTopic { name, topic_id, partitions: Vec::new() });
             }
-            let unknown = match topic {
-                None if !topic_id.is_nil() => ResponseError::UnknownTopicId,
-                _ => ResponseError::UnknownTopicOrPartition,
-            };
-            let missing = missing.iter().map(|partition| (index(partition), unknown.code()));
+            let missing = missing.iter().map(|partition| (index(partition), error.code()));
             sorted.answers[place].partitions.extend(missing);
             if let Some(topic) = topic.filter(|_| !there.is_empty()) {
                 let known = AskedTopic { name: topic.name.clone(), topic_id: topic.id, partitions: there };

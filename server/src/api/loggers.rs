@@ -28,6 +28,7 @@ const LEVELS: [(&str, LevelFilter); 6] = [
 
 /// Packages and the broker's rooms, whose events have these targets; a level counts for all targets that begin with its name.
 const NAMES: &[&str] = &[
+    crate::auth::audit::TARGET,
     "openraft",
     ROOT,
     "tidemark",
@@ -36,6 +37,7 @@ const NAMES: &[&str] = &[
     "tidemark_mirror",
     "tidemark_server",
     "tidemark_server::api",
+    "tidemark_server::auth",
     "tidemark_server::config",
     "tidemark_server::controller",
     "tidemark_server::coordinator",
@@ -48,6 +50,7 @@ const NAMES: &[&str] = &[
     "tidemark_server::node",
     "tidemark_server::os",
     "tidemark_server::partition",
+    "tidemark_server::quota",
     "tidemark_server::raft",
     "tidemark_server::tasks",
     "tidemark_server::transport",

@@ -27,9 +27,12 @@ mod internal_topic;
 mod loggers;
 mod login_request;
 mod partition_lookup;
+mod peer_request;
+mod propagation;
 mod refusal;
 mod reply;
 mod resource;
+mod throttle;
 mod topic;
 mod topic_ids;
 mod txn_outside;
@@ -41,7 +44,6 @@ mod writable_partition;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use access::{Access, Operation, Resource};
 pub use context::{ApiConfig, BrokerServices, ConnectionInfo, RequestContext};
 pub use dispatch::{Dispatched, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;

@@ -70,6 +70,8 @@ pub struct Reply {
     pub parts: Vec<Part>,
     /// It says NOT_CONTROLLER: another broker may have a better answer.
     pub not_controller: bool,
+    /// The milliseconds for which the connection must not be read after this response.
+    pub throttle_ms: i32,
 }
 
 impl Reply {
@@ -80,7 +82,7 @@ impl Reply {
     pub fn encode(message: &impl Encodable, version: i16) -> Result<Self, String> {
         let mut out = BytesMut::new();
         message.encode(&mut out, version).map_err(|error| error.to_string())?;
-        Ok(Self { parts: vec![Part::Bytes(out.freeze())], not_controller: false })
+        Ok(Self { parts: vec![Part::Bytes(out.freeze())], ..Self::default() })
     }
 
     /// Bytes of all parts.

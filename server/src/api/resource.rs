@@ -1,11 +1,15 @@
 //! Config resources as the three config APIs name them (Kafka `ConfigResource.Type`). Not here: their settings.
 
-use kafka_protocol::error::ResponseError;
+use kafka_protocol::{error::ResponseError, protocol::StrBytes};
 
-use super::context::RequestContext;
+use super::{
+    context::RequestContext,
+    error_code::{NONE, denial_message},
+    topic::text,
+};
 use crate::{
     controller::{ControllerError, Resource},
-    metadata::ConfigOwner,
+    metadata::{ConfigOwner, Operation},
 };
 
 pub(super) const TOPIC: i8 = 2;
@@ -19,6 +23,51 @@ pub(super) const GROUP: i8 = 32;
 pub(super) struct ResourceError {
     pub(super) code: i16,
     pub(super) message: String,
+}
+
+impl ResourceError {
+    pub(super) fn new(error: ResponseError, message: impl Into<String>) -> Self {
+        Self { code: error.code(), message: message.into() }
+    }
+}
+
+/// Converts the result of a permission or quota check.
+impl From<ResponseError> for ResourceError {
+    fn from(denial: ResponseError) -> Self {
+        Self::new(denial, denial_message(denial))
+    }
+}
+
+/// The `error_code` and `error_message` fields for an outcome.
+pub(super) fn code_and_message<T>(outcome: &Result<T, ResourceError>) -> (i16, Option<StrBytes>) {
+    outcome.as_ref().map_or_else(|error| (error.code, Some(text(&error.message))), |_| (NONE, None))
+}
+
+/// Requires a permission on the topic or consumer group, or on the cluster for all other config resources.
+pub(super) fn authorize(
+    context: &RequestContext,
+    operation: Operation,
+    kind: i8,
+    name: &str,
+) -> Result<(), ResourceError> {
+    Ok(match kind {
+        TOPIC => context.authorize_topic(operation, name),
+        GROUP => context.authorize_group(operation, name),
+        _ => context.authorize_cluster(operation),
+    }?)
+}
+
+/// Writes a change of settings to the audit log. Values are left out, because they can be secrets.
+pub(super) fn audit_change<'a>(context: &RequestContext, kind: i8, name: &str, keys: impl Iterator<Item = &'a str>) {
+    let kind = match kind {
+        TOPIC => "topic",
+        BROKER => "broker",
+        BROKER_LOGGER => "loggers of broker",
+        GROUP => "group",
+        _ => "client metrics",
+    };
+    let name = if name.is_empty() { "<default>" } else { name };
+    context.audit("settings changed", format_args!("{kind} {name}: {}", keys.collect::<Vec<_>>().join(", ")));
 }
 
 /// The resource of this type and name. An empty broker name means all brokers.
@@ -51,21 +100,20 @@ pub(super) fn check_logger_owner(context: &RequestContext, name: &str) -> Result
     }
 }
 
-/// What becomes of each resource, in the order asked: why it could not be read, or what the controller decides about it.
-pub(super) async fn decided<T, Deciding>(
-    parsed: Vec<Result<T, ResourceError>>,
-    decide: impl FnOnce(Vec<T>) -> Deciding,
-) -> Vec<Result<(), ResourceError>>
+/// Passes the items that passed their checks to the controller, and returns all outcomes in the order of the request.
+pub(super) async fn decided<T, Outcome, Decision>(
+    checked: Vec<Result<T, ResourceError>>,
+    decide: impl FnOnce(Vec<T>) -> Decision,
+) -> Vec<Result<Outcome, ResourceError>>
 where
-    Deciding: Future<Output = Vec<Result<(), ControllerError>>>,
+    Decision: Future<Output = Vec<Result<Outcome, ControllerError>>>,
 {
-    let (mut readable, mut outcomes) = (Vec::new(), Vec::with_capacity(parsed.len()));
-    for resource in parsed {
-        outcomes.push(resource.map(|resource| readable.push(resource)));
-    }
-    let decisions = decide(readable).await;
-    for (outcome, decision) in outcomes.iter_mut().filter(|outcome| outcome.is_ok()).zip(decisions) {
-        *outcome = decision.map_err(ResourceError::from);
-    }
-    outcomes
+    let mut valid = Vec::new();
+    let checks: Vec<_> = checked.into_iter().map(|item| item.map(|item| valid.push(item))).collect();
+    let mut decisions = if valid.is_empty() { Vec::new() } else { decide(valid).await }.into_iter();
+    let outcomes = checks.into_iter().map_while(|check| match check {
+        Ok(()) => Some(decisions.next()?.map_err(ResourceError::from)),
+        Err(error) => Some(Err(error)),
+    });
+    outcomes.collect()
 }

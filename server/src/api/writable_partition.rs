@@ -8,7 +8,10 @@ use tokio::time::timeout;
 use super::{
     context::RequestContext, error_code::ErrorCode, internal_topic::is_internal, partition_lookup::partition_of,
 };
-use crate::partition::{AppendError, Deduplicator, Partition};
+use crate::{
+    metadata::Operation,
+    partition::{AppendError, Deduplicator, Partition},
+};
 
 /// How long a response waits for the commit.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,6 +39,7 @@ impl From<AppendError> for Rejection {
 
 /// Returns the partition if this broker has it and the client may write to it.
 pub(super) fn find(context: &RequestContext, name: &str, index: i32) -> Result<Arc<Partition>, Rejection> {
+    context.authorize_topic(Operation::Write, name)?;
     let image = context.broker.controller.image();
     let topic = image.topic(name);
     let partition = partition_of(&context.broker, topic, index)?;

@@ -3,6 +3,7 @@
 //! `metadata` stores ACLs and credentials, and `api` knows which permission each request needs.
 
 pub mod audit;
+mod authorizer;
 mod certificate;
 mod login;
 mod mapping_rules;
@@ -11,6 +12,7 @@ mod principal;
 pub mod sasl;
 mod users;
 
+pub use authorizer::{Authorizer, Permissions};
 pub use certificate::Certificate;
 pub use login::{Login, LoginError};
 pub use mapping_rules::MappingRules;

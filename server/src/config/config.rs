@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
+    authorization,
     cluster::ClusterConfig,
     connections,
     error::ConfigError,
@@ -18,6 +19,7 @@ use crate::{
     group::GroupConfig,
     net::NetConfig,
     partition::PartitionsConfig,
+    quota::QuotaUsage,
     raft::StorageConfig,
     txn::TxnConfig,
 };
@@ -172,6 +174,8 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
         offsets_topic: groups::internal_topic(settings, "offsets.topic")?,
         transactions_topic: groups::internal_topic(settings, "transaction.state.log")?,
         loggers: Arc::default(),
+        authorizer: authorization::authorizer(settings)?.map(Arc::new),
+        quota_usage: Arc::new(QuotaUsage::new(authorization::quotas(settings)?)),
     })
 }
 

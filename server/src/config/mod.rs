@@ -3,6 +3,7 @@
 //! Not here: reading the file, and what a setting does.
 
 mod address;
+mod authorization;
 mod cluster;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
 mod config;

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use super::{address::host_port, config::OWN_KEYS, error::ConfigError, typed::Typed};
+use super::{address::host_port, authorization::AUTHORIZER_KEYS, config::OWN_KEYS, error::ConfigError, typed::Typed};
 use crate::{
     controller::BALANCE_INTERVAL_MS,
     metadata::topic_config::{
@@ -35,7 +35,7 @@ impl<'a> Settings<'a> {
                 (Some(topic), _) => (topic.kind, topic.valid),
                 (None, Some(broker)) => (broker.1, broker_valid(key)),
                 (None, None) => {
-                    if !own {
+                    if !own && !AUTHORIZER_KEYS.contains(&key.as_str()) {
                         unknown.push(key.clone());
                     }
                     continue;

@@ -111,7 +111,8 @@ impl Controller {
         answers
     }
 
-    fn partitions_asked(&self, topics: &[NewTopic]) -> usize {
+    /// The number of partitions that these topics would have together.
+    pub fn partitions_asked(&self, topics: &[NewTopic]) -> usize {
         let asked = |topic: &NewTopic| match topic.partitions {
             -1 if topic.assignments.is_empty() => self.config.default_partitions.max(0) as usize,
             -1 => topic.assignments.len(),

@@ -27,6 +27,7 @@ mod name_pattern;
 mod offset_store;
 mod record;
 mod shard;
+mod topic_filter;
 mod transactions;
 mod written;
 
@@ -47,3 +48,4 @@ pub use message::{
 };
 pub use name_pattern::name_pattern;
 pub use record::Partitions;
+pub use topic_filter::TopicFilter;

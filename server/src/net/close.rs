@@ -37,6 +37,9 @@ pub(super) enum Close {
     Authentication,
     #[error("the client did not authenticate within tidemark.login.timeout.ms")]
     LoginTimeout,
+    /// The address exceeded its quota of new connections.
+    #[error("the address exceeds its quota connection_creation_rate")]
+    ConnectionRate,
     #[error("a frame of {0} bytes is too long for a client that has not authenticated")]
     LoginFrameTooLong(usize),
     /// The token or the certificate has expired, or `connections.max.reauth.ms` has passed.
@@ -87,6 +90,7 @@ impl Close {
             Self::Tls => "tls",
             Self::TlsHandshake(_) => "tls_handshake",
             Self::Authentication => "authentication",
+            Self::ConnectionRate => "connection_rate",
             Self::LoginTimeout => "login_timeout",
             Self::SessionExpired => "session_expired",
             Self::Idle => "idle",

@@ -1,6 +1,6 @@
 //! One connection: reads frames, hands them on, writes the answers in order, until one side has enough.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tokio::{
@@ -40,6 +40,8 @@ pub(super) struct Connection {
     shutdown: watch::Receiver<bool>,
     /// Set once nothing more will be read: what is left to answer is answered, then it closes.
     ending: Option<(Close, Instant)>,
+    /// No request is read before this time, because the client exceeded a quota.
+    muted_until: Option<Instant>,
 }
 
 enum Event {
@@ -48,6 +50,15 @@ enum Event {
     PeerClosed(Close),
     Shutdown,
     DrainedLongEnough,
+}
+
+/// Stops reading for the throttle time. A muted connection does not notice that its client has left, so the idle
+/// timeout limits the time.
+fn mute(muted_until: &mut Option<Instant>, throttle_ms: i32, net: &Net) {
+    if let Ok(throttle_ms @ 1..) = u64::try_from(throttle_ms) {
+        let until = Instant::now() + Duration::from_millis(throttle_ms).min(net.config.idle_max);
+        *muted_until = Some(until).max(*muted_until);
+    }
 }
 
 impl Connection {
@@ -73,6 +84,7 @@ impl Connection {
             writer,
             shutdown,
             ending: None,
+            muted_until: None,
         }
     }
 
@@ -120,12 +132,17 @@ impl Connection {
         if let Some(handshake) = self.reauthentication.take_if(|_| self.answers.is_empty()) {
             return Box::pin(self.reauthenticate(handshake)).await;
         }
-        let Self { net, budget, stream, reader, answers, shutdown, ending, reauthentication, .. } = self;
+        let Self { net, budget, stream, reader, answers, shutdown, ending, reauthentication, muted_until, .. } = self;
         let waits = !answers.is_empty();
         let may_read = ending.is_none() && reauthentication.is_none() && answers.may_read(net.config.pipelined_max);
         let drain_deadline = ending.as_ref().map(|(_, deadline)| *deadline);
         let read = async {
             if may_read {
+                if let Some(until) = *muted_until {
+                    sleep_until(until).await;
+                    *muted_until = None;
+                    reader.touch();
+                }
                 Event::Frame(reader.next(stream, &net.config, budget).await)
             } else {
                 Event::PeerClosed(reader.look_ahead(stream).await)
@@ -170,9 +187,10 @@ impl Connection {
                 return Ok(());
             }
         }
-        let Dispatched { header, handling, api } =
+        let Dispatched { header, handling, api, throttle_ms } =
             self.net.dispatcher.dispatch(&self.info, frame.bytes.clone()).map_err(Close::Refused)?;
         let charge = if frame.charge.is_some() { self.reader.reuse(frame, &self.budget) } else { None };
+        mute(&mut self.muted_until, throttle_ms, &self.net);
         let state = match handling {
             Handling::Ready(reply) => State::Ready(reply),
             Handling::Pipelined(waiting) => State::Waiting { waiting, exclusive: false },
@@ -201,13 +219,14 @@ impl Connection {
 
     /// Writes every answer that is there and whose turn it is.
     async fn write_ready(&mut self) -> Result<(), Close> {
-        let Self { net, stream, writer, answers, reader, .. } = self;
+        let Self { net, stream, writer, answers, reader, muted_until, .. } = self;
         let patience = net.config.write_max;
         let mut wrote = false;
         while let Some((answer, reply)) = answers.pop_ready().await? {
             if reply.parts.is_empty() {
                 continue;
             }
+            mute(muted_until, reply.throttle_ms, net);
             let body_len = reply.len();
             let head = answer.header.frame(body_len).ok_or(Close::Handler("an answer above 2 GiB".into()))?;
             net.metrics.bytes_out.add((head.len() + body_len) as u64);

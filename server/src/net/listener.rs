@@ -152,6 +152,11 @@ async fn establish(
         info.listener = None;
         return Ok(Channel::new(info, stream));
     }
+    if let Err(delay) = net.dispatcher.admit_connection(peer) {
+        // The delay keeps a client that reconnects at once from connecting even more often (KIP-612).
+        let _ = timeout(delay, shutdown.wait_for(|shutdown| *shutdown)).await;
+        return Err(Close::ConnectionRate);
+    }
     let login = timeout(net.config.login_max, endpoint.authenticate(net, stream, peer));
     tokio::select! {
         biased;

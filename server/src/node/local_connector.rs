@@ -62,7 +62,8 @@ impl LocalConnector {
         let other = image.brokers().filter(matches).min_by_key(|broker| broker.fenced);
         let other =
             other.ok_or_else(|| io::Error::other(format!("no broker of this cluster has the address {address}")))?;
-        let has_identity = !(principal.is_broker() || principal == Principal::anonymous());
+        let has_identity =
+            self.broker.config.authorizer.is_some() || !(principal.is_broker() || principal == Principal::anonymous());
         if other.listeners.is_empty() && !has_identity {
             // The plaintext listener also works with an older broker that has no tunnels.
             return Ok(Box::new(Stream::connect(&other.host, other.port).await?));

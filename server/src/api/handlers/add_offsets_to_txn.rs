@@ -11,6 +11,7 @@ use crate::{
         reply::{Handling, Reply},
         txn_partitions::offsets_partition,
     },
+    metadata::Operation,
     txn::{AddPartitions, ProducerIdentity, TransactionVersion},
 };
 
@@ -28,6 +29,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 const FENCED_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Handling {
+    let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
+    if let Err(denial) = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id)) {
+        let response = AddOffsetsToTxnResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let (version, transactions) = (context.version, context.broker.transactions.clone());
     let added = AddPartitions {
         transactional_id: request.transactional_id.to_string(),

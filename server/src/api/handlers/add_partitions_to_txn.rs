@@ -21,6 +21,7 @@ use crate::{
         internal_topic::is_internal,
         reply::{Handling, Reply},
     },
+    metadata::Operation,
     txn::{AddPartitions, ProducerIdentity, TopicPartitions, TransactionVersion, TxnError},
 };
 
@@ -54,6 +55,12 @@ const FENCED_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToTxnRequest) -> Handling {
     let version = context.version;
+    if version >= BROKERS_SINCE
+        && let Err(denial) = context.authorize_cluster(Operation::ClusterAction)
+    {
+        let response = AddPartitionsToTxnResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let transactions = if version < BROKERS_SINCE {
         vec![
             AddPartitionsToTxnTransaction::default()
@@ -82,6 +89,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToT
 /// Adds partitions, or says which do not belong to the transaction.
 async fn added(context: &RequestContext, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
     let AddPartitionsToTxnTransaction { transactional_id, verify_only, topics, .. } = transaction;
+    if context.version < BROKERS_SINCE
+        && let Err(denial) = context.authorize_transaction(Operation::Write, &transactional_id)
+    {
+        return AddPartitionsToTxnResult::default().with_topic_results(results(topics, |_, _| denial.code()));
+    }
     let unknown = |topic: &str, partition| unknown(context, topic, partition);
     let any_unknown =
         topics.iter().any(|topic| topic.partitions.iter().any(|index| unknown(&topic.name, *index).is_some()));
@@ -120,7 +132,9 @@ async fn added(context: &RequestContext, transaction: AddPartitionsToTxnTransact
 
 /// Why a partition cannot be in a transaction.
 fn unknown(context: &RequestContext, topic: &str, partition: i32) -> Option<ResponseError> {
-    if context.version < BROKERS_SINCE && is_internal(topic) {
+    if context.version < BROKERS_SINCE
+        && (is_internal(topic) || context.authorize_topic(Operation::Write, topic).is_err())
+    {
         return Some(ResponseError::TopicAuthorizationFailed);
     }
     let image = context.broker.controller.image();

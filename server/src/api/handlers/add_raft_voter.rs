@@ -9,11 +9,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::Handling,
         topic::text,
     },
     controller::VoterKey,
+    metadata::Operation,
 };
 
 /// However long a client would wait, a decision ends.
@@ -34,7 +35,12 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AddRaftVoterRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        let response =
+            AddRaftVoterResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
+    let (context, controller) = (context.clone(), context.broker.controller.clone());
     let voter = VoterKey {
         cluster_id: request.cluster_id.map(|id| id.to_string()),
         broker_id: request.voter_id,
@@ -42,7 +48,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddRaftVoterRequ
     };
     let within = Duration::from_millis(request.timeout_ms.clamp(0, CATCH_UP_MS_MAX).unsigned_abs().into());
     Handling::decided(context.version, async move {
-        match controller.add_voter(&voter, within).await {
+        let outcome = controller.add_voter(&voter, within).await;
+        match outcome.inspect(|()| context.audit("voter added", voter.broker_id)) {
             Ok(()) => AddRaftVoterResponse::default().with_error_code(NONE).with_error_message(None),
             Err(error) => AddRaftVoterResponse::default()
                 .with_error_code(error.error_code())

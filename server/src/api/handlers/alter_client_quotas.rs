@@ -12,11 +12,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        propagation,
         reply::Handling,
-        topic::text,
+        resource::{ResourceError, code_and_message},
     },
-    controller::{ControllerError, QuotaChange},
+    controller::QuotaChange,
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -47,15 +48,25 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    if let Err(denial) = context.authorize_cluster(Operation::AlterConfigs) {
+        let entries = request.entries.into_iter().map(|denied| entry(denied.entity, Err(denial.into())));
+        return Handling::ready(&AlterClientQuotasResponse::default().with_entries(entries.collect()), context.version);
+    }
+    let (context, controller) = (context.clone(), context.broker.controller.clone());
     Handling::decided(context.version, async move {
         let changes: Vec<_> = request.entries.iter().map(change).collect();
         let outcomes = controller.alter_client_quotas(&changes, request.validate_only).await;
+        if !request.validate_only && outcomes.iter().any(Result::is_ok) {
+            for (change, _) in changes.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()) {
+                context.audit("quota changed", describe(change));
+            }
+            propagation::await_all_brokers(&context.broker).await;
+        }
         // as in Kafka's map: each entity once, with what was said of it last
         let mut places = HashMap::new();
         let mut entries: Vec<EntryData> = Vec::with_capacity(outcomes.len());
         for ((asked, change), outcome) in request.entries.into_iter().zip(changes).zip(outcomes) {
-            let entry = entry(asked.entity, outcome);
+            let entry = entry(asked.entity, outcome.map_err(Into::into));
             let place = *places.entry(change.whom()).or_insert(entries.len());
             match entries.get_mut(place) {
                 Some(earlier) => *earlier = entry,
@@ -74,13 +85,20 @@ fn change(asked: &Asked) -> QuotaChange {
     }
 }
 
-fn entry(entity: Vec<AskedEntity>, outcome: Result<(), ControllerError>) -> EntryData {
+fn entry(entity: Vec<AskedEntity>, outcome: Result<(), ResourceError>) -> EntryData {
     let entity = entity.into_iter().map(|AskedEntity { entity_type, entity_name, .. }| {
         EntityData::default().with_entity_type(entity_type).with_entity_name(entity_name)
     });
-    let entry = EntryData::default().with_entity(entity.collect());
-    match outcome {
-        Ok(()) => entry.with_error_code(NONE).with_error_message(None),
-        Err(error) => entry.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
-    }
+    let (code, message) = code_and_message(&outcome);
+    EntryData::default().with_entity(entity.collect()).with_error_code(code).with_error_message(message)
+}
+
+/// The text of a change for the audit log, such as `user=alice producer_byte_rate=1000`.
+fn describe(change: &QuotaChange) -> String {
+    let entity = change.entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+    let values = change.ops.iter().map(|(key, value)| match value {
+        Some(value) => format!("{key}={value}"),
+        None => format!("{key}=<removed>"),
+    });
+    entity.chain(values).collect::<Vec<_>>().join(" ")
 }

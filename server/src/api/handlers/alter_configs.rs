@@ -15,6 +15,7 @@ use crate::{
         topic::text,
     },
     controller::Resource,
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -37,12 +38,19 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterConfigsRequest) -> Handling {
     let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
+    let context = context.clone();
     Handling::decided(context.version, async move {
-        let parsed = request.resources.iter().map(parse).collect();
+        let parsed = request.resources.iter().map(|resource| parse(&context, resource)).collect();
         let decide = |readable: Vec<_>| async move {
             controller.alter_configs(&readable, received_by, request.validate_only).await
         };
         let outcomes = resource::decided(parsed, decide).await;
+        for (resource, outcome) in request.resources.iter().zip(&outcomes) {
+            if outcome.is_ok() && !request.validate_only {
+                let keys = resource.configs.iter().map(|config| config.name.as_str());
+                resource::audit_change(&context, resource.resource_type, &resource.resource_name, keys);
+            }
+        }
         let responses =
             request.resources.into_iter().zip(outcomes).map(|(resource, outcome)| response(resource, outcome));
         AlterConfigsResponse::default().with_responses(responses.collect())
@@ -51,7 +59,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterConfigsRequ
 
 type Replacement = (Resource, Vec<(String, Option<String>)>);
 
-fn parse(resource: &AlterConfigsResource) -> Result<Replacement, ResourceError> {
+fn parse(context: &RequestContext, resource: &AlterConfigsResource) -> Result<Replacement, ResourceError> {
+    resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter();
     let configs = configs.map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));

@@ -12,15 +12,21 @@ use tidemark_wire::{
 
 use super::describe_mirrors::described;
 use crate::{
-    api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
-    controller::{self, ControllerError, MirrorChange, MirrorClaim, MirrorStep},
+    api::{
+        context::RequestContext,
+        reply::Handling,
+        resource::{self, ResourceError},
+        throttle::MutationCharge,
+    },
+    controller::{self, MirrorChange, MirrorClaim, MirrorStep},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = AlterMirrorsRequest::SHAPE;
 
 /// Answers once all that is allowed is committed.
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    let (context, controller) = (context.clone(), context.broker.controller.clone());
     Handling::decided(context.version, async move {
         let names: Vec<String> = request.topics.iter().map(|asked| asked.topic.clone()).collect();
         let changes: Option<Vec<MirrorChange>> = request.topics.into_iter().map(change).collect();
@@ -28,16 +34,49 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
             let refused = |name| refused(name, ResponseError::InvalidRequest.code(), "an action is not known here");
             return AlterMirrorsResponse { topics: names.into_iter().map(refused).collect() };
         };
-        let changed = controller.alter_mirrors(&changes).await;
-        let answer = |(name, changed): (String, Result<controller::MirroredTopic, ControllerError>)| match changed {
+        let mut charge = MutationCharge::new(&context, true);
+        let checked = changes.into_iter().map(|change| admit(&context, &mut charge, &change).map(|()| change));
+        let alter = |changes: Vec<_>| async move { controller.alter_mirrors(&changes).await };
+        let changed = resource::decided(checked.collect(), alter).await;
+        let succeeded = names.iter().zip(&changed).filter(|(_, changed)| changed.is_ok());
+        charge.settle(&succeeded.map(|(name, _)| name.as_str()).collect::<Vec<_>>());
+        let answer = |(name, changed): (String, Result<controller::MirroredTopic, ResourceError>)| match changed {
             Ok(controller::MirroredTopic { id, partitions, mirror, configs_left_out }) => MirroredTopic {
                 configs_left_out: configs_left_out.into_iter().map(|name| Name { name }).collect(),
                 ..described(&name, (id, partitions), &mirror)
             },
-            Err(error) => refused(name, error.error_code(), &error.to_string()),
+            Err(error) => refused(name, error.code, &error.message),
         };
         AlterMirrorsResponse { topics: names.into_iter().zip(changed).map(answer).collect() }
     })
+}
+
+/// Checks the permissions and the quota for one change. A claim can create the topic or add partitions to it.
+fn admit(
+    context: &RequestContext,
+    charge: &mut MutationCharge<'_>,
+    change: &MirrorChange,
+) -> Result<(), ResourceError> {
+    context.authorize_topic(Operation::Alter, &change.topic)?;
+    let recreates = matches!(change.step, MirrorStep::Recreate(_));
+    if recreates {
+        context.authorize_cluster_or_topic(Operation::Delete, &change.topic)?;
+    }
+    if let MirrorStep::Claim(claim) | MirrorStep::Recreate(claim) = &change.step {
+        let existing = context
+            .broker
+            .controller
+            .image()
+            .topic(&change.topic)
+            .filter(|_| !recreates)
+            .map(|topic| topic.partitions.len());
+        if existing.is_none() {
+            context.authorize_cluster_or_topic(Operation::Create, &change.topic)?;
+        }
+        let wanted = usize::try_from(claim.partitions).unwrap_or(0);
+        charge.admit(&change.topic, wanted.saturating_sub(existing.unwrap_or(0)))?;
+    }
+    Ok(())
 }
 
 /// `None` for an action that only a later version knows.

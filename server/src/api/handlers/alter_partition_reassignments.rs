@@ -10,11 +10,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::Handling,
         topic::text,
     },
     controller::{ControllerError, Reassignment},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -39,6 +40,18 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterPartitionReassignmentsRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        let denied = ReassignablePartitionResponse::default().with_error_code(denial.code());
+        let topics = request.topics.into_iter().map(|topic| {
+            let partitions =
+                topic.partitions.iter().map(|entry| denied.clone().with_partition_index(entry.partition_index));
+            ReassignableTopicResponse::default().with_partitions(partitions.collect()).with_name(topic.name)
+        });
+        let response = AlterPartitionReassignmentsResponse::default()
+            .with_error_code(denial.code())
+            .with_error_message(denial_text(denial));
+        return Handling::ready(&response.with_responses(topics.collect()), context.version);
+    }
     let controller = context.broker.controller.clone();
     let allow_factor_change = request.allow_replication_factor_change;
     Handling::decided(context.version, async move {

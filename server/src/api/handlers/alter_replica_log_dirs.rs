@@ -11,7 +11,10 @@ use kafka_protocol::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{context::RequestContext, error_code::NONE, partition_lookup::partition_of, reply::Handling};
+use crate::{
+    api::{context::RequestContext, error_code::NONE, partition_lookup::partition_of, reply::Handling},
+    metadata::Operation,
+};
 
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 2,
@@ -25,6 +28,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> Handling {
+    let denial = context.authorize_cluster(Operation::Alter).err().map(|denial| denial.code());
     let image = context.broker.controller.image();
     let log_dir = context.broker.partitions.log_dir();
     let mut results: BTreeMap<_, BTreeMap<i32, i16>> = BTreeMap::new();
@@ -38,7 +42,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogD
                 Err(ResponseError::NotLeaderOrFollower) => ResponseError::ReplicaNotAvailable.code(),
                 Err(error) => error.code(),
             };
-            let judged = topic.partitions.into_iter().map(|index| (index, judge(index)));
+            let judged = topic.partitions.into_iter().map(|index| (index, denial.unwrap_or_else(|| judge(index))));
             results.entry(topic.name).or_default().extend(judged);
         }
     }

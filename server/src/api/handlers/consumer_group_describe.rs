@@ -13,13 +13,14 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        access::{OPERATIONS_NOT_ASKED, Resource},
+        access::OPERATIONS_NOT_REQUESTED,
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::Handling,
         topic::text,
     },
     group::{ConsumerGroupDescription, ConsumerMemberDescription, GroupError, NamedPartitions},
+    metadata::{Operation, ResourceType},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -37,19 +38,37 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupDes
     let version = context.version;
     let is_enabled = context.broker.serves_consumer_protocol();
     let groups = request.group_ids.into_iter().map(|group_id| {
+        if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
+            return DescribedGroup::default().with_group_id(group_id).with_error_code(denial.code());
+        }
         let described = match context.broker.groups.describe_consumer_group(&group_id) {
             _ if !is_enabled => DescribedGroup::default()
                 .with_group_id(group_id)
                 .with_error_code(ResponseError::UnsupportedVersion.code()),
-            Ok(group) => describe(group, version),
+            Ok(group) => match authorize_assignments(context, &group) {
+                Ok(()) => describe(group, version),
+                Err(denial) => DescribedGroup::default()
+                    .with_group_id(group_id)
+                    .with_error_code(denial.code())
+                    .with_error_message(denial_text(denial)),
+            },
             Err(error) => refused(group_id, error),
         };
         match request.include_authorized_operations && described.error_code == NONE {
-            true => described.with_authorized_operations(Resource::Group.all_operations()),
-            false => described.with_authorized_operations(OPERATIONS_NOT_ASKED),
+            true => {
+                let operations = context.authorized_operations(ResourceType::Group, &described.group_id);
+                described.with_authorized_operations(operations)
+            }
+            false => described.with_authorized_operations(OPERATIONS_NOT_REQUESTED),
         }
     });
     Handling::ready(&ConsumerGroupDescribeResponse::default().with_groups(groups.collect()), version)
+}
+
+/// The description names all assigned topics, so the client must be allowed to describe each of them.
+fn authorize_assignments(context: &RequestContext, group: &ConsumerGroupDescription) -> Result<(), ResponseError> {
+    let mut topics = group.members.iter().flat_map(|member| member.assigned.iter().chain(&member.target));
+    topics.try_for_each(|(_, name, _)| context.authorize_topic(Operation::Describe, name))
 }
 
 fn describe(group: ConsumerGroupDescription, version: i16) -> DescribedGroup {

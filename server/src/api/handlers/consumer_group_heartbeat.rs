@@ -14,11 +14,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::{Handling, Reply},
         topic::text,
     },
     group::{Assignor, ConsumerHeartbeat, ConsumerHeartbeatAnswer, LEAVES, LEAVES_FOR_NOW, Partitions},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -47,6 +48,12 @@ const MEMBER_ID_SINCE: i16 = 1;
 const NO_TIMEOUT: i32 = -1;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -> Handling {
+    if let Err(denial) = authorize(context, &request) {
+        let response = ConsumerGroupHeartbeatResponse::default()
+            .with_error_code(denial.code())
+            .with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
     let version = context.version;
     let groups = context.broker.groups.clone();
     let refused = match check(&request, version) {
@@ -68,6 +75,15 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHea
         };
         Reply::encode(&answer, version)
     }))
+}
+
+fn authorize(context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ResponseError> {
+    context.authorize_group(Operation::Read, &request.group_id)?;
+    request
+        .subscribed_topic_names
+        .iter()
+        .flatten()
+        .try_for_each(|name| context.authorize_topic(Operation::Describe, name))
 }
 
 /// What cannot be meant, in Kafka's order.
@@ -126,6 +142,7 @@ fn heartbeat(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -
         regex: request.subscribed_topic_regex.map(text),
         assignor: request.server_assignor.map(text),
         owned,
+        describable_topics: context.describable_topics(),
         client_id: context.client_id.as_deref().unwrap_or_default().to_owned(),
         client_host: format!("/{}", context.connection.peer),
     }

@@ -11,12 +11,14 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::ErrorCode,
         reply::Handling,
-        topic::text,
+        resource::{self, code_and_message},
+        throttle::MutationCharge,
         until_led::until_led,
     },
     controller::{ControllerError, GrowTopic},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -35,34 +37,46 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
+/// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
+const QUOTA_ERROR_SINCE: i16 = 3;
+
 pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitionsRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    let context = context.clone();
     Handling::decided(context.version, async move {
-        let topics: Vec<GrowTopic> = request.topics.iter().map(grow).collect();
-        let grown = controller.create_partitions(&topics, request.validate_only).await;
+        let (controller, topics) = (&context.broker.controller, &request.topics);
+        let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
+        let checked = topics.iter().map(grow).map(|topic| {
+            context.authorize_topic(Operation::Alter, &topic.name)?;
+            if !request.validate_only
+                && let Some(known) = controller.image().topic(&topic.name)
+            {
+                let count = usize::try_from(topic.count).unwrap_or(0);
+                charge.admit(&topic.name, count.saturating_sub(known.partitions.len()))?;
+            }
+            Ok(topic)
+        });
+        let create = |topics: Vec<_>| async move { controller.create_partitions(&topics, request.validate_only).await };
+        let grown = resource::decided(checked.collect(), create).await;
         let names: Vec<&str> = topics
             .iter()
             .zip(&grown)
             .filter(|(_, grown)| grown.is_ok())
             .map(|(topic, _)| topic.name.as_str())
             .collect();
-        until_led(&controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
+        let throttle_ms = charge.settle(&names);
+        until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
         // a name that stands twice is refused once
         let mut told = HashSet::new();
         let once = request.topics.into_iter().zip(grown).filter(|(topic, _)| told.insert(topic.name.clone()));
         let results = once.map(|(topic, grown)| {
             let result = CreatePartitionsTopicResult::default().with_name(topic.name);
-            match grown {
-                Ok(()) => result.with_error_code(NONE).with_error_message(None),
-                Err(ControllerError::UnknownTopic) => {
-                    result.with_error_code(ControllerError::UnknownTopic.error_code()).with_error_message(None)
-                }
-                Err(error) => {
-                    result.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string())))
-                }
-            }
+            let (code, message) = code_and_message(&grown);
+            // Kafka sends no message for an unknown topic.
+            result
+                .with_error_code(code)
+                .with_error_message(message.filter(|_| code != ControllerError::UnknownTopic.error_code()))
         });
-        CreatePartitionsResponse::default().with_results(results.collect())
+        CreatePartitionsResponse::default().with_results(results.collect()).with_throttle_time_ms(throttle_ms)
     })
 }
 

@@ -2,10 +2,13 @@
 
 use std::collections::HashSet;
 
-use kafka_protocol::messages::{
-    CreateTopicsRequest, CreateTopicsResponse, TopicName,
-    create_topics_request::CreatableTopic,
-    create_topics_response::{CreatableTopicConfigs, CreatableTopicResult},
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{
+        CreateTopicsRequest, CreateTopicsResponse, TopicName,
+        create_topics_request::CreatableTopic,
+        create_topics_response::{CreatableTopicConfigs, CreatableTopicResult},
+    },
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
@@ -13,12 +16,15 @@ use crate::{
     api::{
         config_entry::{ConfigEntry, TopicEntries},
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::NONE,
         reply::Handling,
+        resource::{self, ResourceError},
+        throttle::MutationCharge,
         topic::text,
         until_led::until_led,
     },
-    controller::{ControllerError, CreatedTopic, NewTopic},
+    controller::{CreatedTopic, NewTopic},
+    metadata::{Operation, ResourceType},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -48,24 +54,37 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
+/// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
+const QUOTA_ERROR_SINCE: i16 = 6;
+
 pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    let context = context.clone();
     Handling::decided(context.version, async move {
-        let topics: Vec<NewTopic> = request.topics.iter().map(new_topic).collect();
-        let made = controller.create_topics(&topics, request.validate_only).await;
+        let (controller, topics) = (&context.broker.controller, &request.topics);
+        let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
+        let checked = topics.iter().map(new_topic).map(|topic| {
+            context.authorize_cluster_or_topic(Operation::Create, &topic.name)?;
+            if !request.validate_only && controller.image().topic(&topic.name).is_none() {
+                charge.admit(&topic.name, controller.partitions_asked(std::slice::from_ref(&topic)))?;
+            }
+            Ok(topic)
+        });
+        let create = |topics: Vec<_>| async move { controller.create_topics(&topics, request.validate_only).await };
+        let made = resource::decided(checked.collect(), create).await;
         let names: Vec<&str> =
             topics.iter().zip(&made).filter(|(_, made)| made.is_ok()).map(|(topic, _)| topic.name.as_str()).collect();
-        until_led(&controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
+        let throttle_ms = charge.settle(&names);
+        until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
         // a name that stands twice is refused once
         let mut told = HashSet::new();
-        let entries = TopicEntries::new(&controller);
+        let entries = TopicEntries::new(controller);
         let results = request
             .topics
             .into_iter()
             .zip(made)
             .filter(|(topic, _)| told.insert(topic.name.clone()))
-            .map(|(topic, made)| result(topic.name, made, &entries));
-        CreateTopicsResponse::default().with_topics(results.collect())
+            .map(|(topic, made)| result(&context, topic.name, made, &entries));
+        CreateTopicsResponse::default().with_topics(results.collect()).with_throttle_time_ms(throttle_ms)
     })
 }
 
@@ -90,12 +109,17 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic {
 }
 
 fn result(
+    context: &RequestContext,
     name: TopicName,
-    made: Result<CreatedTopic, ControllerError>,
+    made: Result<CreatedTopic, ResourceError>,
     entries: &TopicEntries,
 ) -> CreatableTopicResult {
     let result = CreatableTopicResult::default().with_name(name);
     match made {
+        Ok(topic) if !context.may(Operation::DescribeConfigs, ResourceType::Topic, &result.name) => result
+            .with_topic_id(topic.id)
+            .with_error_message(None)
+            .with_topic_config_error_code(ResponseError::TopicAuthorizationFailed.code()),
         Ok(topic) => result
             .with_topic_id(topic.id)
             .with_error_code(NONE)
@@ -103,7 +127,7 @@ fn result(
             .with_num_partitions(topic.partitions)
             .with_replication_factor(topic.replication_factor)
             .with_configs(Some(entries.of(&topic.configs).map(config).collect())),
-        Err(error) => result.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
+        Err(error) => result.with_error_code(error.code).with_error_message(Some(error.message.into())),
     }
 }
 

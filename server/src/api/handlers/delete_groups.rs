@@ -3,31 +3,40 @@
 use std::collections::HashSet;
 
 use futures_util::future::join_all;
-use kafka_protocol::messages::{
-    DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult,
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups_response::DeletableGroupResult},
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{
-    context::RequestContext,
-    error_code::{ErrorCode, NONE},
-    reply::{Handling, Reply},
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE},
+        reply::{Handling, Reply},
+    },
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 2, fields: &[field("groups_names", Kind::List(&Kind::String))] };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> Handling {
-    let (version, coordinator) = (context.version, context.broker.groups.clone());
+    let (version, context) = (context.version, context.clone());
     let mut told = HashSet::new();
     let groups: Vec<_> = request.groups_names.into_iter().filter(|group| told.insert(group.clone())).collect();
     Handling::Exclusive(Box::pin(async move {
         // what they write is committed together
-        let deleted = join_all(groups.iter().map(|group| coordinator.delete_group(group))).await;
+        let deleted = join_all(groups.iter().map(|group| delete(&context, group))).await;
         let results = groups.iter().zip(deleted).map(|(group, deleted)| {
-            let code = deleted.err().map_or(NONE, |error| error.error_code());
+            let code = deleted.err().map_or(NONE, |error| error.code());
             DeletableGroupResult::default().with_group_id(group.clone()).with_error_code(code)
         });
         Reply::encode(&DeleteGroupsResponse::default().with_results(results.collect()), version)
     }))
+}
+
+async fn delete(context: &RequestContext, group: &str) -> Result<(), ResponseError> {
+    context.authorize_group(Operation::Delete, group)?;
+    context.broker.groups.delete_group(group).await.map_err(|error| error.response_error())
 }

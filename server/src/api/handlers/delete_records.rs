@@ -22,7 +22,7 @@ use crate::{
         partition_lookup::partition_of,
         reply::{Handling, Reply},
     },
-    metadata::Image,
+    metadata::{Image, Operation},
     partition::DeletedRecords,
 };
 
@@ -92,6 +92,7 @@ fn start(
     topic: &str,
     asked: &DeleteRecordsPartition,
 ) -> Result<DeletedRecords, ResponseError> {
+    context.authorize_topic(Operation::Delete, topic)?;
     let partition = partition_of(&context.broker, image.topic(topic), asked.partition_index)?;
     if is_internal(topic) {
         return Err(ResponseError::InvalidTopicException);

@@ -15,11 +15,14 @@ use uuid::Uuid;
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::NONE,
         reply::Handling,
+        resource::{self, ResourceError},
+        throttle::MutationCharge,
         topic::text,
     },
     controller::{ControllerError, TopicRef},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -31,6 +34,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
         field("timeout_ms", Kind::Int32),
     ],
 };
+
+/// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
+const QUOTA_ERROR_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> Handling {
     let named = |name| DeleteTopicState::default().with_name(Some(name));
@@ -44,25 +50,55 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         let results = asked.into_iter().map(|topic| refused(topic, error.code(), "Topic deletion is disabled."));
         return Handling::ready(&DeleteTopicsResponse::default().with_responses(results.collect()), context.version);
     }
-    let controller = context.broker.controller.clone();
+    let context = context.clone();
     Handling::decided(context.version, async move {
         // a topic that stands twice is refused once
         let mut told = HashSet::new();
-        let (asked, again): (Vec<_>, Vec<_>) = asked.into_iter().partition(|topic| told.insert(identity(topic)));
+        let (mut asked, again): (Vec<_>, Vec<_>) = asked.into_iter().partition(|topic| told.insert(identity(topic)));
         let again: HashSet<Identity> = again.iter().map(identity).collect();
-        let doubled = |topic| again.contains(&identity(topic));
-        let parsed: Vec<Result<TopicRef, ControllerError>> =
-            asked.iter().map(|topic| parse(topic, doubled(topic))).collect();
-        let allowed: Vec<TopicRef> = parsed.iter().flatten().cloned().collect();
-        let mut deleted = controller.delete_topics(&allowed).await.into_iter();
-        let results = asked.into_iter().zip(parsed).map(|(topic, parsed)| {
-            match parsed.and_then(|_| deleted.next().unwrap_or(Err(ControllerError::UnknownTopic))) {
-                Ok((name, id)) => gone(name, id),
-                Err(error) => refused(topic, error.error_code(), &error.to_string()),
-            }
+        let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
+        let checked = asked.iter_mut().map(|topic| {
+            let target = parse(topic, again.contains(&identity(topic)))?;
+            admit(&context, &mut charge, &target, topic).map(|()| target)
         });
-        DeleteTopicsResponse::default().with_responses(results.collect())
+        let controller = &context.broker.controller;
+        let delete = |topics: Vec<_>| async move { controller.delete_topics(&topics).await };
+        let deleted = resource::decided(checked.collect(), delete).await;
+        let throttle_ms = charge.settle(&deleted.iter().flatten().map(|(name, _)| name.as_str()).collect::<Vec<_>>());
+        let results = asked.into_iter().zip(deleted).map(|(topic, deleted)| match deleted {
+            Ok((name, id)) => gone(name, id),
+            Err(error) => refused(topic, error.code, &error.message),
+        });
+        DeleteTopicsResponse::default().with_responses(results.collect()).with_throttle_time_ms(throttle_ms)
     })
+}
+
+/// Checks the permission and the quota for one topic. If the client may describe the topic, this adds the name to
+/// `entry`, from which an error result is built.
+fn admit(
+    context: &RequestContext,
+    charge: &mut MutationCharge<'_>,
+    target: &TopicRef,
+    entry: &mut DeleteTopicState,
+) -> Result<(), ResourceError> {
+    let image = context.broker.controller.image();
+    let name = match target {
+        TopicRef::Name(name) => name,
+        TopicRef::Id(id) => match image.topic_by_id(*id) {
+            Some(topic) => &topic.name,
+            None if context.may_on_cluster(Operation::Delete) => return Ok(()),
+            None => return Err(ControllerError::UnknownTopicId.into()),
+        },
+    };
+    let topic = image.topic(name);
+    if let Err(denial) = context.authorize_cluster_or_topic(Operation::Delete, name) {
+        if context.may_describe_topic(name) {
+            topic.ok_or(ControllerError::UnknownTopic)?;
+            entry.name = Some(TopicName(text(name)));
+        }
+        return Err(denial.into());
+    }
+    Ok(charge.admit(name, topic.map_or(0, |topic| topic.partitions.len()))?)
 }
 
 /// What makes two entries the same.

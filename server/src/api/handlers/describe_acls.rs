@@ -1,17 +1,31 @@
-//! DescribeAcls (KIP-140): without an authorizer there are none, and clients know the error that says so.
+//! DescribeAcls (KIP-140, KIP-290): lists the ACLs that a filter matches. The other ACL handlers share its parsing.
 
 use kafka_protocol::{
     error::ResponseError,
-    messages::{DescribeAclsRequest, DescribeAclsResponse},
+    messages::{
+        DescribeAclsRequest, DescribeAclsResponse,
+        delete_acls_request::DeleteAclsFilter,
+        describe_acls_response::{AclDescription, DescribeAclsResource},
+    },
 };
 use tidemark_wire::shape::{Field, Kind, Shape, field};
 
-use crate::api::{context::RequestContext, reply::Handling, topic::text};
+use crate::{
+    api::{
+        context::RequestContext,
+        reply::Handling,
+        resource::{ResourceError, code_and_message},
+        topic::text,
+    },
+    metadata::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType},
+};
 
-/// What Kafka says to all requests about ACLs.
-pub(in crate::api) const NO_AUTHORIZER: &str = "No Authorizer is configured.";
+/// In a filter, this code matches every value.
+const ANY: i8 = 1;
+/// In a filter, this pattern type selects all ACLs that apply to the name.
+const MATCH: i8 = 2;
 
-/// Which ACLs are meant.
+/// The fields of a filter.
 pub(in crate::api) const FILTER: &[Field] = &[
     field("resource_type_filter", Kind::Int8),
     field("resource_name_filter", Kind::String).nullable_since(0),
@@ -24,10 +38,80 @@ pub(in crate::api) const FILTER: &[Field] = &[
 
 pub(in crate::api) static REQUEST: Shape = Shape { flexible_since: 2, fields: FILTER };
 
-/// Answers at once.
-pub(in crate::api) fn handle(context: &RequestContext, _: DescribeAclsRequest) -> Handling {
-    let answer = DescribeAclsResponse::default()
-        .with_error_code(ResponseError::SecurityDisabled.code())
-        .with_error_message(Some(text(NO_AUTHORIZER)));
-    Handling::ready(&answer, context.version)
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> Handling {
+    let resources = describe(context, request);
+    let (code, message) = code_and_message(&resources);
+    let response = DescribeAclsResponse::default().with_error_code(code).with_error_message(message);
+    Handling::ready(&response.with_resources(resources.unwrap_or_default()), context.version)
+}
+
+fn describe(
+    context: &RequestContext,
+    request: DescribeAclsRequest,
+) -> Result<Vec<DescribeAclsResource>, ResourceError> {
+    check_access(context, Operation::Describe)?;
+    let filter = DeleteAclsFilter::default()
+        .with_resource_type_filter(request.resource_type_filter)
+        .with_resource_name_filter(request.resource_name_filter)
+        .with_pattern_type_filter(request.pattern_type_filter)
+        .with_principal_filter(request.principal_filter)
+        .with_host_filter(request.host_filter)
+        .with_operation(request.operation)
+        .with_permission_type(request.permission_type);
+    let (filter, image) = (parse_filter(&filter)?, context.broker.controller.image());
+    let acls: Vec<&Acl> = image.acls().iter().filter(|acl| filter.matches(acl)).collect();
+    let by_resource =
+        acls.chunk_by(|a, b| (a.resource_type, a.pattern_type, &a.name) == (b.resource_type, b.pattern_type, &b.name));
+    Ok(by_resource.filter_map(resource).collect())
+}
+
+fn resource(acls: &[&Acl]) -> Option<DescribeAclsResource> {
+    let descriptions = acls.iter().map(|acl| {
+        AclDescription::default()
+            .with_principal(text(&acl.principal))
+            .with_host(text(&acl.host))
+            .with_operation(acl.operation as i8)
+            .with_permission_type(acl.permission as i8)
+    });
+    acls.first().map(|first| {
+        DescribeAclsResource::default()
+            .with_resource_type(first.resource_type as i8)
+            .with_resource_name(text(&first.name))
+            .with_pattern_type(first.pattern_type as i8)
+            .with_acls(descriptions.collect())
+    })
+}
+
+/// Requires that ACLs are on and that the client has this permission on the cluster.
+pub(super) fn check_access(context: &RequestContext, operation: Operation) -> Result<(), ResourceError> {
+    if context.broker.config.authorizer.is_none() {
+        return Err(ResourceError::new(ResponseError::SecurityDisabled, "No Authorizer is configured."));
+    }
+    Ok(context.authorize_cluster(operation)?)
+}
+
+pub(super) fn parse_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, ResourceError> {
+    Ok(AclFilter {
+        resource_type: decode_or_any("resource type", filter.resource_type_filter, ResourceType::from_code)?,
+        pattern: match filter.pattern_type_filter {
+            ANY => PatternFilter::Any,
+            MATCH => PatternFilter::Match,
+            code => PatternFilter::Exact(decode("pattern type", code, PatternType::from_code)?),
+        },
+        name: filter.resource_name_filter.as_deref().map(str::to_owned),
+        principal: filter.principal_filter.as_deref().map(str::to_owned),
+        host: filter.host_filter.as_deref().map(str::to_owned),
+        operation: decode_or_any("operation", filter.operation, Operation::from_code)?,
+        permission: decode_or_any("permission type", filter.permission_type, Permission::from_code)?,
+    })
+}
+
+pub(super) fn decode<T>(field: &str, code: i8, from_code: fn(i8) -> Option<T>) -> Result<T, ResourceError> {
+    from_code(code).ok_or_else(|| {
+        ResourceError::new(ResponseError::InvalidRequest, format!("{code} is not a valid {field} for an ACL."))
+    })
+}
+
+fn decode_or_any<T>(field: &str, code: i8, from_code: fn(i8) -> Option<T>) -> Result<Option<T>, ResourceError> {
+    (code != ANY).then(|| decode(field, code, from_code)).transpose()
 }

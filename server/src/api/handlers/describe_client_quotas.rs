@@ -14,8 +14,13 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::NONE, reply::Handling, topic::text},
-    metadata::{EntityType, QuotaEntity, QuotaValue},
+    api::{
+        context::RequestContext,
+        error_code::{NONE, denial_text},
+        reply::Handling,
+        topic::text,
+    },
+    metadata::{EntityType, Operation, QuotaEntity, QuotaValue},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -46,6 +51,13 @@ type Filter = BTreeMap<EntityType, Wanted>;
 type Refused = (ResponseError, String);
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::DescribeConfigs) {
+        let response = DescribeClientQuotasResponse::default()
+            .with_error_code(denial.code())
+            .with_error_message(denial_text(denial))
+            .with_entries(None);
+        return Handling::ready(&response, context.version);
+    }
     let filter = match filter(&request.components) {
         Ok(filter) => filter,
         Err((error, message)) => {

@@ -10,7 +10,7 @@ use tidemark_wire::{
 };
 
 use crate::api::{
-    access::{OPERATIONS_NOT_ASKED, Resource},
+    access::OPERATIONS_NOT_REQUESTED,
     context::RequestContext,
     error_code::NONE,
     reply::Handling,
@@ -55,8 +55,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         Some(told.with_rack(rack).with_is_fenced(broker.fenced))
     });
     let operations = match include_cluster_authorized_operations {
-        true => Resource::Cluster.all_operations(),
-        false => OPERATIONS_NOT_ASKED,
+        true => context.authorized_cluster_operations(),
+        false => OPERATIONS_NOT_REQUESTED,
     };
     let answer = DescribeClusterResponse::default()
         .with_error_code(NONE)

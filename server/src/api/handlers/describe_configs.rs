@@ -23,7 +23,7 @@ use crate::{
         topic::text,
     },
     controller::{ControllerError, Resource},
-    metadata::{Image, check_topic_name, topic_config::parsed_text},
+    metadata::{Image, Operation, check_topic_name, topic_config::parsed_text},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -89,6 +89,7 @@ fn described(
     show: Show,
     entries: &TopicEntries,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
+    resource::authorize(context, Operation::DescribeConfigs, asked.resource_type, &asked.resource_name)?;
     let controller = &context.broker.controller;
     // none named means all, in either way of naming none
     let keys = asked.configuration_keys.as_deref().filter(|keys| !keys.is_empty());

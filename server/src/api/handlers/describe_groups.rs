@@ -12,13 +12,14 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        access::{OPERATIONS_NOT_ASKED, Resource},
+        access::OPERATIONS_NOT_REQUESTED,
         context::RequestContext,
         error_code::{ErrorCode, NONE},
         reply::Handling,
         topic::text,
     },
     group::{GroupDescription, GroupError, GroupState, MemberDescription},
+    metadata::{Operation, ResourceType},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -32,13 +33,19 @@ const NOT_FOUND_SINCE: i16 = 6;
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeGroupsRequest) -> Handling {
     let version = context.version;
     let groups = request.groups.into_iter().map(|group_id| {
+        if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
+            return DescribedGroup::default().with_group_id(group_id).with_error_code(denial.code());
+        }
         let described = match context.broker.groups.describe(&group_id) {
             Ok(group) => describe(group),
             Err(error) => refused(group_id, error, version),
         };
         match request.include_authorized_operations && described.error_code == NONE {
-            true => described.with_authorized_operations(Resource::Group.all_operations()),
-            false => described.with_authorized_operations(OPERATIONS_NOT_ASKED),
+            true => {
+                let operations = context.authorized_operations(ResourceType::Group, &described.group_id);
+                described.with_authorized_operations(operations)
+            }
+            false => described.with_authorized_operations(OPERATIONS_NOT_REQUESTED),
         }
     });
     Handling::ready(&DescribeGroupsResponse::default().with_groups(groups.collect()), version)

@@ -18,10 +18,13 @@ use tidemark_wire::{
 };
 use uuid::Uuid;
 
-use crate::api::{
-    context::RequestContext,
-    reply::{Handling, Part, Reply},
-    topic::text,
+use crate::{
+    api::{
+        context::RequestContext,
+        reply::{Handling, Part, Reply},
+        topic::text,
+    },
+    metadata::Operation,
 };
 
 /// The request, version 1 and later; null topics are all.
@@ -41,6 +44,11 @@ const INVALID_OFFSET_LAG: i64 = -1;
 
 /// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Describe) {
+        let response = DescribeLogDirsResponse::default().with_error_code(denial.code());
+        // Without a directory, the last two versions have the same bytes.
+        return Handling::ready(&response, context.version.min(VERSION_MAX - 1));
+    }
     let image = context.broker.controller.image();
     let asked = request.topics.map(|topics| asked(&topics));
     let log_dir = context.broker.partitions.log_dir();

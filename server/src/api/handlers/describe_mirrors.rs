@@ -24,6 +24,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsR
     let asked: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
     let topics = image.topics().filter(|topic| asked.is_empty() || asked.contains(&topic.name));
+    let topics = topics.filter(|topic| context.may_describe_topic(&topic.name));
     let one = |topic: &Topic| {
         let mirror = topic.mirror.as_ref()?;
         Some(described(&topic.name, (topic.id, topic.partitions.len() as i32), mirror))

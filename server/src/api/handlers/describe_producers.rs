@@ -13,8 +13,11 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, partition_lookup::partition_of, reply::Handling, topic::text},
-    metadata::check_topic_name,
+    api::{
+        context::RequestContext, error_code::denial_message, partition_lookup::partition_of, reply::Handling,
+        topic::text,
+    },
+    metadata::{Operation, check_topic_name},
     partition::ProducerDescription,
 };
 
@@ -35,6 +38,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducer
         let found = image.topic(&topic.name);
         let refusal =
             check_topic_name(&topic.name).err().map(|error| (ResponseError::InvalidTopicException, error.to_string()));
+        let denial = || context.authorize_topic(Operation::Read, &topic.name).err();
+        let refusal = refusal.or_else(|| denial().map(|denial| (denial, denial_message(denial).to_owned())));
         let refusal = refusal.or_else(|| found.is_none().then(unknown_topic));
         let partitions = topic.partition_indexes.iter().map(|&index| {
             let answer = PartitionResponse::default().with_partition_index(index);

@@ -10,9 +10,14 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::NONE, reply::Handling, topic::text},
+    api::{
+        context::RequestContext,
+        error_code::{NONE, denial_text},
+        reply::Handling,
+        topic::text,
+    },
     controller::{ControllerError, Quorum, QuorumReplica},
-    metadata::Image,
+    metadata::{Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -32,6 +37,11 @@ const TOPIC: &str = "__cluster_metadata";
 const LISTENER: &str = "CONTROLLER";
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Describe) {
+        let response =
+            DescribeQuorumResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
     let known = match request.topics.as_slice() {
         [topic] => &*topic.topic_name == TOPIC && matches!(&topic.partitions[..], [only] if only.partition_index == 0),
         _ => false,

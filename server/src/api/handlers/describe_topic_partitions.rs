@@ -16,13 +16,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        access::Resource,
         context::RequestContext,
         internal_topic::is_internal,
         reply::Handling,
         topic::{describe, text},
     },
-    metadata::{Image, Topic, check_topic_name},
+    metadata::{Image, Operation, ResourceType, Topic, check_topic_name},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -46,10 +45,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
         return Handling::ready(&refused(&request), context.version);
     };
     let image = context.broker.controller.image();
-    let names: Vec<&str> = if named.is_empty() {
-        image.topics_from(first_topic).map(|topic| topic.name.as_str()).collect()
+    let (names, denied): (Vec<&str>, Vec<&str>) = if named.is_empty() {
+        let all = image.topics_from(first_topic).map(|topic| topic.name.as_str());
+        (all.filter(|name| context.may_describe_topic(name)).collect(), Vec::new())
     } else {
-        named.range(first_topic..).copied().collect()
+        named.range(first_topic..).copied().partition(|name| context.authorize_topic(Operation::Describe, name).is_ok())
     };
     let limit = request.response_partition_limit.min(context.broker.config.described_partitions_max).max(1);
     let mut page = Page { context, image: &image, room: limit as usize, next: None, topics: Vec::new() };
@@ -59,6 +59,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
             break;
         }
     }
+    page.topics.extend(denied.into_iter().map(|name| {
+        DescribeTopicPartitionsResponseTopic::default()
+            .with_error_code(ResponseError::TopicAuthorizationFailed.code())
+            .with_name(Some(TopicName(text(name))))
+    }));
     let answer = DescribeTopicPartitionsResponse::default().with_topics(page.topics).with_next_cursor(page.next);
     Handling::ready(&answer, context.version)
 }
@@ -94,8 +99,9 @@ impl Page<'_> {
             self.next = cursor(first);
             return false;
         }
+        let operations = self.context.authorized_operations(ResourceType::Topic, name);
         let Some(topic) = self.image.topic(name) else {
-            self.topics.push(unknown(name));
+            self.topics.push(unknown(name).with_topic_authorized_operations(operations));
             return true;
         };
         let partitions: Vec<_> =
@@ -108,7 +114,7 @@ impl Page<'_> {
                 .with_topic_id(topic.id)
                 .with_is_internal(is_internal(name))
                 .with_partitions(partitions)
-                .with_topic_authorized_operations(Resource::Topic.all_operations()),
+                .with_topic_authorized_operations(operations),
         );
         if after < topic.partitions.len() {
             self.next = cursor(after);
@@ -141,5 +147,4 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
         .with_error_code(error.code())
         .with_name(Some(TopicName(text(name))))
         .with_is_internal(is_internal(name))
-        .with_topic_authorized_operations(Resource::Topic.all_operations())
 }

@@ -9,7 +9,10 @@ use kafka_protocol::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{context::RequestContext, error_code::ErrorCode, reply::Handling};
+use crate::{
+    api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
+    metadata::Operation,
+};
 
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 0, fields: &[field("transactional_ids", Kind::List(&Kind::String))] };
@@ -20,13 +23,17 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTransact
 }
 
 fn described(context: &RequestContext, id: TransactionalId) -> TransactionState {
+    if let Err(denial) = context.authorize_transaction(Operation::Describe, &id) {
+        return TransactionState::default().with_transactional_id(id).with_error_code(denial.code());
+    }
     let described = context.broker.transactions.describe(&id);
     let answer = TransactionState::default().with_transactional_id(id);
     let found = match described {
         Ok(found) => found,
         Err(error) => return answer.with_error_code(error.error_code()),
     };
-    let topics = found.partitions.into_iter().map(|(topic, partitions)| {
+    let visible = found.partitions.into_iter().filter(|(topic, _)| context.may_describe_topic(topic));
+    let topics = visible.map(|(topic, partitions)| {
         TopicData::default()
             .with_topic(TopicName(StrBytes::from(topic)))
             .with_partitions(partitions.into_iter().collect())

@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials (KIP-554): nobody has any yet, and clients that look at all that is known of a user are told so.
+//! DescribeUserScramCredentials (KIP-554): lists users' mechanisms and iteration counts, but never salts or keys.
 
 use std::collections::BTreeMap;
 
@@ -6,26 +6,52 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{
         DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-        describe_user_scram_credentials_response::DescribeUserScramCredentialsResult,
+        describe_user_scram_credentials_response::{CredentialInfo, DescribeUserScramCredentialsResult},
     },
     protocol::StrBytes,
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{context::RequestContext, error_code::NONE, reply::Handling, topic::text};
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{NONE, denial_text},
+        reply::Handling,
+        topic::text,
+    },
+    metadata::Operation,
+};
 
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 0,
     fields: &[field("users", Kind::Array(&[field("name", Kind::String)])).nullable_since(0)],
 };
 
-/// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScramCredentialsRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Describe) {
+        let result = DescribeUserScramCredentialsResult::default().with_error_code(denial.code());
+        let results = vec![result; request.users.map_or(0, |users| users.len())];
+        let response = DescribeUserScramCredentialsResponse::default()
+            .with_error_code(denial.code())
+            .with_error_message(denial_text(denial));
+        return Handling::ready(&response.with_results(results), context.version);
+    }
     let mut times: BTreeMap<StrBytes, usize> = BTreeMap::new();
     for user in request.users.into_iter().flatten() {
         *times.entry(user.name).or_default() += 1;
     }
+    let image = context.broker.controller.image();
+    if times.is_empty() {
+        times.extend(image.users().keys().map(|user| (text(user), 1)));
+    }
     let results = times.into_iter().map(|(user, times)| {
+        if let (1, Some(credentials)) = (times, image.users().get(user.as_str())) {
+            let infos = credentials.iter().map(|(mechanism, credential)| {
+                CredentialInfo::default().with_mechanism(mechanism.code()).with_iterations(credential.iterations as i32)
+            });
+            let result = DescribeUserScramCredentialsResult::default().with_user(user).with_error_message(None);
+            return result.with_credential_infos(infos.collect());
+        }
         let (error, message) = match times {
             1 => (ResponseError::ResourceNotFound, "The user has no SCRAM credentials."),
             _ => (ResponseError::DuplicateResource, "The request names the user twice."),

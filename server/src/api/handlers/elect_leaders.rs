@@ -13,12 +13,13 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::NONE,
         reply::Handling,
+        resource::{ResourceError, code_and_message},
         topic::text,
     },
-    controller::{Controller, ControllerError, ElectionKind},
-    metadata::Image,
+    controller::{Controller, ElectionKind},
+    metadata::{Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -35,10 +36,16 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        return refuse(context, request, denial.into());
+    }
     let kind = match request.election_type {
         0 => ElectionKind::Preferred,
         1 => ElectionKind::Unclean,
-        other => return Handling::ready(&unknown_kind(request.topic_partitions, other), context.version),
+        other => {
+            let error = ResourceError::new(ResponseError::InvalidRequest, format!("Unknown election type {other}"));
+            return refuse(context, request, error);
+        }
     };
     let controller = context.broker.controller.clone();
     Handling::decided(context.version, async move {
@@ -73,28 +80,28 @@ async fn elect(controller: &Controller, kind: ElectionKind, asked: Vec<TopicPart
     let partitions: Vec<(String, i32)> = asked.iter().flat_map(each).collect();
     let mut elected = controller.elect_leaders(kind, &partitions).await.into_iter();
     let topics = asked.into_iter().map(|topic| {
-        let results =
-            topic.partitions.iter().zip(elected.by_ref()).map(|(partition, elected)| result(*partition, elected));
+        let results = topic
+            .partitions
+            .iter()
+            .zip(elected.by_ref())
+            .map(|(partition, elected)| result(*partition, elected.map_err(Into::into)));
         ReplicaElectionResult::default().with_partition_result(results.collect()).with_topic(topic.topic)
     });
     topics.collect()
 }
 
-fn result(partition: i32, elected: Result<(), ControllerError>) -> PartitionResult {
-    let result = PartitionResult::default().with_partition_id(partition);
-    match elected {
-        Ok(()) => result.with_error_code(NONE).with_error_message(None),
-        Err(error) => result.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
-    }
+fn result(partition: i32, outcome: Result<(), ResourceError>) -> PartitionResult {
+    let (code, message) = code_and_message(&outcome);
+    PartitionResult::default().with_partition_id(partition).with_error_code(code).with_error_message(message)
 }
 
-fn unknown_kind(asked: Option<Vec<TopicPartitions>>, kind: i8) -> ElectLeadersResponse {
-    let refusal = ControllerError::InvalidRequest(format!("Unknown election type {kind}"));
-    let topics = asked.unwrap_or_default().into_iter().map(|topic| {
-        let refused = topic.partitions.iter().map(|partition| result(*partition, Err(refusal.clone())));
+fn refuse(context: &RequestContext, request: ElectLeadersRequest, error: ResourceError) -> Handling {
+    let topics = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {
+        let refused = topic.partitions.iter().map(|partition| result(*partition, Err(error.clone())));
         ReplicaElectionResult::default().with_partition_result(refused.collect()).with_topic(topic.topic)
     });
-    ElectLeadersResponse::default()
-        .with_error_code(refusal.error_code())
-        .with_replica_election_results(topics.collect())
+    // Version 0 has no error code for the whole request.
+    let response =
+        ElectLeadersResponse::default().with_error_code(if context.version == 0 { NONE } else { error.code });
+    Handling::ready(&response.with_replica_election_results(topics.collect()), context.version)
 }

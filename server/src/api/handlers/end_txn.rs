@@ -10,6 +10,7 @@ use crate::{
         error_code::{ErrorCode, fenced_since},
         reply::{Handling, Reply},
     },
+    metadata::Operation,
     txn::{EndTransaction, ProducerIdentity, TransactionVersion},
 };
 
@@ -29,6 +30,10 @@ const FENCED_SINCE: i16 = 2;
 const BUMPED_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -> Handling {
+    if let Err(denial) = context.authorize_transaction(Operation::Write, &request.transactional_id) {
+        let response = EndTxnResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let (version, transactions) = (context.version, context.broker.transactions.clone());
     let ended = EndTransaction {
         transactional_id: request.transactional_id.to_string(),

@@ -34,9 +34,12 @@ use crate::{
         context::RequestContext,
         fetch_session::{OpenFetch, SessionRequest, Told, TopicKey, Wanted},
         reply::{Handling, Reply},
+        throttle::raise_field,
         topic::{Endpoint, brokers},
     },
+    metadata::Operation,
     partition::FetchWaiter,
+    quota::QuotaKind,
 };
 
 /// The request, version 4 and later.
@@ -94,7 +97,7 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 const UNKNOWN_HELD_MAX: usize = 1000;
 
 /// Reads at once; waits only if there is too little and the request has time.
-pub(in crate::api) fn handle(context: &RequestContext, request: FetchRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest) -> Handling {
     let version = context.version;
     let by_id = version >= TOPIC_IDS_SINCE;
     let wanted = wanted(&request, by_id);
@@ -107,11 +110,18 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FetchRequest) ->
         Ok(open) => open,
         Err(error) => return Handling::Ready(session_error(error, version)),
     };
+    let throttle_ms = context.throttle_ms(QuotaKind::Fetch);
+    if throttle_ms > 0 {
+        let empty =
+            Envelope { error: None, session_id: open.established_session_id(), partitions: &[], endpoints: &[] };
+        return Handling::Ready(throttled(empty.encode(version), throttle_ms));
+    }
+    request.max_bytes = request.max_bytes.min(context.fetch_bytes_max());
     let replica_id = if version >= REPLICA_STATE_SINCE { request.replica_state.replica_id } else { request.replica_id };
     let image = context.broker.controller.image();
     let near = context.broker.config.rack_aware && version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
     let asker = (replica_id.0, near.then_some(&*request.rack_id));
-    let sources = open.wanted.iter().map(|wanted| Source::of(&context.broker, &image, wanted, asker)).collect();
+    let sources = open.wanted.iter().map(|wanted| Source::of(context, &image, wanted, asker)).collect();
     let limits = Limits::of(&request, version);
     let fetch = Fetch { context: context.clone(), open, sources, limits };
     let read = fetch.read();
@@ -175,6 +185,11 @@ fn key(name: &str, id: Uuid, by_id: bool) -> TopicKey {
     if by_id { TopicKey::Id(id) } else { TopicKey::Name(Arc::from(name)) }
 }
 
+fn throttled(mut reply: Reply, throttle_ms: i32) -> Reply {
+    raise_field(&mut reply, Some(0), throttle_ms);
+    reply
+}
+
 fn session_error(error: ResponseError, version: i16) -> Reply {
     Envelope { error: Some(error), session_id: 0, partitions: &[], endpoints: &[] }.encode(version)
 }
@@ -209,7 +224,7 @@ impl Fetch {
         read.ends_wait || not_held || read.bytes >= self.limits.min_bytes
     }
 
-    async fn wait(self, mut read: Read, deadline: Instant) -> Result<Reply, String> {
+    async fn wait(mut self, mut read: Read, deadline: Instant) -> Result<Reply, String> {
         loop {
             let waiter = FetchWaiter::new(self.limits.min_bytes.saturating_sub(read.bytes));
             for (source, answer) in self.sources.iter().zip(&read.answers) {
@@ -223,9 +238,29 @@ impl Fetch {
                 }
             }
             let in_time = waiter.wait(deadline).await;
+            self.drop_revoked();
             read = self.read();
             if !in_time || self.is_enough(&read) {
                 return Ok(self.answer(&read));
+            }
+        }
+    }
+
+    /// Checks permissions again after a wait, so that a long poll returns no record written after a revocation.
+    fn drop_revoked(&mut self) {
+        if self.context.broker.config.authorizer.is_none() {
+            return;
+        }
+        let image = self.context.broker.controller.image();
+        for (wanted, source) in self.open.wanted.iter().zip(&mut self.sources) {
+            let name = match &wanted.topic {
+                TopicKey::Name(name) => Some(&**name),
+                TopicKey::Id(id) => image.topic_by_id(*id).map(|topic| topic.name.as_str()),
+            };
+            if let (Source::Here(_), Some(name)) = (&source, name)
+                && let Err(denial) = self.context.authorize_topic(Operation::Read, name)
+            {
+                *source = Source::Refused(denial);
             }
         }
     }
@@ -244,7 +279,10 @@ impl Fetch {
         partitions.sort_by_key(|answer| answer.error.is_some() && answer.aborted.is_some());
         let endpoints = endpoints(&self.context, &partitions);
         let session_id = settled.session_id;
-        Envelope { error: None, session_id, partitions: &partitions, endpoints: &endpoints }.encode(version)
+        let reply =
+            Envelope { error: None, session_id, partitions: &partitions, endpoints: &endpoints }.encode(version);
+        let throttle_ms = self.context.charge(QuotaKind::Fetch, reply.len() as f64);
+        throttled(reply, throttle_ms)
     }
 
     fn told(&self, wanted: &Wanted, answer: &PartitionAnswer) -> Told {

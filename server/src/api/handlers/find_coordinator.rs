@@ -12,7 +12,7 @@ use crate::{
     api::{
         auto_create::{self, AUTO_CREATE_WAIT_MS},
         context::RequestContext,
-        error_code::NONE,
+        error_code::{NONE, denial_message},
         internal_topic::{automatic, coordinated_by},
         partition_lookup::leader_of,
         reply::Handling,
@@ -20,6 +20,7 @@ use crate::{
         until_led::until_led,
     },
     group::OFFSETS_TOPIC,
+    metadata::Operation,
     txn::TRANSACTIONS_TOPIC,
 };
 
@@ -48,7 +49,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     let topic = match kind {
         GROUP => Ok(OFFSETS_TOPIC),
         TRANSACTION => Ok(TRANSACTIONS_TOPIC),
-        SHARE if version >= SHARE_SINCE => Err(ResponseError::CoordinatorNotAvailable),
+        SHARE if version >= SHARE_SINCE => {
+            context.authorize_cluster(Operation::ClusterAction).and(Err(ResponseError::CoordinatorNotAvailable))
+        }
         _ => Err(ResponseError::InvalidRequest),
     };
     let topic = match topic {
@@ -58,7 +61,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
             return Handling::ready(&answer(version, refused), version);
         }
     };
-    if keys.is_empty() || context.broker.controller.image().topic(topic).is_some() {
+    let authorize = |key: &str| match kind {
+        GROUP => context.authorize_group(Operation::Describe, key),
+        _ => context.authorize_transaction(Operation::Describe, key),
+    };
+    let keys: Vec<_> = keys.into_iter().map(|key| (authorize(&key), key)).collect();
+    if keys.iter().all(|(authorized, _)| authorized.is_err())
+        || context.broker.controller.image().topic(topic).is_some()
+    {
         return Handling::ready(&answer(version, found(context, topic, keys)), version);
     }
     // Kafka answers COORDINATOR_NOT_AVAILABLE at once, and its clients come again
@@ -72,7 +82,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
 
 type Found = Vec<(StrBytes, Result<Endpoint, ResponseError>)>;
 
-fn found(context: &RequestContext, topic: &str, keys: Vec<StrBytes>) -> Found {
+fn found(context: &RequestContext, topic: &str, keys: Vec<(Result<(), ResponseError>, StrBytes)>) -> Found {
     let image = context.broker.controller.image();
     let coordinator = |key: &StrBytes| {
         let partition = coordinated_by(&context.broker, topic, key);
@@ -80,7 +90,7 @@ fn found(context: &RequestContext, topic: &str, keys: Vec<StrBytes>) -> Found {
         let broker = image.broker(leader.0).filter(|broker| !broker.fenced);
         broker.and_then(|broker| endpoint(context, broker)).ok_or(ResponseError::CoordinatorNotAvailable)
     };
-    keys.into_iter().map(|key| (key.clone(), coordinator(&key))).collect()
+    keys.into_iter().map(|(authorized, key)| (key.clone(), authorized.and_then(|()| coordinator(&key)))).collect()
 }
 
 fn answer(version: i16, found: Found) -> FindCoordinatorResponse {
@@ -114,6 +124,7 @@ fn coordinator(key: StrBytes, found: Result<Endpoint, ResponseError>) -> Coordin
 fn words(error: ResponseError) -> &'static str {
     match error {
         ResponseError::CoordinatorNotAvailable => "The coordinator is not available.",
-        _ => "This version of the request knows no such kind of coordinator.",
+        ResponseError::InvalidRequest => "This version of the request does not support the key type.",
+        denial => denial_message(denial),
     }
 }

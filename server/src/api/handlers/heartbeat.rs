@@ -10,6 +10,7 @@ use crate::{
         reply::Handling,
     },
     group::{GroupError, Heartbeat},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -23,6 +24,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: HeartbeatRequest) -> Handling {
+    if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
+        let response = HeartbeatResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let code = match beat(context, request) {
         // nothing is known of the member yet, and it need not hear of that
         Ok(()) | Err(GroupError::CoordinatorLoadInProgress) => NONE,

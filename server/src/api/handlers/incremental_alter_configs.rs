@@ -23,6 +23,7 @@ use crate::{
         topic::text,
     },
     controller::{ConfigChange, ConfigOp, Resource},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -64,18 +65,29 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlter
     loggers.clone().for_each(|resource| *named.entry(&resource.resource_name).or_default() += 1);
     let of_loggers = loggers.map(|resource| match named[&*resource.resource_name] {
         2.. => Err(doubled()),
-        _ => check_logger_owner(context, &resource.resource_name)
+        _ => resource::authorize(context, Operation::AlterConfigs, BROKER_LOGGER, &resource.resource_name)
+            .and_then(|()| check_logger_owner(context, &resource.resource_name))
             .and_then(|()| context.broker.config.loggers.alter(resource, request.validate_only)),
     });
     let mut of_loggers = of_loggers.collect::<Vec<_>>().into_iter();
+    let context = context.clone();
     Handling::decided(context.version, async move {
-        let parsed = request.resources.iter().filter(|resource| !is_logger(resource)).map(parse).collect();
+        let parsed = request
+            .resources
+            .iter()
+            .filter(|resource| !is_logger(resource))
+            .map(|resource| parse(&context, resource))
+            .collect();
         let decide = |readable: Vec<_>| async move {
             controller.incremental_alter_configs(&readable, received_by, request.validate_only).await
         };
         let mut outcomes = resource::decided(parsed, decide).await.into_iter();
         let responses = request.resources.into_iter().map(|resource| {
             let outcome = if is_logger(&resource) { of_loggers.next() } else { outcomes.next() };
+            if outcome == Some(Ok(())) && !request.validate_only {
+                let keys = resource.configs.iter().map(|config| config.name.as_str());
+                resource::audit_change(&context, resource.resource_type, &resource.resource_name, keys);
+            }
             response(resource, outcome.unwrap_or_else(|| Err(doubled())))
         });
         IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
@@ -87,7 +99,11 @@ fn doubled() -> ResourceError {
     ResourceError { code: ResponseError::InvalidRequest.code(), message }
 }
 
-fn parse(resource: &AlterConfigsResource) -> Result<(Resource, Vec<ConfigChange>), ResourceError> {
+fn parse(
+    context: &RequestContext,
+    resource: &AlterConfigsResource,
+) -> Result<(Resource, Vec<ConfigChange>), ResourceError> {
+    resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let changes = resource.configs.iter().map(|config| {
         let op = match config.config_operation {

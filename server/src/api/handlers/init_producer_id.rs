@@ -14,6 +14,7 @@ use crate::{
         reply::Handling,
     },
     controller::{ControllerError, ProposeError},
+    metadata::Operation,
     txn::{InitProducerId, ProducerIdentity},
 };
 
@@ -34,6 +35,14 @@ const NO_EPOCH: i16 = -1;
 const FENCED_SINCE: i16 = 4;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRequest) -> Handling {
+    let authorized = match &request.transactional_id {
+        Some(id) => context.authorize_transaction(Operation::Write, id),
+        None if context.may_write_any_topic() => Ok(()),
+        None => context.authorize_cluster(Operation::IdempotentWrite),
+    };
+    if let Err(denial) = authorized {
+        return Handling::ready(&refused(denial), context.version);
+    }
     let version = context.version;
     let former = match (request.producer_id.0, request.producer_epoch) {
         (NO_PRODUCER_ID, NO_EPOCH) => None,

@@ -15,6 +15,7 @@ use crate::{
         topic::text,
     },
     group::{GroupError, JoinGroup, JoinRefused, Joined, JoinedMember},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -39,6 +40,12 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: JoinGroupRequest) -> Handling {
+    if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
+        let response = JoinGroupResponse::default()
+            .with_error_code(denial.code())
+            .with_protocol_name(protocol_name(None, context.version));
+        return Handling::ready(&response, context.version);
+    }
     let version = context.version;
     if request.group_id.is_empty() {
         let (error, member_id) = (GroupError::InvalidGroupId, request.member_id.to_string());

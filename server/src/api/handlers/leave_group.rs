@@ -16,6 +16,7 @@ use crate::{
         reply::Handling,
     },
     group::{GroupError, LeavingMember, LeftMember},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -39,6 +40,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 const MEMBERS_SINCE: i16 = 3;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: LeaveGroupRequest) -> Handling {
+    if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
+        let response = LeaveGroupResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let version = context.version;
     let members = match version {
         ..MEMBERS_SINCE => vec![MemberIdentity::default().with_member_id(request.member_id)],

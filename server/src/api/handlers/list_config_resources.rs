@@ -18,7 +18,7 @@ use crate::{
         resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
         topic::text,
     },
-    metadata::{ConfigOwner, Image},
+    metadata::{ConfigOwner, Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape =
@@ -28,6 +28,10 @@ pub(in crate::api) static REQUEST: Shape =
 const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResourcesRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::DescribeConfigs) {
+        let response = ListConfigResourcesResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let asked = match (context.version, request.resource_types.is_empty()) {
         (0, _) => vec![CLIENT_METRICS],
         (_, true) => TYPES.to_vec(),

@@ -10,6 +10,7 @@ use crate::{
         reply::Handling,
     },
     group::{ListFilter, ListedGroup},
+    metadata::{Operation, ResourceType},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -26,7 +27,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListGroupsReques
         types: request.types_filter.iter().map(ToString::to_string).collect(),
     };
     let answer = match context.broker.groups.list(&filter) {
-        Ok(groups) => {
+        Ok(mut groups) => {
+            if !context.may_on_cluster(Operation::Describe) {
+                groups.retain(|group| context.may(Operation::Describe, ResourceType::Group, &group.group_id));
+            }
             ListGroupsResponse::default().with_error_code(NONE).with_groups(groups.into_iter().map(listed).collect())
         }
         Err(error) => ListGroupsResponse::default().with_error_code(error.error_code()),

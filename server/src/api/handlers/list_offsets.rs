@@ -16,7 +16,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of, reply::Handling},
-    metadata::Image,
+    metadata::{Image, Operation},
     partition::{FoundOffset, OffsetSpec},
 };
 
@@ -73,9 +73,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
         // a partition that stands twice is refused once
         let mut told = BTreeSet::new();
         let once = topic.partitions.iter().filter(|asked| told.insert(asked.partition_index));
+        let authorized = context.authorize_topic(Operation::Describe, &topic.name);
         let partitions = once.map(|asked| {
             let repeated = twice.contains(&(topic.name.clone(), asked.partition_index));
-            let found = if repeated {
+            let found = if let Err(denial) = authorized {
+                Err(denial)
+            } else if repeated {
                 Err(ResponseError::InvalidRequest)
             } else if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
                 Err(ResponseError::UnknownServerError)

@@ -7,8 +7,13 @@ use kafka_protocol::messages::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::NONE, reply::Handling, topic::text},
-    metadata::{PartitionInfo, Topic},
+    api::{
+        context::RequestContext,
+        error_code::{NONE, denial_text},
+        reply::Handling,
+        topic::text,
+    },
+    metadata::{Operation, PartitionInfo, Topic},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -24,6 +29,17 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionReassignmentsRequest) -> Handling {
+    if let Err(denial) = context.authorize_cluster(Operation::Describe) {
+        let topics = request.topics.into_iter().flatten().map(|topic| {
+            let partition = |index| OngoingPartitionReassignment::default().with_partition_index(index);
+            let partitions = topic.partition_indexes.into_iter().map(partition).collect();
+            OngoingTopicReassignment::default().with_name(topic.name).with_partitions(partitions)
+        });
+        let response = ListPartitionReassignmentsResponse::default()
+            .with_error_code(denial.code())
+            .with_error_message(denial_text(denial));
+        return Handling::ready(&response.with_topics(topics.collect()), context.version);
+    }
     let image = context.broker.controller.image();
     let topics = match request.topics {
         None => image.topics().filter_map(|topic| ongoing(topic, 0..topic.partitions.len() as i32)).collect(),

@@ -14,6 +14,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
     group::name_pattern,
+    metadata::{Operation, ResourceType},
     txn::{self, TransactionFilter},
 };
 
@@ -46,7 +47,10 @@ fn listed(context: &RequestContext, request: ListTransactionsRequest) -> ListTra
         Ok(transactions) => transactions,
         Err(error) => return answer.with_error_code(error.error_code()),
     };
-    let is_wanted = |id: &str| pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
+    let is_wanted = |id: &str| {
+        pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
+            && context.may(Operation::Describe, ResourceType::TransactionalId, id)
+    };
     let states = transactions.into_iter().filter(|listed| is_wanted(&listed.transactional_id)).map(|listed| {
         TransactionState::default()
             .with_transactional_id(TransactionalId(StrBytes::from(listed.transactional_id)))

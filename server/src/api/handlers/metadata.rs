@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     api::{
-        access::{OPERATIONS_NOT_ASKED, Resource},
+        access::OPERATIONS_NOT_REQUESTED,
         auto_create,
         context::{BrokerServices, RequestContext},
         internal_topic::{automatic, is_internal},
@@ -24,7 +24,7 @@ use crate::{
         topic::{Described, Endpoint, brokers, controller_id, describe, text},
     },
     controller::NewTopic,
-    metadata::{Image, Topic, check_topic_name},
+    metadata::{Image, Operation, ResourceType, Topic, check_topic_name},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -50,18 +50,20 @@ enum Wanted {
 
 pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest) -> Handling {
     let version = context.version;
-    let wanted = match wanted(&request, version) {
+    let mut wanted = match wanted(&request, version) {
         Ok(wanted) => wanted,
         Err(error) => return Handling::ready(&refused(request, error), version),
     };
+    let image = context.broker.controller.image();
+    let creates = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
+    let denied = remove_denied(context, &image, &mut wanted, creates);
     let missing = match &wanted {
-        Wanted::Names(names) if request.allow_auto_topic_creation && context.broker.config.auto_create_topics => {
-            missing(&context.broker, names)
-        }
+        Wanted::Names(names) if creates => missing(&context.broker, &image, names),
         _ => Vec::new(),
     };
     // made before the answer, but told in the next one, as Kafka does: clients ask again
-    let answer = answer(context, &request, &wanted);
+    let mut answer = answer(context, &image, &request, &wanted);
+    answer.topics.extend(denied);
     if missing.is_empty() {
         return Handling::ready(&answer, version);
     }
@@ -109,25 +111,50 @@ fn refused(request: MetadataRequest, error: ResponseError) -> MetadataResponse {
     MetadataResponse::default().with_cluster_id(None).with_topics(topics.collect()).with_error_code(error.code())
 }
 
-fn missing(broker: &BrokerServices, names: &[TopicName]) -> Vec<NewTopic> {
-    let image = broker.controller.image();
+fn missing(broker: &BrokerServices, image: &Image, names: &[TopicName]) -> Vec<NewTopic> {
     let unknown = names.iter().filter(|name| image.topic(name).is_none() && check_topic_name(name).is_ok());
     unknown.map(|name| automatic(broker, name)).collect()
 }
 
-fn answer(context: &RequestContext, request: &MetadataRequest, wanted: &Wanted) -> MetadataResponse {
-    let image = context.broker.controller.image();
-    let operations = match request.include_topic_authorized_operations {
-        true => Resource::Topic.all_operations(),
-        false => OPERATIONS_NOT_ASKED,
+/// Removes the topics that the client may not describe, or would create without permission, and returns their results.
+/// A result repeats only the name or the id that the client sent.
+fn remove_denied(
+    context: &RequestContext,
+    image: &Image,
+    wanted: &mut Wanted,
+    creates: bool,
+) -> Vec<MetadataResponseTopic> {
+    let denied = || MetadataResponseTopic::default().with_error_code(ResponseError::TopicAuthorizationFailed.code());
+    let is_denied = |name: &str| {
+        context.authorize_topic(Operation::Describe, name).is_err()
+            || (creates
+                && image.topic(name).is_none()
+                && context.authorize_cluster_or_topic(Operation::Create, name).is_err())
     };
-    let known = |topic: &Arc<Topic>| described(context, &image, topic, operations);
+    match wanted {
+        Wanted::All => Vec::new(),
+        Wanted::Names(names) => {
+            names.extract_if(.., |name| is_denied(name)).map(|name| denied().with_name(Some(name))).collect()
+        }
+        Wanted::Ids(ids) => {
+            let ids = ids.extract_if(.., |id| image.topic_by_id(*id).is_some_and(|topic| is_denied(&topic.name)));
+            ids.map(|id| denied().with_name(None).with_topic_id(id)).collect()
+        }
+    }
+}
+
+fn answer(context: &RequestContext, image: &Image, request: &MetadataRequest, wanted: &Wanted) -> MetadataResponse {
+    let operations = |name: &str| match request.include_topic_authorized_operations {
+        true => context.authorized_operations(ResourceType::Topic, name),
+        false => OPERATIONS_NOT_REQUESTED,
+    };
+    let known = |topic: &Arc<Topic>| described(context, image, topic, operations(&topic.name));
     // the order is Kafka's: unknown ids, known topics, unknown names
     let topics = match wanted {
-        Wanted::All => image.topics().map(known).collect(),
+        Wanted::All => image.topics().filter(|topic| context.may_describe_topic(&topic.name)).map(known).collect(),
         Wanted::Names(names) => {
             let unknown = names.iter().filter(|name| image.topic(name).is_none());
-            let unknown = unknown.map(|name| unknown_name(name, operations));
+            let unknown = unknown.map(|name| unknown_name(name, operations(name)));
             names.iter().filter_map(|name| image.topic(name)).map(known).chain(unknown).collect()
         }
         Wanted::Ids(ids) => {
@@ -135,12 +162,12 @@ fn answer(context: &RequestContext, request: &MetadataRequest, wanted: &Wanted) 
             unknown.chain(ids.iter().filter_map(|id| image.topic_by_id(*id)).map(known)).collect()
         }
     };
-    let brokers = brokers(context, &image).map(|Endpoint { id, host, port, rack }| {
+    let brokers = brokers(context, image).map(|Endpoint { id, host, port, rack }| {
         MetadataResponseBroker::default().with_node_id(id).with_host(host).with_port(port).with_rack(rack)
     });
     let cluster_operations = match request.include_cluster_authorized_operations {
-        true => Resource::Cluster.all_operations(),
-        false => OPERATIONS_NOT_ASKED,
+        true => context.authorized_cluster_operations(),
+        false => OPERATIONS_NOT_REQUESTED,
     };
     MetadataResponse::default()
         .with_brokers(brokers.collect())

@@ -15,11 +15,11 @@ use tokio::time::{Instant, timeout};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_message},
         partition_lookup::partition_of,
         reply::{Handling, Reply},
     },
-    metadata::{Image, MirrorState},
+    metadata::{Image, MirrorState, Operation},
     partition::{Append, AppendError, Partition},
 };
 
@@ -78,7 +78,7 @@ struct OnTheirWay {
 
 impl Target {
     fn find(context: &RequestContext, image: &Image, asked: MirrorAppendPartition) -> Self {
-        let partition = check_epoch(image, &asked).and_then(|()| {
+        let partition = check_epoch(context, image, &asked).and_then(|()| {
             let found = partition_of(&context.broker, image.topic_by_id(asked.topic_id), asked.partition);
             found.map_err(|error| (error, "this broker does not lead the partition".to_owned()))
         });
@@ -129,11 +129,12 @@ impl OnTheirWay {
 }
 
 /// Whether the sender still is the one who feeds the topic.
-fn check_epoch(image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refusal> {
+fn check_epoch(context: &RequestContext, image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refusal> {
     let Some(topic) = image.topic_by_id(asked.topic_id) else {
         return Err((ResponseError::UnknownTopicId, "this cluster has no topic of this id".to_owned()));
     };
     let name = &topic.name;
+    context.authorize_topic(Operation::Write, name).map_err(|denial| (denial, denial_message(denial).to_owned()))?;
     let Some(mirror) = &topic.mirror else {
         return Err((ResponseError::PolicyViolation, format!("topic {name} is no copy that a mirror keeps")));
     };

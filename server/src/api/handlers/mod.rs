@@ -8,6 +8,7 @@ pub(super) mod alter_configs;
 pub(super) mod alter_mirrors;
 pub(super) mod alter_partition_reassignments;
 pub(super) mod alter_replica_log_dirs;
+pub(super) mod alter_user_scram_credentials;
 pub(super) mod api_versions;
 pub(super) mod conditional_append;
 pub(super) mod consumer_group_describe;

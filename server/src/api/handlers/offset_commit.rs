@@ -19,6 +19,7 @@ use crate::{
         reply::{Handling, Reply},
     },
     group::{CommitOffsets, GroupError, PartitionCommit, TopicCommit},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -54,6 +55,7 @@ const MEMBER_EPOCHS_SINCE: i16 = 9;
 const NO_RETENTION: i64 = -1;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequest) -> Handling {
+    let authorized = context.authorize_group(Operation::Read, &request.group_id);
     let version = context.version;
     let asked = request.topics.into_iter().map(|topic| AskedTopic {
         name: topic.name.to_string(),
@@ -61,7 +63,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequ
         partitions: topic.partitions,
     });
     let index = |partition: &OffsetCommitRequestPartition| partition.partition_index;
-    let sorted = GroupTopics::sort(&context.broker.controller.image(), asked.collect(), index);
+    let sorted = GroupTopics::sort(context, authorized, asked.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
         return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);

@@ -18,6 +18,7 @@ use crate::{
         reply::{Handling, Reply},
     },
     group::GroupError,
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -35,6 +36,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequest) -> Handling {
+    if let Err(denial) = context.authorize_group(Operation::Delete, &request.group_id) {
+        let response = OffsetDeleteResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
+    }
     let version = context.version;
     let asked = request.topics.into_iter().map(|topic| AskedTopic {
         name: topic.name.to_string(),
@@ -42,7 +47,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequ
         partitions: topic.partitions.into_iter().map(|partition| partition.partition_index).collect(),
     });
     let index = |partition: &i32| *partition;
-    let (topics, pending) = GroupTopics::sort(&context.broker.controller.image(), asked.collect(), index).ask(index);
+    let (topics, pending) = GroupTopics::sort(context, Ok(()), asked.collect(), index).ask(index);
     if request.group_id.is_empty() {
         return Handling::ready(&refused(GroupError::InvalidGroupId), version);
     }

@@ -27,7 +27,7 @@ use crate::{
         topic_ids::TOPIC_IDS_SINCE,
     },
     group::{FetchOffsets, FetchedOffset, TopicFetch},
-    metadata::Image,
+    metadata::{Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -106,7 +106,13 @@ fn fetched(
 ) -> FetchedGroup {
     let version = context.version;
     let (group_id, asks_all) = (asked.group_id, asked.topics.is_none());
-    let (topics, unknown) = sorted(image, asked.topics.unwrap_or_default(), version);
+    if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
+        let topics = asked.topics.filter(|_| version < WHOLE_ERROR_SINCE).into_iter().flatten();
+        let topics =
+            topics.map(|topic| nothing(topic.name.to_string(), topic.topic_id, denial.code(), topic.partition_indexes));
+        return FetchedGroup { group_id, error_code: denial.code(), topics: topics.collect() };
+    }
+    let (topics, unknown) = sorted(context, image, asked.topics.unwrap_or_default());
     let ids: HashMap<String, Uuid> = topics.iter().map(|topic| (topic.topic.clone(), topic.topic_id)).collect();
     let request = FetchOffsets {
         group_id: group_id.to_string(),
@@ -121,7 +127,8 @@ fn fetched(
                 true => image.topic(name).map(|topic| topic.id),
                 false => ids.get(name).copied(),
             };
-            let topics = found.into_iter().filter_map(|(name, partitions)| {
+            let visible = found.into_iter().filter(|(name, _)| !asks_all || context.may_describe_topic(name));
+            let topics = visible.filter_map(|(name, partitions)| {
                 let topic_id = id_of(&name);
                 // a topic that is gone has no id to be told by
                 (version < TOPIC_IDS_SINCE || topic_id.is_some()).then(|| FetchedTopic {
@@ -145,16 +152,27 @@ fn fetched(
 }
 
 /// What the group is asked for; and what is answered already, because no topic has this id.
-fn sorted(image: &Image, asked: Vec<OffsetFetchRequestTopics>, version: i16) -> (Vec<TopicFetch>, Vec<FetchedTopic>) {
+fn sorted(
+    context: &RequestContext,
+    image: &Image,
+    asked: Vec<OffsetFetchRequestTopics>,
+) -> (Vec<TopicFetch>, Vec<FetchedTopic>) {
+    let version = context.version;
     let (mut known, mut unknown) = (Vec::with_capacity(asked.len()), Vec::new());
     for OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions, .. } in asked {
         let topic = if version < TOPIC_IDS_SINCE { image.topic(&name) } else { image.topic_by_id(topic_id) };
-        match topic {
-            None if version >= TOPIC_IDS_SINCE => {
-                unknown.push(nothing(String::new(), topic_id, ResponseError::UnknownTopicId.code(), partitions));
-            }
-            None => known.push(TopicFetch { topic: name.to_string(), topic_id: Uuid::nil(), partitions }),
-            Some(topic) => known.push(TopicFetch { topic: topic.name.clone(), topic_id: topic.id, partitions }),
+        let name = topic.map_or_else(|| name.to_string(), |topic| topic.name.clone());
+        let checked = match topic {
+            None if version >= TOPIC_IDS_SINCE => Err(ResponseError::UnknownTopicId),
+            _ => context.authorize_topic(Operation::Describe, &name),
+        };
+        match checked {
+            Ok(()) => known.push(TopicFetch {
+                topic: name,
+                topic_id: topic.map_or(Uuid::nil(), |topic| topic.id),
+                partitions,
+            }),
+            Err(error) => unknown.push(nothing(name, topic_id, error.code(), partitions)),
         }
     }
     (known, unknown)

@@ -18,7 +18,7 @@ use crate::{
         partition_lookup::{epoch_end, partition_of},
         reply::Handling,
     },
-    metadata::Image,
+    metadata::{Image, Operation},
 };
 
 /// The request, version 2 and later.
@@ -67,6 +67,9 @@ fn lookup(
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ResponseError> {
+    if !context.may_on_cluster(Operation::ClusterAction) {
+        context.authorize_topic(Operation::Describe, topic)?;
+    }
     let partition = partition_of(&context.broker, image.topic(topic), asked.partition)?;
     epoch_end(&partition, asked.leader_epoch, asked.current_leader_epoch).map_err(|error| error.response_error())
 }

@@ -34,8 +34,9 @@ use crate::{
         topic::{Endpoint, Leader, brokers},
         unacknowledged::Numbered,
     },
-    metadata::{Image, Topic},
+    metadata::{Image, Operation, Topic},
     partition::{AckLevel, Append, AppendError, AppendOptions, Appended, Partition},
+    quota::QuotaKind,
 };
 
 /// The request, version 3 and later.
@@ -79,7 +80,8 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     drop_repeats(&mut request.topic_data);
     let image = context.broker.controller.image();
     let headers = parse_headers(&request);
-    let within = InTransaction::of(context, &image, &request, &headers);
+    let within = authorize_transaction(context, &request, &headers)
+        .and_then(|()| InTransaction::of(context, &image, &request, &headers));
     let full_partitions = full_partitions(context, &image, &request);
     let is_open = !matches!(&within, Ok(Some(within)) if !within.is_open());
     if is_open && full_partitions.is_empty() {
@@ -123,6 +125,20 @@ type ParsedHeader = Result<BatchHeader, BatchError>;
 fn parse_headers(request: &ProduceRequest) -> Vec<ParsedHeader> {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     partitions.map(|data| BatchHeader::parse(data.records.as_deref().unwrap_or_default())).collect()
+}
+
+/// The batches decide whether a request is transactional, whatever the request itself claims (CVE-2018-17196).
+fn authorize_transaction(
+    context: &RequestContext,
+    request: &ProduceRequest,
+    headers: &[ParsedHeader],
+) -> Result<(), ResponseError> {
+    match &request.transactional_id {
+        Some(id) if headers.iter().flatten().any(|header| header.attributes.is_transactional()) => {
+            context.authorize_transaction(Operation::Write, id)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn wait_of(request: &ProduceRequest) -> Duration {
@@ -282,7 +298,8 @@ fn name_leader(
 
 fn response(context: &RequestContext, answers: Vec<TopicProduceResponse>) -> ProduceResponse {
     let endpoints = endpoints(context, &answers);
-    ProduceResponse::default().with_responses(answers).with_node_endpoints(endpoints)
+    let throttle_ms = context.throttle_ms(QuotaKind::Produce).max(context.throttle_ms(QuotaKind::RequestTime));
+    ProduceResponse::default().with_responses(answers).with_throttle_time_ms(throttle_ms).with_node_endpoints(endpoints)
 }
 
 /// One request on its way through its partitions.
@@ -298,16 +315,20 @@ impl Work<'_> {
     fn topic(&mut self, image: &Image, data: TopicProduceData, headers: &mut std::slice::Iter<'_, ParsedHeader>) {
         let by_id = self.context.version >= TOPIC_IDS_SINCE;
         let topic = topic_of(self.context.version, image, &data);
-        let unknown_id = by_id && topic.is_none();
+        let checked = match (&self.options, topic) {
+            (Err(denial @ ResponseError::TransactionalIdAuthorizationFailed), _) => Err(*denial),
+            (_, None) if by_id => Err(ResponseError::UnknownTopicId),
+            _ => self.context.authorize_topic(Operation::Write, topic.map_or(data.name.as_str(), |topic| &topic.name)),
+        };
         let named = (data.topic_id, data.name.as_str());
         let mut partitions = Vec::with_capacity(data.partition_data.len());
         for (data, header) in data.partition_data.into_iter().zip(headers) {
             let (index, batch) = (data.index, self.numbered(named, data.index, header));
             let unacknowledged = &self.context.connection.unacknowledged;
             let follows_unacknowledged = batch.is_some_and(|batch| unacknowledged.begin(batch));
-            let appended = match unknown_id {
-                true => Err(ResponseError::UnknownTopicId.into()),
-                false => self.append(topic, data, header, follows_unacknowledged),
+            let appended = match checked {
+                Err(error) => Err(error.into()),
+                Ok(()) => self.append(topic, data, header, follows_unacknowledged),
             };
             partitions.push(match appended {
                 Ok(append) => {

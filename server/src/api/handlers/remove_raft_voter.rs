@@ -6,11 +6,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::Handling,
         topic::text,
     },
     controller::VoterKey,
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -23,14 +24,20 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: RemoveRaftVoterRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        let response =
+            RemoveRaftVoterResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
+    let (context, controller) = (context.clone(), context.broker.controller.clone());
     let voter = VoterKey {
         cluster_id: request.cluster_id.map(|id| id.to_string()),
         broker_id: request.voter_id,
         directory_id: request.voter_directory_id,
     };
     Handling::decided(context.version, async move {
-        match controller.remove_voter(&voter).await {
+        let outcome = controller.remove_voter(&voter).await;
+        match outcome.inspect(|()| context.audit("voter removed", voter.broker_id)) {
             Ok(()) => RemoveRaftVoterResponse::default().with_error_code(NONE).with_error_message(None),
             Err(error) => RemoveRaftVoterResponse::default()
                 .with_error_code(error.error_code())

@@ -14,6 +14,7 @@ use crate::{
         reply::{Handling, Reply},
     },
     group::{GroupError, SyncGroup, Synced},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -37,6 +38,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: SyncGroupRequest
     let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
     if version >= PROTOCOL_SINCE && !names_protocol {
         return Handling::ready(&refused(GroupError::InconsistentGroupProtocol), version);
+    }
+    if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
+        let response = SyncGroupResponse::default().with_error_code(denial.code());
+        return Handling::ready(&response, context.version);
     }
     if request.group_id.is_empty() {
         return Handling::ready(&refused(GroupError::InvalidGroupId), version);

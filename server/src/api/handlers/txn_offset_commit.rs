@@ -24,6 +24,7 @@ use crate::{
         txn_partitions::{Spoken, Writer, offsets_partition, verify_or_add},
     },
     group::{CommitOffsets, GroupError, OffsetsTransaction, PartitionCommit, TopicCommit},
+    metadata::Operation,
     partition::VerifiedAt,
     txn::ProducerIdentity,
 };
@@ -64,6 +65,8 @@ const ABORTABLE_SINCE: i16 = 4;
 const ADDING_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> Handling {
+    let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
+    let authorized = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id));
     let version = context.version;
     let asked = request.topics.into_iter().map(|topic| AskedTopic {
         name: topic.name.to_string(),
@@ -71,7 +74,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
         partitions: topic.partitions,
     });
     let index = |partition: &TxnOffsetCommitRequestPartition| partition.partition_index;
-    let sorted = GroupTopics::sort(&context.broker.controller.image(), asked.collect(), index);
+    let sorted = GroupTopics::sort(context, authorized, asked.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
         return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);

@@ -3,19 +3,28 @@
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{
-    context::RequestContext,
-    error_code::{ErrorCode, NONE},
-    reply::Handling,
-    topic::text,
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::{ErrorCode, NONE, denial_text},
+        reply::Handling,
+        topic::text,
+    },
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape { flexible_since: 0, fields: &[field("broker_id", Kind::Int32)] };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> Handling {
-    let controller = context.broker.controller.clone();
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        let response =
+            UnregisterBrokerResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
+    let (context, controller) = (context.clone(), context.broker.controller.clone());
     Handling::decided(context.version, async move {
-        match controller.unregister_broker(request.broker_id.0).await {
+        let outcome = controller.unregister_broker(request.broker_id.0).await;
+        match outcome.inspect(|()| context.audit("broker unregistered", request.broker_id.0)) {
             Ok(()) => UnregisterBrokerResponse::default().with_error_code(NONE),
             Err(error) => UnregisterBrokerResponse::default()
                 .with_error_code(error.error_code())

@@ -9,11 +9,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        error_code::{ErrorCode, NONE},
+        error_code::{ErrorCode, NONE, denial_text},
         reply::Handling,
         topic::text,
     },
     controller::{FeatureUpdate, UpgradeType},
+    metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -35,11 +36,22 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> Handling {
-    let (controller, version) = (context.broker.controller.clone(), context.version);
+    if let Err(denial) = context.authorize_cluster(Operation::Alter) {
+        let response =
+            UpdateFeaturesResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
+        return Handling::ready(&response, context.version);
+    }
+    let (context, version) = (context.clone(), context.version);
     Handling::decided(version, async move {
         let updates: Vec<_> = request.feature_updates.iter().map(update).collect();
         let answer = UpdateFeaturesResponse::default();
-        match controller.update_features(&updates, request.validate_only).await {
+        let outcome = context.broker.controller.update_features(&updates, request.validate_only).await;
+        if outcome.is_ok() && !request.validate_only {
+            for FeatureUpdate { name, level, .. } in &updates {
+                context.audit("feature updated", format_args!("{name}={level}"));
+            }
+        }
+        match outcome {
             Err(error) => answer.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
             // since version 2 the whole request has one answer
             Ok(()) if version >= 2 => answer.with_error_code(NONE).with_error_message(None),

@@ -33,7 +33,7 @@ use crate::{
         reply::{Handling, Reply},
     },
     group::{GroupError, OFFSETS_TOPIC},
-    metadata::Image,
+    metadata::{Image, Operation},
     partition::AppendOptions,
     txn::TransactionVersion,
 };
@@ -77,7 +77,11 @@ const COMMIT_WAIT: Duration = Duration::from_secs(30);
 pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> Handling {
     let nobodys = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
     let image = context.broker.controller.image();
-    let refusal = request.markers.iter().any(nobodys).then_some(ResponseError::UnknownServerError);
+    let denial = match context.may_on_cluster(Operation::ClusterAction) {
+        true => None,
+        false => context.authorize_cluster(Operation::Alter).err(),
+    };
+    let refusal = denial.or(request.markers.iter().any(nobodys).then_some(ResponseError::UnknownServerError));
     let mut work = Work { context, image: &image, refusal, answers: Vec::new(), waits: Vec::new() };
     request.markers.into_iter().for_each(|marker| work.write(marker));
     let (response, waits) = (WriteTxnMarkersResponse::default().with_markers(work.answers), work.waits);

@@ -19,6 +19,7 @@ use crate::group::{
         ConsumerGroupRecord, ConsumerMember, CurrentAssignment, GroupEpoch, MemberState, Partitions, ResolvedRegex,
         TargetEpoch,
     },
+    topic_filter::TopicFilter,
 };
 
 /// A group's epoch, and that of its target, before anything is written.
@@ -50,6 +51,8 @@ pub struct Group {
     pub(super) deadlines: Deadlines,
     /// Under which version of the topics the epoch was looked at last.
     pub(super) seen_topics: u64,
+    /// The filter of the latest heartbeat. As in Kafka, one member's permissions decide what expressions match.
+    pub(super) describable_topics: Option<TopicFilter>,
     /// It is being deleted.
     pub(super) is_dead: bool,
 }

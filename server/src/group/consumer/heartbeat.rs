@@ -49,6 +49,7 @@ impl Group {
             && (request.topics.is_some() || request.regex.is_some())
             && request.owned.is_some();
         let owned = request.owned.clone();
+        self.describable_topics.clone_from(&request.describable_topics);
         let said = self.said(&id, request);
         let change = self.update(&id, said, step)?;
         if change.is_resolved || self.seen_topics != step.topics.version() {

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::group::record::Partitions;
+use crate::group::{record::Partitions, topic_filter::TopicFilter};
 
 /// The state of a consumer group, in Kafka's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -38,7 +38,7 @@ pub const LEAVES: i32 = -1;
 pub const LEAVES_FOR_NOW: i32 = -2;
 
 /// A member's sign of life, and what has changed since the last.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ConsumerHeartbeat {
     /// The group; not empty.
     pub group_id: String,
@@ -60,6 +60,8 @@ pub struct ConsumerHeartbeat {
     pub assignor: Option<String>,
     /// What it has.
     pub owned: Option<Partitions>,
+    /// The topics that a regular expression may match for this client, or `None` for all.
+    pub describable_topics: Option<TopicFilter>,
     /// As the request's header says.
     pub client_id: String,
     /// As Kafka shows it: `/127.0.0.1`.

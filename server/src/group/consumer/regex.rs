@@ -27,7 +27,7 @@ impl Group {
         let Some((resolved_ms, version)) = resolved.filter(|_| !is_new) else {
             return self.deadlines.match_regexes_by(step.now.mono_ms);
         };
-        if version != version_of(step) {
+        if version != self.match_version(step) {
             let wait_ms = resolved_ms.saturating_add(REFRESH_MIN_MS).saturating_sub(step.now.wall_ms);
             self.deadlines.match_regexes_by(step.after(i32::try_from(wait_ms.min(REFRESH_MIN_MS)).unwrap_or(0)));
         }
@@ -39,8 +39,14 @@ impl Group {
         let wanted: Vec<String> = self.tally.regexes.keys().cloned().collect();
         for name in wanted {
             let Ok(regex) = name_pattern(&name) else { continue };
-            let topics = step.topics.names().filter(|topic| regex.is_match(topic)).map(str::to_owned).collect();
-            let resolved = ResolvedRegex { topics, version: version_of(step), resolved_ms: step.now.wall_ms };
+            let is_visible = |topic| self.describable_topics.as_ref().is_none_or(|filter| filter.accepts(topic));
+            let topics = step
+                .topics
+                .names()
+                .filter(|topic| regex.is_match(topic) && is_visible(*topic))
+                .map(str::to_owned)
+                .collect();
+            let resolved = ResolvedRegex { topics, version: self.match_version(step), resolved_ms: step.now.wall_ms };
             is_other |= match self.regexes.get(&name) {
                 Some(before) => before.topics != resolved.topics,
                 None => !resolved.topics.is_empty(),
@@ -51,8 +57,10 @@ impl Group {
             self.renew_epoch(true, step);
         }
     }
-}
 
-fn version_of(step: &Step<'_>) -> i64 {
-    i64::try_from(step.topics.version()).unwrap_or(i64::MAX)
+    /// A number that changes when the topics or the permissions change.
+    fn match_version(&self, step: &Step<'_>) -> i64 {
+        let permissions = self.describable_topics.as_ref().map_or(0, |filter| filter.version());
+        i64::try_from(step.topics.version()).unwrap_or(i64::MAX).saturating_add(permissions)
+    }
 }

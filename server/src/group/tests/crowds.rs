@@ -44,6 +44,7 @@ async fn a_group_that_no_record_holds_is_told_so() {
 fn consumer(number: usize, member_epoch: i32, owned: Owned) -> ConsumerHeartbeat {
     let joins = member_epoch == 0;
     ConsumerHeartbeat {
+        describable_topics: None,
         group_id: "a".to_owned(),
         member_id: format!("m-{number:05}"),
         member_epoch,

@@ -10,12 +10,12 @@ use super::{
 };
 use crate::{
     api::{
-        context::{BrokerServices, RequestContext},
+        context::RequestContext,
         error_code::ErrorCode,
         fetch_session::{TopicKey, Wanted},
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
-    metadata::Image,
+    metadata::{Image, Operation},
     partition::{FetchParams, FetchedRecords, Partition},
 };
 
@@ -62,7 +62,7 @@ pub(super) enum Source {
 
 impl Source {
     pub(super) fn of(
-        broker: &BrokerServices,
+        context: &RequestContext,
         image: &Image,
         wanted: &Wanted,
         (replica_id, rack): (i32, Option<&str>),
@@ -71,6 +71,18 @@ impl Source {
             TopicKey::Name(name) => image.topic(name),
             TopicKey::Id(id) => image.topic_by_id(*id),
         };
+        let name = match &wanted.topic {
+            TopicKey::Name(name) => Some(&**name),
+            TopicKey::Id(_) => topic.map(|topic| topic.name.as_str()).or(wanted.known_name.as_deref()),
+        };
+        let authorized = match replica_id {
+            0.. => context.authorize_cluster(Operation::ClusterAction),
+            _ => name.map_or(Ok(()), |name| context.authorize_topic(Operation::Read, name)),
+        };
+        if authorized.is_err() {
+            return Self::Unknown(ResponseError::TopicAuthorizationFailed);
+        }
+        let broker = &*context.broker;
         if topic.is_none() && matches!(wanted.topic, TopicKey::Id(_)) {
             // an id that meant something when the session began is not unknown, but out of date
             return match wanted.known_name.as_deref().map(|name| image.topic(name)) {

@@ -14,7 +14,7 @@ use crate::{
         error_code::ErrorCode,
         txn_partitions::{Spoken, Writer, verify_or_add},
     },
-    metadata::{Image, Topic},
+    metadata::{Image, Operation, ResourceType, Topic},
     partition::{Partition, VerifiedAt},
     txn::{ProducerIdentity, TopicPartitions},
 };
@@ -75,6 +75,8 @@ impl InTransaction {
                     return Err(ResponseError::InvalidProducerIdMapping);
                 }
                 let topic = topic_of(context.version, image, data);
+                // A denied partition must not join the transaction, because it would receive a marker.
+                let topic = topic.filter(|topic| context.may(Operation::Write, ResourceType::Topic, &topic.name));
                 let partition = topic.and_then(|topic| context.broker.partitions.get(topic.id, of_partition.index));
                 partitions.extend(topic.cloned().zip(partition));
             }

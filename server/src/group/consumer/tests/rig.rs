@@ -165,6 +165,7 @@ impl Rig {
 
 pub fn beat(member_id: &str, member_epoch: i32) -> ConsumerHeartbeat {
     ConsumerHeartbeat {
+        describable_topics: None,
         group_id: "g".to_owned(),
         member_id: member_id.to_owned(),
         member_epoch,

@@ -1,0 +1,93 @@
+//! Decides from the ACLs whether a client may perform an operation, by the rules of Kafka's `StandardAuthorizer`.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use super::Principal;
+use crate::metadata::{Acl, AclIndex, AclsByPrincipal, Operation, PatternType, Permission, ResourceType, WILDCARD};
+
+/// As the principal of an ACL, this matches every user.
+const ALL_USERS: &str = "User:*";
+/// No topic name contains this character. After a prefix, it stands for the names that no more specific ACL covers.
+const OTHER_NAMES: &str = "\0";
+
+/// The settings of the authorizer. The ACLs themselves are in the metadata.
+#[derive(Debug, Clone, Default)]
+pub struct Authorizer {
+    /// `super.users`: the principals to which ACLs do not apply.
+    pub super_users: BTreeSet<String>,
+    /// `allow.everyone.if.no.acl.found`: whether a resource that no ACL covers is open to all clients.
+    pub allow_if_no_acl: bool,
+}
+
+impl Authorizer {
+    /// The permissions that these ACLs give to one client.
+    pub fn permissions<'a>(&'a self, acls: &'a AclIndex, principal: &'a Principal, address: IpAddr) -> Permissions<'a> {
+        Permissions { authorizer: self, acls, principal, address: address.to_canonical() }
+    }
+}
+
+/// The permissions of one client under one set of ACLs.
+#[derive(Debug)]
+pub struct Permissions<'a> {
+    authorizer: &'a Authorizer,
+    acls: &'a AclIndex,
+    principal: &'a Principal,
+    address: IpAddr,
+}
+
+impl Permissions<'_> {
+    /// Whether the client may perform the operation on this resource. A Deny takes precedence over every Allow.
+    pub fn allows(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
+        if self.principal.is_broker() || self.authorizer.super_users.contains(self.principal.as_str()) {
+            return true;
+        }
+        let (mut is_covered, mut is_allowed) = (false, false);
+        for acls in self.acls.covering(resource_type, name) {
+            is_covered = true;
+            for acl in self.applicable(acls, operation) {
+                match acl.permission {
+                    Permission::Deny => return false,
+                    Permission::Allow => is_allowed = true,
+                }
+            }
+        }
+        is_allowed || (!is_covered && self.authorizer.allow_if_no_acl)
+    }
+
+    /// Whether the client may perform the operation on at least one topic, existing or not (KIP-679).
+    pub fn allows_any_topic(&self, operation: Operation) -> bool {
+        let allows = |name: &str| self.allows(operation, ResourceType::Topic, name);
+        let own = self.applicable(self.acls.by_principal(), operation);
+        allows(OTHER_NAMES)
+            || own.filter(|acl| acl.resource_type == ResourceType::Topic).any(|acl| match acl.pattern_type {
+                PatternType::Literal => allows(&acl.name),
+                PatternType::Prefixed => allows(&format!("{}{OTHER_NAMES}", acl.name)),
+            })
+    }
+
+    /// Selects the ACLs that apply to this client and this operation.
+    fn applicable<'b>(&'b self, acls: &'b AclsByPrincipal, operation: Operation) -> impl Iterator<Item = &'b Acl> {
+        let own = acls.of(self.principal.as_str()).chain(acls.of(ALL_USERS));
+        own.filter(move |acl| includes(acl, operation) && self.is_from(&acl.host))
+    }
+
+    /// Compares addresses instead of text, because Java writes `::1` as `0:0:0:0:0:0:0:1`.
+    fn is_from(&self, host: &str) -> bool {
+        host == WILDCARD || host.parse::<IpAddr>().is_ok_and(|host| host.to_canonical() == self.address)
+    }
+}
+
+/// Whether the ACL is about this operation. Only an Allow implies other operations.
+fn includes(acl: &Acl, operation: Operation) -> bool {
+    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    match (acl.operation, operation) {
+        (All, _) => true,
+        (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs) => {
+            acl.permission == Permission::Allow
+        }
+        (own, _) => own == operation,
+    }
+}
+
+#[cfg(test)]
+mod tests;
