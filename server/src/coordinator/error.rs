@@ -1,29 +1,29 @@
-//! Why a shard cannot be asked, or cannot write. Not here: what its state refuses.
+//! Errors that all coordinators share.
 
 use crate::partition::AppendError;
 
-/// A refusal that has nothing to do with what the records say.
+/// Why a shard cannot serve a request or write its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CoordinatorError {
-    /// The state is being loaded: ask again soon.
+    /// The state is still loading, and the client should retry.
     #[error("the coordinator is loading")]
     LoadInProgress,
-    /// The partition is led elsewhere, or was while something was written.
+    /// Another broker leads the partition, or took over during a write.
     #[error("this is not the correct coordinator")]
     NotCoordinator,
-    /// Nothing can be written now, or it was not committed in time and may stay or not.
+    /// The shard cannot write at the moment, or a write timed out and its outcome is unknown.
     #[error("the coordinator is not available")]
     NotAvailable,
-    /// The records are more than a batch may have.
+    /// The records exceed the maximum batch size.
     #[error("the records are too large for a batch")]
     TooLarge,
-    /// The batch is of a producer, or of a transaction, that another has replaced.
+    /// The batch has a stale producer epoch.
     #[error("the producer's epoch is not valid any more")]
     InvalidProducerEpoch,
-    /// The batch is on the wrong side of a transaction.
+    /// The batch does not match the state of the producer's transaction.
     #[error("the partition is not in the producer's transaction")]
     InvalidTxnState,
-    /// The marker is of a coordinator that another has replaced.
+    /// The marker comes from a coordinator that has been replaced.
     #[error("another broker coordinates the transaction")]
     TransactionCoordinatorFenced,
     /// The log refused the records.
@@ -31,7 +31,7 @@ pub enum CoordinatorError {
     Refused,
 }
 
-/// What an append's refusal means to a coordinator's client, as Kafka maps it.
+/// Maps an append error to a coordinator error as Kafka does.
 impl From<&AppendError> for CoordinatorError {
     fn from(error: &AppendError) -> Self {
         match error {
@@ -49,7 +49,7 @@ impl From<&AppendError> for CoordinatorError {
 }
 
 impl CoordinatorError {
-    /// The terms of a transaction were not met: the batch is certainly not in the log.
+    /// Whether a transaction check failed, in which case the batch is certainly not in the log.
     pub(super) fn is_refusal(self) -> bool {
         matches!(self, Self::InvalidProducerEpoch | Self::InvalidTxnState | Self::TransactionCoordinatorFenced)
     }

@@ -1,27 +1,28 @@
-//! Fields of Kafka's records, classic and flexible, read from bytes that may be anything. Not here: which fields a record has.
+//! Reads and writes the fields of records in internal topics, in Kafka's classic and flexible encodings. The input is
+//! untrusted.
 
 use bytes::Bytes;
 use tidemark_record::varint;
 use uuid::Uuid;
 
-/// Why bytes are not a record of an internal topic, or why one cannot be written.
+/// Why a record of an internal topic cannot be decoded or encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The bytes end, or a length is none.
+    /// The record is truncated or has an invalid length.
     #[error("{0} is cut short or malformed")]
     Malformed(&'static str),
-    /// Not a version that is known.
+    /// The record has an unknown version.
     #[error("{what} has version {version}")]
     Version {
-        /// Of what.
+        /// The kind of record.
         what: &'static str,
-        /// The one that stands there.
+        /// The version in the record.
         version: i16,
     },
-    /// A text or an array is longer than its length field can say.
+    /// A string or array is too long for its length field.
     #[error("{0} is too long to be written")]
     TooLong(&'static str),
-    /// It can be read, and says what cannot be.
+    /// The record is well-formed but inconsistent.
     #[error("{0}")]
     Impossible(&'static str),
 }
@@ -36,16 +37,16 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Of a record that is not flexible.
+    /// Creates a reader for the classic encoding.
     pub fn new(bytes: &'a [u8], what: &'static str) -> Self {
         Self { rest: bytes, what, flexible: false }
     }
 
-    /// Behind the version that a value begins with, which is returned; from `flexible_since` on it has compact lengths and tagged
-    /// fields.
+    /// Reads the version at the start of a value, and returns it with a reader for the rest. Versions from
+    /// `flexible_since` on use the flexible encoding.
     ///
     /// # Errors
-    /// It has none, or one above `newest`.
+    /// Fails if the version is missing or above `newest`.
     pub fn of_value(
         bytes: &'a [u8],
         what: &'static str,
@@ -61,7 +62,7 @@ impl<'a> Reader<'a> {
         Ok((reader, version))
     }
 
-    /// What is said of a record that cannot be.
+    /// The error for a malformed record of this kind.
     pub fn malformed(&self) -> RecordError {
         RecordError::Malformed(self.what)
     }
@@ -72,34 +73,34 @@ impl<'a> Reader<'a> {
         Ok(*head)
     }
 
-    /// A number.
+    /// Reads an `INT8`.
     ///
     /// # Errors
-    /// The record is cut short.
+    /// The record is truncated.
     pub fn i8(&mut self) -> Result<i8, RecordError> {
         self.take().map(i8::from_be_bytes)
     }
 
-    /// A number.
+    /// Reads an `INT16`.
     ///
     /// # Errors
-    /// The record is cut short.
+    /// The record is truncated.
     pub fn i16(&mut self) -> Result<i16, RecordError> {
         self.take().map(i16::from_be_bytes)
     }
 
-    /// A number.
+    /// Reads an `INT32`.
     ///
     /// # Errors
-    /// The record is cut short.
+    /// The record is truncated.
     pub fn i32(&mut self) -> Result<i32, RecordError> {
         self.take().map(i32::from_be_bytes)
     }
 
-    /// A number.
+    /// Reads an `INT64`.
     ///
     /// # Errors
-    /// The record is cut short.
+    /// The record is truncated.
     pub fn i64(&mut self) -> Result<i64, RecordError> {
         self.take().map(i64::from_be_bytes)
     }
@@ -108,7 +109,7 @@ impl<'a> Reader<'a> {
         varint::read_u32(&mut self.rest).ok_or_else(|| self.malformed())
     }
 
-    /// The length that a flexible field says: one more than it is; `None` is null.
+    /// Reads a compact length, which is stored plus one. `None` means null.
     fn compact_len(&mut self) -> Result<Option<usize>, RecordError> {
         Ok(self.varint()?.checked_sub(1).map(|len| len as usize))
     }
@@ -127,10 +128,10 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// A text that may be null.
+    /// Reads a nullable string.
     ///
     /// # Errors
-    /// The record is cut short or malformed.
+    /// The record is truncated or malformed.
     pub fn nullable_string(&mut self) -> Result<Option<String>, RecordError> {
         let len = if self.flexible {
             self.compact_len()?
@@ -143,18 +144,18 @@ impl<'a> Reader<'a> {
         Ok(Some(text.to_owned()))
     }
 
-    /// A text.
+    /// Reads a string.
     ///
     /// # Errors
-    /// The record is cut short or malformed, or the text is null.
+    /// The record is truncated or malformed, or the string is null.
     pub fn string(&mut self) -> Result<String, RecordError> {
         self.nullable_string()?.ok_or_else(|| self.malformed())
     }
 
-    /// Bytes that are not null.
+    /// Reads a non-null byte array.
     ///
     /// # Errors
-    /// The record is cut short or malformed.
+    /// The record is truncated or malformed.
     pub fn bytes(&mut self) -> Result<Bytes, RecordError> {
         let len = if self.flexible {
             self.compact_len()?
@@ -166,18 +167,18 @@ impl<'a> Reader<'a> {
         self.bytes_of(len).map(Bytes::copy_from_slice)
     }
 
-    /// How many elements follow, of at least one byte each: never more than there are bytes.
+    /// Reads an array length, which may not exceed the number of remaining bytes.
     ///
     /// # Errors
-    /// The record is cut short or malformed, or the array is null.
+    /// The record is truncated or malformed, or the array is null.
     pub fn count(&mut self) -> Result<usize, RecordError> {
         self.nullable_count()?.ok_or_else(|| self.malformed())
     }
 
-    /// As [`Self::count`], of an array that may be null.
+    /// Like [`Self::count`], for a nullable array.
     ///
     /// # Errors
-    /// The record is cut short or malformed.
+    /// The record is truncated or malformed.
     pub fn nullable_count(&mut self) -> Result<Option<usize>, RecordError> {
         let len = if self.flexible {
             self.compact_len()?
@@ -188,10 +189,10 @@ impl<'a> Reader<'a> {
         if len.is_some_and(|len| len > self.rest.len()) { Err(self.malformed()) } else { Ok(len) }
     }
 
-    /// The tagged fields at a structure's end, handed out by tag.
+    /// Passes each tagged field at the end of a structure to `each`.
     ///
     /// # Errors
-    /// The record is cut short or malformed.
+    /// The record is truncated or malformed.
     pub fn tagged(&mut self, mut each: impl FnMut(u32, &'a [u8])) -> Result<(), RecordError> {
         if !self.flexible {
             return Ok(());
@@ -205,7 +206,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Writes fields one behind the other.
+/// Writes the fields of a record in order.
 #[derive(Debug, Default)]
 pub struct Writer {
     /// The record so far.
@@ -219,30 +220,30 @@ impl Writer {
         Self { out: version.to_be_bytes().to_vec(), flexible }
     }
 
-    /// A number.
+    /// Writes an `INT8`.
     pub fn i8(&mut self, value: i8) {
         self.out.extend(value.to_be_bytes());
     }
 
-    /// A number.
+    /// Writes an `INT16`.
     pub fn i16(&mut self, value: i16) {
         self.out.extend(value.to_be_bytes());
     }
 
-    /// A number.
+    /// Writes an `INT32`.
     pub fn i32(&mut self, value: i32) {
         self.out.extend(value.to_be_bytes());
     }
 
-    /// A number.
+    /// Writes an `INT64`.
     pub fn i64(&mut self, value: i64) {
         self.out.extend(value.to_be_bytes());
     }
 
-    /// A text, or null.
+    /// Writes a nullable string.
     ///
     /// # Errors
-    /// It is longer than the length field can say; `name` names it.
+    /// Fails if the string is too long. The error refers to it as `name`.
     pub fn string(&mut self, text: Option<&str>, name: &'static str) -> Result<(), RecordError> {
         let bytes = text.unwrap_or_default().as_bytes();
         if self.flexible {
@@ -255,20 +256,20 @@ impl Writer {
         Ok(())
     }
 
-    /// Bytes.
+    /// Writes a byte array.
     ///
     /// # Errors
-    /// They are more than the length field can say; `name` names them.
+    /// Fails if the array is too long. The error refers to it as `name`.
     pub fn bytes(&mut self, bytes: &[u8], name: &'static str) -> Result<(), RecordError> {
         self.count(bytes.len(), name)?;
         self.out.extend_from_slice(bytes);
         Ok(())
     }
 
-    /// How many elements follow.
+    /// Writes an array length.
     ///
     /// # Errors
-    /// They are more than the length field can say; `name` names them.
+    /// Fails if the array is too long. The error refers to it as `name`.
     pub fn count(&mut self, count: usize, name: &'static str) -> Result<(), RecordError> {
         let count = i32::try_from(count).map_err(|_| RecordError::TooLong(name))?;
         if self.flexible {
@@ -279,12 +280,13 @@ impl Writer {
         Ok(())
     }
 
-    /// Null where an array may stand.
+    /// Writes a null array.
     pub fn null_count(&mut self) {
         if self.flexible { self.out.push(0) } else { self.i32(-1) }
     }
 
-    /// The end of a structure: its tagged fields in the order of their tags, if the record is flexible.
+    /// Ends a flexible structure with its tagged fields, which must be sorted by tag. Does nothing in the classic
+    /// encoding.
     pub fn tagged(&mut self, fields: &[(u32, &[u8])]) {
         if !self.flexible {
             return;
@@ -297,7 +299,7 @@ impl Writer {
         }
     }
 
-    /// The end of a flexible record: its topic id under tag 0, unless it is nil.
+    /// Ends a flexible record with the topic id under tag 0, unless the id is nil.
     pub fn tagged_topic_id(&mut self, topic_id: Uuid) {
         let field: (u32, &[u8]) = (0, topic_id.as_bytes());
         self.tagged(if topic_id.is_nil() { &[] } else { std::slice::from_ref(&field) });
@@ -306,43 +308,43 @@ impl Writer {
 
 /// Parts of flexible structures.
 impl<'a> Reader<'a> {
-    /// The inside of a tagged field.
+    /// Creates a reader for the contents of a tagged field.
     pub fn inside(bytes: &'a [u8], what: &'static str) -> Self {
         Self { rest: bytes, what, flexible: true }
     }
 
-    /// An id.
+    /// Reads a UUID.
     ///
     /// # Errors
-    /// The record is cut short.
+    /// The record is truncated.
     pub fn uuid(&mut self) -> Result<Uuid, RecordError> {
         self.take().map(Uuid::from_bytes)
     }
 
-    /// Numbers behind their count.
+    /// Reads an array of `INT32`.
     ///
     /// # Errors
-    /// The record is cut short or malformed.
+    /// The record is truncated or malformed.
     pub fn i32s(&mut self) -> Result<Vec<i32>, RecordError> {
         (0..self.count()?).map(|_| self.i32()).collect()
     }
 }
 
 impl Writer {
-    /// The inside of a tagged field.
+    /// Creates a writer for the contents of a tagged field.
     pub fn inside() -> Self {
         Self { out: Vec::new(), flexible: true }
     }
 
-    /// An id.
+    /// Writes a UUID.
     pub fn uuid(&mut self, id: Uuid) {
         self.out.extend_from_slice(id.as_bytes());
     }
 
-    /// Numbers behind their count.
+    /// Writes an array of `INT32`.
     ///
     /// # Errors
-    /// They are more than the count can say.
+    /// Fails if the array is too long.
     pub fn i32s(&mut self, values: impl ExactSizeIterator<Item = i32>) -> Result<(), RecordError> {
         self.count(values.len(), "a list of numbers")?;
         values.for_each(|value| self.i32(value));

@@ -1,5 +1,5 @@
-//! The task of a shard: it follows the partition's leader, loads, settles what was appended, and does what is due. Not here:
-//! what is asked meanwhile (`shard`).
+//! The background task of a shard. It follows the partition's leadership, loads the state, applies committed writes and
+//! runs timers. `shard` serves requests.
 
 use std::{
     sync::{
@@ -24,12 +24,12 @@ use crate::{
     partition::{AppendError, FetchWaiter, Partition, Partitions},
 };
 
-/// A look at the partition without an event: it may have come here late.
+/// The polling interval, for a partition that is created here without a notification.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// After a failed load.
+/// The pause after a failed load.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Keeps one shard.
+/// Drives one shard.
 pub(super) struct Keeper<M: Machine> {
     pub shard: Arc<Shard<M>>,
     pub partitions: Arc<Partitions>,
@@ -37,7 +37,7 @@ pub(super) struct Keeper<M: Machine> {
 }
 
 impl<M: Machine> Keeper<M> {
-    /// Follows the leader for as long as the shard is there.
+    /// Follows the partition's leadership for as long as the shard exists.
     pub async fn run(self) {
         loop {
             match self.led() {
@@ -47,7 +47,7 @@ impl<M: Machine> Keeper<M> {
         }
     }
 
-    /// The partition, and since which epoch this broker leads it.
+    /// The partition and its leader epoch, if this broker leads it.
     fn led(&self) -> Option<(Arc<Partition>, i32)> {
         let partition = self.partitions.get(self.topic_id, self.shard.index)?;
         let role = partition.role();
@@ -58,21 +58,21 @@ impl<M: Machine> Keeper<M> {
         self.led().is_some_and(|(now, epoch_now)| Arc::ptr_eq(&now, partition) && epoch_now == epoch)
     }
 
-    /// Until the partition's role may have changed, something is due earlier, or a moment has come.
+    /// Waits until the partition's role may have changed, a deadline has moved earlier, or `until` is reached.
     async fn wait(&self, leads: Option<(&Arc<Partition>, i32)>, until: Instant) {
-        // told of each change of the partition's role, and of nothing that is written
+        // With this threshold the waiter wakes on role changes but never on writes.
         let waiter = FetchWaiter::new(usize::MAX);
         if let Some(partition) = self.partitions.get(self.topic_id, self.shard.index) {
             partition.watch(&waiter, partition.high_watermark());
         }
-        // looked at again now that a change would be told
+        // Check again now that the waiter is registered, so that no change is missed.
         let changed = match leads {
             None => self.led().is_some(),
             Some((partition, epoch)) => !self.still_leads(partition, epoch),
         };
         if !changed {
             tokio::select! {
-                // a partition that is gone, or whose disk failed, tells it at once, again and again
+                // A deleted or failed partition wakes the waiter immediately, so pause to avoid spinning.
                 told = waiter.wait(until) => if told { tokio::time::sleep(PAUSE).await },
                 () = self.shard.wakes.notified() => {}
             }
@@ -111,10 +111,10 @@ impl<M: Machine> Keeper<M> {
         }
     }
 
-    /// Does what is due, until the leadership is lost.
+    /// Runs the shard's timers until the leadership is lost.
     async fn keep_time(&self, partition: &Arc<Partition>, epoch: i32) {
         while self.still_leads(partition, epoch) {
-            // nothing is so old
+            // With `i64::MIN`, nothing expires.
             let expiry_ms = self.partitions.expiry_ms().unwrap_or(i64::MIN);
             let due_ms = self.shard.with(|led, at| {
                 led.tick(at, expiry_ms);
@@ -125,7 +125,7 @@ impl<M: Machine> Keeper<M> {
         }
     }
 
-    /// Takes in what is committed, in the order of the log; returns at the first append of which it is not known whether it stays.
+    /// Applies committed writes in log order. Returns at the first write whose outcome is unknown.
     async fn settle(&self, mut written: mpsc::Receiver<Written<M::Written>>, pending: &AtomicUsize, epoch: i32) {
         let mut last_offset = -1;
         while let Some(Written { append, what, bytes }) = written.recv().await {
@@ -142,7 +142,7 @@ impl<M: Machine> Keeper<M> {
                 Ok(placed) if placed.leader_epoch == epoch && placed.base_offset > last_offset => {
                     last_offset = placed.last_offset;
                 }
-                // committed, and only fewer replicas have it than was asked for
+                // The write is committed, although on fewer replicas than requested.
                 Err(AppendError::NotEnoughReplicasAfterAppend { .. }) => {}
                 Ok(placed) => {
                     let (partition, offset) = (self.shard.index, placed.base_offset);

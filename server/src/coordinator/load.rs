@@ -1,5 +1,5 @@
-//! A partition's records, read into what becomes its state. What cannot be read is named in this broker's log and left out: it
-//! never keeps the rest from being served. Not here: when to load, what the records say.
+//! Loads a shard's state from the records of its partition. Unreadable records are logged and skipped, so that the rest
+//! is still served.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,11 +9,11 @@ use tokio::time::Instant;
 use super::machine::Machine;
 use crate::partition::{FetchError, FetchParams, FetchWaiter, Partition};
 
-/// How long to wait for the next commit before a look at the role.
+/// How long to wait for a commit before checking the role again.
 const COMMIT_WAIT: Duration = Duration::from_secs(1);
-/// Between two looks at what says that it has changed, and has not.
+/// The pause after a spurious wake-up.
 pub(super) const PAUSE: Duration = Duration::from_millis(10);
-/// Unreadable records that are named one by one.
+/// The maximum number of unreadable records that are logged individually.
 const NAMED_MAX: u64 = 10;
 
 /// Why a shard could not be loaded.
@@ -22,13 +22,13 @@ pub(super) enum LoadError {
     /// Another broker leads the partition now, or this one in another epoch.
     #[error("the leadership has changed meanwhile")]
     NotLeader,
-    /// The disk's.
+    /// The log could not be read.
     #[error("{0}")]
     Storage(String),
 }
 
-/// Reads everything that is in the partition now; waits for what is not committed yet. In this task's own time, one buffer
-/// after the other, as long as `leads` says so. Gives what was read, and how many records that were.
+/// Reads the partition up to its current end, one buffer at a time, waiting for uncommitted records. Stops if `leads`
+/// returns false. Returns the loaded state and the number of records.
 ///
 /// # Errors
 /// See [`LoadError`].
@@ -37,7 +37,7 @@ pub(super) async fn load<M: Machine>(
     leads: impl Fn() -> bool,
     buffer_bytes: usize,
 ) -> Result<(M::Loading, u64), LoadError> {
-    // all that any leader before has answered lies below
+    // Every write that an earlier leader acknowledged is below this offset.
     let end = partition.log_end_offset();
     let mut offset = partition.log_start_offset().max(0);
     let mut walk = Walk::<M> { partition: partition.partition_index(), ..Walk::default() };
@@ -51,7 +51,7 @@ pub(super) async fn load<M: Machine>(
             partition.watch(&waiter, committed);
             waiter.wait(Instant::now() + COMMIT_WAIT).await;
             if partition.high_watermark() == committed {
-                // a partition whose disk failed tells it at once, again and again
+                // A failed partition wakes the waiter immediately, so pause to avoid spinning.
                 tokio::time::sleep(PAUSE).await;
             }
             continue;
@@ -70,7 +70,7 @@ pub(super) async fn load<M: Machine>(
             }
         };
         offset = next.max(offset + 1);
-        // others have a turn between two buffers
+        // Let other tasks run between buffers.
         tokio::task::yield_now().await;
     }
     Ok(walk.finish())
@@ -89,7 +89,7 @@ fn read(partition: &Partition, offset: i64, max_bytes: usize) -> Result<bytes::B
     records.read_all().map_err(|error| FetchError::Storage(error.to_string().into()))
 }
 
-/// Records on their way out of a log.
+/// The progress of a load.
 struct Walk<M: Machine> {
     partition: i32,
     loading: M::Loading,
@@ -104,7 +104,7 @@ impl<M: Machine> Default for Walk<M> {
 }
 
 impl<M: Machine> Walk<M> {
-    /// Takes in the whole batches at the front; the offset behind the last, if there is one.
+    /// Loads the complete batches at the start of `rest`, and returns the offset after the last one.
     fn take(&mut self, mut rest: &[u8]) -> Option<i64> {
         let mut next_offset = None;
         while let Ok(header) = BatchHeader::parse(rest) {

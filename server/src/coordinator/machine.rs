@@ -1,4 +1,4 @@
-//! What a coordinator's state has to be able to do. Not here: any such state.
+//! The trait that a coordinator's state machine implements.
 
 use std::fmt;
 
@@ -6,45 +6,45 @@ use tidemark_record::{BatchHeader, Record};
 
 use super::{error::CoordinatorError, fields::RecordError, shard_log::ShardLog};
 
-/// The state of one partition of an internal topic, while this broker leads it. All of it runs under the shard's lock and does
-/// not wait. Dropped when the leadership is lost: whoever waits for it should be told so then.
+/// The state of one partition of an internal topic while this broker leads it. All methods run under the shard's lock
+/// and must not block. The state is dropped when the leadership is lost, which should fail all waiting requests.
 pub trait Machine: Sized + Send + 'static {
-    /// What is coordinated, for this broker's log: `groups`.
+    /// The name used in log messages, such as `groups`.
     const NAME: &'static str;
-    /// Its settings.
+    /// The coordinator's settings.
     type Config: fmt::Debug + Send + Sync + 'static;
-    /// What operations on it are refused with.
+    /// The error type of the coordinator's operations.
     type Error: From<CoordinatorError>;
-    /// The records so far, while they are read.
+    /// The partial state during a load.
     type Loading: Default + Send;
-    /// What an append was about.
+    /// Describes a pending write.
     type Written: Send + 'static;
 
-    /// Takes in a record of the log, control records too; `batch` is the header of its batch.
+    /// Loads one record, which may be a control record. `batch` is the header of its batch.
     ///
     /// # Errors
-    /// It cannot be read: it is named in this broker's log, and left out.
+    /// Fails if the record is invalid. It is then logged and skipped.
     fn load(loading: &mut Self::Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError>;
 
-    /// Begins with all that was read, and may append from now on.
+    /// Creates the state from the loaded records. It may append from now on.
     fn begin(loading: Self::Loading, log: ShardLog<Self>, at: At<'_, Self::Config>) -> Self;
 
-    /// Takes in an append that is committed, in the order of the log.
+    /// Applies a committed write. Writes arrive in log order.
     fn settle(&mut self, written: Self::Written, at: At<'_, Self::Config>);
 
-    /// Takes back an append that lost a check against one before it: it is not in the log. Only a batch of a producer can, so a
-    /// state that appends none has nothing to do here.
+    /// Rolls back a write that the log rejected. This happens only to batches with a producer id, so other coordinators
+    /// need not implement it.
     fn refused(&mut self, _written: Self::Written, _error: Self::Error, _at: At<'_, Self::Config>) {}
 
-    /// When something is due next, by [`Now::mono_ms`]; [`u64::MAX`]: never.
+    /// The next deadline in [`Now::mono_ms`], or [`u64::MAX`] if there is none.
     fn due_ms(&self) -> u64;
 
-    /// Does what is due. `expiry_ms` is the wall clock's time, or before everything while it may let nothing expire
+    /// Handles expired deadlines. `expiry_ms` is the wall time, or a time in the distant past while expiry is suspended
     /// ([`Partitions::expiry_ms`](crate::partition::Partitions::expiry_ms)).
     fn tick(&mut self, at: At<'_, Self::Config>, expiry_ms: i64);
 }
 
-/// What an operation stands on.
+/// The context of an operation.
 pub struct At<'a, C> {
     /// The time.
     pub now: Now,
@@ -60,10 +60,10 @@ impl<C> Clone for At<'_, C> {
 
 impl<C> Copy for At<'_, C> {}
 
-/// The time, twice: deadlines stand on the one that never jumps.
+/// The current time on the monotonic clock, which deadlines use, and on the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds since any moment.
+    /// Monotonic milliseconds since an arbitrary point.
     pub mono_ms: u64,
     /// Milliseconds since 1970.
     pub wall_ms: i64,
@@ -72,9 +72,9 @@ pub struct Now {
 /// Bounds of a shard's reads and writes.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// A write is answered by then.
+    /// How long a request waits for its write to be committed.
     pub commit_timeout_ms: u64,
-    /// Bytes of a batch, at most.
+    /// The maximum size of a batch.
     pub batch_bytes_max: usize,
     /// Bytes read at once while loading.
     pub load_buffer_bytes: usize,

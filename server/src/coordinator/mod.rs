@@ -1,19 +1,20 @@
-//! State that is kept in an internal topic: for each of its partitions a [`Machine`] on the broker that leads it, built from the
-//! partition's records and changed by what is appended to them. Consumer groups and transactions stand on it.
+//! The runtime shared by the group and transaction coordinators. Their state lives in an internal topic. For each
+//! partition, the leader runs a [`Machine`] that is built from the partition's records.
 //!
 //! ```text
 //! Shards (one internal topic) ─▶ Shard (one per partition) ─▶ Machine ─▶ ShardLog ─▶ Partition::append
 //!                                   ▲
-//!                                Keeper: follows the leader, loads, settles what is committed, does what is due
+//!                                ShardTask: follows the leadership, loads, applies commits, runs timers
 //! ```
-//! A shard is away, loading or led. What is asked of a led one happens under its lock, in the asker's own time: state, and an
-//! append where one is due, so that the log's order is that of the state. What was appended is settled once it is committed, in
-//! that order. An append of which it is not known whether it stays ends the shard; it is loaded anew, and who waits looks for
-//! the coordinator again.
 //!
-//! Tasks: one per shard (its keeper), and the caller's that runs them. Locks: a shard's, held for moments and never over an
-//! await; the replica's may be taken under it. Bounds: 10,000 appends and 64 MiB that wait per shard, one load buffer per shard.
-//! Not here: what the records say, who leads a partition (`raft`), making the topic.
+//! A shard is inactive, loading or active. Requests to an active shard run on the caller's task, under the shard's
+//! lock. They append under the same lock, so the log has the same order as the state changes. Each write is *settled*,
+//! meaning applied, in that order once it is committed. If the outcome of a write is unknown, the shard is reloaded and
+//! waiting clients look up the coordinator again.
+//!
+//! Each shard has one task, and the caller's task supervises them. A shard's lock is held briefly and never across an
+//! await, and the replica's lock may be taken under it. Per shard, at most 10,000 writes and 64 MiB may be pending, and
+//! there is one load buffer.
 
 mod error;
 mod fields;

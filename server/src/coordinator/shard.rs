@@ -1,5 +1,4 @@
-//! One partition of an internal topic: whether its state is coordinated here, and the way to it. Not here: the state, what leads
-//! here (`keeper`).
+//! Guards the state of one partition of an internal topic. `keeper` loads and unloads it.
 
 use std::{
     fmt,
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::os::clock::Clock;
 
-/// A shard; its state is behind one lock that is held for moments and never over an await.
+/// One shard. Its lock is held briefly and never across an await.
 pub struct Shard<M: Machine> {
     pub(super) index: i32,
     pub(super) limits: Limits,
@@ -26,17 +25,17 @@ pub struct Shard<M: Machine> {
     clock: Clock,
     began: Instant,
     state: Mutex<ShardState<M>>,
-    /// Told when something is due earlier than before, and at each [`Self::look_again`].
+    /// Notified when the next deadline moves earlier, and by [`Self::look_again`].
     pub(super) wakes: Notify,
 }
 
-/// Whether the state is here.
+/// Whether this broker holds the shard's state.
 enum ShardState<M: Machine> {
-    /// Elsewhere, or nowhere.
+    /// This broker does not lead the partition.
     Away,
-    /// Here, once it is loaded; and what is to be done with it then.
+    /// The state is loading. The queued actions run once it is loaded.
     Loading(Vec<Later<M>>),
-    /// Here.
+    /// The state is loaded and serves requests.
     Active(Box<M>),
 }
 
@@ -63,10 +62,10 @@ impl<M: Machine> Shard<M> {
         At { now: Now { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
     }
 
-    /// Does something with the state, in the caller's own time.
+    /// Runs a closure on the state, on the caller's task.
     ///
     /// # Errors
-    /// It is being loaded, or coordinated elsewhere.
+    /// Fails if the state is loading or this broker is not the coordinator.
     pub fn with<R>(&self, act: impl FnOnce(&mut M, At<'_, M::Config>) -> R) -> Result<R, M::Error> {
         let mut state = self.state();
         match &mut *state {
@@ -83,10 +82,10 @@ impl<M: Machine> Shard<M> {
         }
     }
 
-    /// Waits for an append that is on its way, as long as a commit may take.
+    /// Waits for a pending write, up to the commit timeout.
     ///
     /// # Errors
-    /// It was not committed in time, or the leadership was lost: it may stay, or not.
+    /// Fails on a timeout or if the leadership is lost. The write may still be committed.
     pub async fn committed<T>(&self, done: oneshot::Receiver<T>) -> Result<T, M::Error> {
         let within = Duration::from_millis(self.limits.commit_timeout_ms);
         match tokio::time::timeout(within, done).await {
@@ -96,22 +95,22 @@ impl<M: Machine> Shard<M> {
         }
     }
 
-    /// Does something with the state as soon as it is loaded, or never if it is elsewhere.
+    /// Runs a closure on the state as soon as it is loaded. Does nothing if this broker is not the coordinator.
     pub fn when_led(&self, act: impl FnOnce(&mut M, At<'_, M::Config>) + Send + 'static) {
         if let ShardState::Loading(later) = &mut *self.state() {
             later.push(Box::new(act));
             return;
         }
-        // elsewhere, it is done there
+        // If another broker is the coordinator, it performs the action itself.
         let _ = self.with(act);
     }
 
-    /// The state is coordinated here from now on, and not loaded yet.
+    /// Marks the shard as loading.
     pub(super) fn begin_loading(&self) {
         *self.state() = ShardState::Loading(Vec::new());
     }
 
-    /// It is loaded.
+    /// Activates the loaded state.
     pub(super) fn begin(&self, mut led: M) {
         let mut state = self.state();
         if let ShardState::Loading(later) = &mut *state {
@@ -120,13 +119,13 @@ impl<M: Machine> Shard<M> {
         *state = ShardState::Active(Box::new(led));
     }
 
-    /// It is coordinated elsewhere. Whoever waits is told so.
+    /// Drops the state, which fails all waiting requests.
     pub(super) fn resign(&self) {
         let before = std::mem::replace(&mut *self.state(), ShardState::Away);
         drop(before);
     }
 
-    /// The metadata has changed: the partition may be here now, or not any more.
+    /// Wakes the shard's task after a metadata change, which may have moved the partition.
     pub(super) fn look_again(&self) {
         self.wakes.notify_one();
     }

@@ -1,5 +1,4 @@
-//! A shard's end of its partition: records become a batch, are appended in order, and are settled in that order. Not here: what
-//! the records say.
+//! Appends a shard's records to its partition, and queues the writes so that they are applied in the same order.
 
 use std::{
     fmt,
@@ -19,24 +18,24 @@ use crate::{
     partition::{Append, AppendOptions, Partition, VerifiedAt},
 };
 
-/// Appends that wait for their commit, at most; more are refused until some are settled.
+/// The maximum number of uncommitted writes. Further writes are rejected.
 pub(super) const WRITES_MAX: usize = 10_000;
 
-/// Bytes of them, at most.
+/// The maximum total size of uncommitted writes.
 const PENDING_BYTES_MAX: usize = 64 << 20;
 
 /// Key and value of a record; no value is a tombstone.
 pub type RecordBytes = (Vec<u8>, Option<Vec<u8>>);
 
-/// An append on its way, and what it is.
+/// A pending write and its description.
 pub(super) struct Written<W> {
     pub append: Append,
     pub what: W,
-    /// Of the batch.
+    /// The size of the batch.
     pub bytes: usize,
 }
 
-/// Where a shard appends, in one leader epoch.
+/// The log of a shard during one leader epoch.
 pub struct ShardLog<M: Machine> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: i32,
@@ -54,12 +53,12 @@ impl<M: Machine> fmt::Debug for ShardLog<M> {
 }
 
 impl<M: Machine> ShardLog<M> {
-    /// Which partition of its topic.
+    /// The partition of the internal topic.
     pub fn partition_index(&self) -> i32 {
         self.partition.partition_index()
     }
 
-    /// The leader epoch: the coordinator's own.
+    /// The leader epoch, which is also the coordinator epoch.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
@@ -79,7 +78,7 @@ impl<M: Machine> ShardLog<M> {
     /// Appends records as one batch. Called under the shard's lock, so that the order of the log is that of the state.
     ///
     /// # Errors
-    /// Nothing was appended.
+    /// On an error, nothing was appended.
     pub fn append(&self, now_ms: i64, records: &[RecordBytes], what: M::Written) -> Result<(), M::Error> {
         let mut builder = BatchBuilder::new();
         for (key, value) in records {
@@ -91,9 +90,9 @@ impl<M: Machine> ShardLog<M> {
     /// Appends a batch that was built by the caller, as [`Self::append`].
     ///
     /// # Errors
-    /// Nothing was appended.
+    /// On an error, nothing was appended.
     pub fn append_batch(&self, batch: BatchBuilder, options: &AppendOptions, what: M::Written) -> Result<(), M::Error> {
-        // the topic's own limit may have been raised for a group that says much
+        // An operator may have raised the topic's limit for a group with large metadata.
         if batch.size_in_bytes() > self.batch_bytes_max.max(self.partition.max_message_bytes()) {
             return Err(CoordinatorError::TooLarge.into());
         }
@@ -101,13 +100,13 @@ impl<M: Machine> ShardLog<M> {
         self.append_under(&batch, options, what)
     }
 
-    /// Appends a whole batch, a marker for example, as [`Self::append`]. The terms of a transaction may be judged later, when the
-    /// batch's turn in the log has come: see [`Machine::refused`].
+    /// Like [`Self::append`], for an encoded batch such as a marker. The transaction checks may run later, when the
+    /// batch reaches the log (see [`Machine::refused`]).
     ///
     /// # Errors
-    /// Nothing was appended.
+    /// On an error, nothing was appended.
     pub fn append_under(&self, batch: &Bytes, options: &AppendOptions, what: M::Written) -> Result<(), M::Error> {
-        // a place first: what is appended has to be settled
+        // Reserve the queue slot first, because every appended write must be applied.
         let place = self.queue.try_reserve().map_err(|_| CoordinatorError::NotAvailable)?;
         if self.pending_bytes.load(Ordering::Relaxed) > PENDING_BYTES_MAX {
             return Err(CoordinatorError::NotAvailable.into());

@@ -1,4 +1,4 @@
-//! The shards of one internal topic, for as long as it is the same. Not here: what a shard does, making the topic.
+//! Holds the shards of one internal topic, and replaces them if the topic is recreated.
 
 use std::{fmt, sync::Arc};
 
@@ -18,30 +18,29 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// The partition whose leader coordinates a key, a group or a transactional id, of so many: Kafka's
-/// `abs(key.hashCode) % partitions`.
+/// The partition that coordinates a group id or transactional id: Kafka's `abs(key.hashCode) % partitions`.
 pub fn partition_for(key: &str, partitions: i32) -> i32 {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // the one number that has no positive counterpart counts as none, as in Kafka
+    // `i32::MIN` has no absolute value and counts as 0, as in Kafka.
     hash.checked_abs().unwrap_or(0).checked_rem(partitions).unwrap_or(0)
 }
 
-/// The shards of an internal topic on this broker; all are away before [`Self::run`].
+/// The shards of an internal topic on this broker. All are inactive until [`Self::run`] is called.
 pub struct Shards<M: Machine> {
     topic_name: &'static str,
     config: Arc<M::Config>,
     limits: Limits,
     partitions: Arc<Partitions>,
     clock: Clock,
-    /// The topic as it is; none before it is made.
+    /// The current topic, or `None` before it is created.
     topic: watch::Sender<Option<Arc<InternalTopic<M>>>>,
 }
 
-/// The topic under one id.
+/// The shards for one topic id.
 struct InternalTopic<M: Machine> {
     id: Uuid,
-    /// By partition. As many as there were when this broker heard of it: were it to follow their number, keys would be looked
-    /// for where they are not.
+    /// The shards by partition. Their number is fixed when this broker first sees the topic, because a change would map
+    /// existing keys to the wrong partitions.
     shards: Vec<Arc<Shard<M>>>,
 }
 
@@ -52,7 +51,7 @@ impl<M: Machine> fmt::Debug for Shards<M> {
 }
 
 impl<M: Machine> Shards<M> {
-    /// Of a topic, over this broker's partitions.
+    /// Creates the shards for the named topic on this broker's partitions.
     pub fn new(
         topic_name: &'static str,
         config: Arc<M::Config>,
@@ -63,8 +62,7 @@ impl<M: Machine> Shards<M> {
         Self { topic_name, config, limits, partitions, clock, topic: watch::Sender::new(None) }
     }
 
-    /// Follows leaderships and deadlines until `stop` says so: one task per shard, for as long as the topic is the same. Call it
-    /// once.
+    /// Runs one task per shard until `stop` is set, and restarts them if the topic is recreated. Call this once.
     pub async fn run(&self, mut stop: watch::Receiver<bool>) {
         let mut topics = self.topic.subscribe();
         let mut keepers: Vec<JoinHandle<()>> = Vec::new();
@@ -82,7 +80,7 @@ impl<M: Machine> Shards<M> {
             };
             for keeper in keepers.drain(..) {
                 keeper.abort();
-                // it ends at its next await, and does nothing more behind that
+                // The aborted task ends at its next await.
                 let _ = keeper.await;
             }
             topic.iter().flat_map(|topic| &topic.shards).for_each(|shard| shard.resign());
@@ -92,7 +90,7 @@ impl<M: Machine> Shards<M> {
         }
     }
 
-    /// Follows a change of the metadata, after the partitions have.
+    /// Applies a metadata change. Call this after the partitions have applied it.
     pub fn follow(&self, new: &Image) {
         let known = self.topic.borrow().as_ref().map(|topic| (topic.id, topic.shards.len()));
         match (known, new.topic(self.topic_name).filter(|topic| !topic.partitions.is_empty())) {
@@ -131,7 +129,7 @@ impl<M: Machine> Shards<M> {
         shard.cloned().ok_or(CoordinatorError::NotCoordinator)
     }
 
-    /// All of them, by partition.
+    /// All shards, by partition.
     pub fn all(&self) -> Vec<Arc<Shard<M>>> {
         self.topic.borrow().as_ref().map(|topic| topic.shards.clone()).unwrap_or_default()
     }

@@ -1,8 +1,8 @@
-//! Something for each partition of some topics. Not here: what.
+//! A map keyed by topic and partition.
 
 use std::collections::BTreeMap;
 
-/// Values by topic and partition. No topic is there without a partition.
+/// Values by topic and partition. A topic without partitions is removed.
 #[derive(Debug)]
 pub(super) struct ByPartition<V>(BTreeMap<String, BTreeMap<i32, V>>);
 
@@ -21,12 +21,12 @@ impl<V> ByPartition<V> {
         self.0.get(topic)?.get(&partition)
     }
 
-    /// The value, made if it is not there.
+    /// Returns the value, inserting the default if it is missing.
     pub fn get_or_default(&mut self, topic: &str, partition: i32) -> &mut V
     where
         V: Default,
     {
-        // not by `entry`: the name is there already, nearly always
+        // The topic is almost always present already.
         if !self.0.contains_key(topic) {
             self.0.insert(topic.to_owned(), BTreeMap::new());
         }
@@ -48,12 +48,12 @@ impl<V> ByPartition<V> {
         }
     }
 
-    /// By topic, each with its partitions.
+    /// Iterates over the topics with their partitions.
     pub fn topics(&self) -> impl Iterator<Item = (&String, &BTreeMap<i32, V>)> {
         self.0.iter()
     }
 
-    /// Those of one topic.
+    /// The partitions of one topic.
     pub fn partitions(&self, topic: &str) -> impl Iterator<Item = i32> {
         self.0.get(topic).into_iter().flat_map(|partitions| partitions.keys().copied())
     }

@@ -1,4 +1,4 @@
-//! Settings of this room. Not here: where they are read from.
+//! The settings of the group coordinator.
 
 use super::consumer::Assignor;
 use crate::coordinator::Limits;
@@ -10,19 +10,19 @@ pub struct GroupConfig {
     pub session_timeout_min_ms: i32,
     /// `group.max.session.timeout.ms`.
     pub session_timeout_max_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: an empty group waits so long for more members.
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members.
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`: members of one group.
     pub group_size_max: i32,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_bytes_max: usize,
-    /// `offsets.retention.minutes`, in milliseconds: offsets of an empty group are kept so long.
+    /// `offsets.retention.minutes` in milliseconds: how long the offsets of an empty group are kept.
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub retention_check_interval_ms: u64,
-    /// `offsets.commit.timeout.ms`: a write is answered by then.
+    /// `offsets.commit.timeout.ms`: how long a request waits for its write.
     pub commit_timeout_ms: u64,
-    /// `message.max.bytes`: a batch of records of a group, at most.
+    /// `message.max.bytes`: the maximum size of a batch of group records.
     pub batch_bytes_max: usize,
     /// `offsets.load.buffer.size`: bytes read at once while loading.
     pub load_buffer_bytes: usize,
@@ -35,28 +35,28 @@ pub struct GroupConfig {
 pub struct ConsumerGroupConfig {
     /// `group.coordinator.rebalance.protocols` has `consumer`.
     pub is_enabled: bool,
-    /// Of a group that says nothing else.
+    /// The defaults for groups without overrides.
     pub times: ConsumerTimes,
-    /// `min.…`: a group's own are not below.
+    /// `min.…`: the lower bounds for a group's overrides.
     pub times_min: ConsumerTimes,
-    /// `max.…`: a group's own are not above.
+    /// `max.…`: the upper bounds for a group's overrides.
     pub times_max: ConsumerTimes,
     /// `max.size`: members of one group.
     pub group_size_max: i32,
-    /// `assignors`; the first is for groups whose members do not care.
+    /// `assignors`. The first is the default.
     pub assignors: Vec<Assignor>,
     /// `migration.policy`.
     pub migration_policy: MigrationPolicy,
 }
 
-/// Times that a group under the consumer protocol goes by: `group.consumer.…`, and `consumer.…` where a group has its own.
+/// The timeouts of the consumer protocol: `group.consumer.…` on the broker, or `consumer.…` for one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConsumerTimes {
-    /// `session.timeout.ms`: a member without a heartbeat for so long is out.
+    /// `session.timeout.ms`: a member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// `heartbeat.interval.ms`, as members are told.
+    /// `heartbeat.interval.ms`, which is sent to the members.
     pub heartbeat_interval_ms: i32,
-    /// `assignment.interval.ms`: partitions are shared out anew at most once in it.
+    /// `assignment.interval.ms`: the minimum time between two target assignments.
     pub assignment_interval_ms: i32,
 }
 
@@ -128,7 +128,7 @@ impl Default for GroupConfig {
 }
 
 impl GroupConfig {
-    /// Of reads and writes of the groups' topic.
+    /// The limits for reading and writing `__consumer_offsets`.
     pub(super) fn limits(&self) -> Limits {
         let Self { commit_timeout_ms, batch_bytes_max, load_buffer_bytes, .. } = *self;
         Limits { commit_timeout_ms, batch_bytes_max, load_buffer_bytes }

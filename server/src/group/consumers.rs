@@ -1,5 +1,7 @@
-//! What members of consumer groups ask of a shard, and how a group goes from one protocol to the other. What a step changes is
-//! written before anybody is told, and taken back if it cannot be. Not here: the steps (`consumer`), classic groups (`shard`).
+//! Runs consumer-protocol requests and protocol conversions on a shard.
+//!
+//! A step's changes are written before the response is sent, and reverted if the write fails. `consumer` has the state
+//! machine, and `shard` handles classic groups.
 
 use tokio::sync::oneshot;
 
@@ -16,11 +18,11 @@ use super::{
 };
 use crate::coordinator::RecordBytes;
 
-/// An answer, and who to wait for before it is given.
+/// A response, and the write that must be committed before it is sent.
 pub(super) type Answering<A> = (A, Option<oneshot::Receiver<()>>);
 
 impl GroupShard {
-    /// See [`consumer::Group::heartbeat`]. A member that joins makes the group, and makes a consumer group of a classic one.
+    /// See [`consumer::Group::heartbeat`]. A joining member creates the group or upgrades a classic one.
     pub fn consumer_heartbeat(
         &mut self,
         request: ConsumerHeartbeat,
@@ -34,7 +36,7 @@ impl GroupShard {
         }
     }
 
-    /// Whether a group has members, and the coordinator shares out its partitions.
+    /// Whether the group uses the consumer protocol and has members.
     pub fn has_consumers(&self, id: &str) -> bool {
         matches!(self.groups.get(id), Some(GroupEntry { group: GroupKind::Consumer(group), .. }) if !group.is_empty())
     }
@@ -50,7 +52,7 @@ impl GroupShard {
         self.change(&id, at, |group, step| group.classic_join(request, new_id, step))
     }
 
-    /// Lets a consumer group do something, and has written what has changed.
+    /// Runs a step on a consumer group and writes its changes.
     pub(super) fn change<R, E: From<GroupError>>(
         &mut self,
         id: &str,
@@ -73,7 +75,7 @@ impl GroupShard {
         written
     }
 
-    /// Lets a consumer group do what nobody waits for. Nothing happens to a classic one.
+    /// Runs a step that no request waits for. Classic groups are ignored.
     pub(super) fn step_consumers(&mut self, id: &str, at: At<'_>, act: fn(&mut consumer::Group, &mut Step<'_>)) {
         let stepped = self.change(id, at, |group, step| {
             act(group, step);
@@ -87,7 +89,7 @@ impl GroupShard {
         }
     }
 
-    /// Writes what a step has changed; whoever must be a classic group then, is one.
+    /// Writes the changes of a step, and downgrades the group if the step requires it.
     fn write_changes(
         &mut self,
         id: &str,
@@ -126,7 +128,7 @@ impl GroupShard {
         Ok(receiver)
     }
 
-    /// The first member that speaks the consumer protocol: nobody is told before all of the new group is written.
+    /// Creates the group for its first consumer-protocol member. The response waits until the whole group is written.
     fn begin_consumer_group(
         &mut self,
         request: ConsumerHeartbeat,
@@ -160,7 +162,7 @@ impl GroupShard {
         Ok((answer, Some(done)))
     }
 
-    /// A member that speaks the classic protocol comes to a consumer group that is empty: it is a classic one from now on.
+    /// Converts an empty consumer group to a classic group when a classic member joins.
     pub(super) fn leave_consumer_protocol(&mut self, id: &str, at: At<'_>) -> Result<(), GroupError> {
         let Some(entry) = self.groups.get(id).filter(|entry| matches!(entry.group, GroupKind::Consumer(_))) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What all groups of this broker go by: its settings, and what the metadata says of topics and of single groups. Not here: any group.
+//! The settings and metadata that all consumer groups on this broker share.
 
 use std::{collections::HashMap, ops::Deref, sync::Arc};
 
@@ -10,18 +10,18 @@ use super::{
 };
 use crate::metadata::{ConfigOwner, Image};
 
-/// Settings of the room, and what it knows of the metadata.
+/// The coordinator's settings and its view of the metadata.
 #[derive(Debug)]
 pub struct GroupContext {
     config: GroupConfig,
-    /// Whose settings these are.
+    /// The broker whose dynamic settings apply.
     broker_id: i32,
     topics: ArcSwap<Topics>,
     times: ArcSwap<Times>,
 }
 
 impl GroupContext {
-    /// With these settings, and no metadata.
+    /// Creates a context without any metadata.
     pub fn new(config: GroupConfig, broker_id: i32) -> Self {
         let times = Times { usual: config.consumer.times, own: HashMap::new() };
         Self { config, broker_id, topics: ArcSwap::default(), times: ArcSwap::from_pointee(times) }
@@ -32,13 +32,13 @@ impl GroupContext {
         self.topics.load_full()
     }
 
-    /// What a group goes by that is under the consumer protocol.
+    /// The consumer-protocol timeouts for a group.
     pub fn consumer_times(&self, group_id: &str) -> ConsumerTimes {
         let times = self.times.load();
         times.own.get(group_id).copied().unwrap_or(times.usual)
     }
 
-    /// Follows the metadata, one change at a time.
+    /// Applies a metadata change. Calls must not overlap.
     pub fn follow(&self, image: &Image) {
         if let Some(topics) = self.topics.load().renewed(image) {
             self.topics.store(Arc::new(topics));
@@ -59,14 +59,14 @@ impl Deref for GroupContext {
 #[derive(Debug)]
 struct Times {
     usual: ConsumerTimes,
-    /// Of groups that have settings of their own; they need not be there.
+    /// The per-group overrides. The groups need not exist.
     own: HashMap<String, ConsumerTimes>,
 }
 
 impl Times {
     fn of(image: &Image, broker_id: i32, config: &ConsumerGroupConfig) -> Self {
         let ConsumerGroupConfig { times: usual, times_min: min, times_max: max, .. } = config;
-        // of the three, Kafka lets only this one change for all groups while a broker runs
+        // This is the only one of the three that Kafka allows as a dynamic broker setting.
         let said = image.broker_config(broker_id, "group.consumer.assignment.interval.ms");
         let bounds = (min.assignment_interval_ms, max.assignment_interval_ms);
         let usual = ConsumerTimes { assignment_interval_ms: ms(said, usual.assignment_interval_ms, bounds), ..*usual };
@@ -96,7 +96,7 @@ impl Times {
     }
 }
 
-/// A setting, held within this broker's bounds: they may have been others where and when it was set.
+/// Parses a setting and clamps it to this broker's bounds, which may differ from those under which it was set.
 fn ms(said: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
     said.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |ms| ms.min(max).max(min))
 }

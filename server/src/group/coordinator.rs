@@ -1,4 +1,4 @@
-//! The door of the room: what the APIs ask, taken to the shard that has the group. Not here: a group's state, a shard's log.
+//! The entry point of the module, which routes each request to the shard of its group.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ use crate::{
 /// The topic that holds groups and offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// Groups and their offsets, for those partitions of [`OFFSETS_TOPIC`] that this broker leads. Every operation on a group whose
-/// partition is led elsewhere is refused with [`GroupError::NotCoordinator`], and while it is loaded with
+/// Groups and their offsets, for those partitions of [`OFFSETS_TOPIC`] that this broker leads. Every operation on a
+/// group whose partition is led elsewhere is refused with [`GroupError::NotCoordinator`], and while it is loaded with
 /// [`GroupError::CoordinatorLoadInProgress`].
 #[derive(Debug)]
 pub struct GroupCoordinator {
@@ -39,21 +39,21 @@ pub struct GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// Over this broker's partitions; it leads nothing before [`Self::start`].
+    /// Creates the coordinator. It serves no group until [`Self::start`] is called.
     pub fn new(config: GroupConfig, partitions: Arc<Partitions>, clock: Clock, random: Random) -> Arc<Self> {
         let context = Arc::new(GroupContext::new(config, partitions.broker_id()));
         let shards = Shards::new(OFFSETS_TOPIC, context.clone(), context.limits(), partitions, clock);
         Arc::new(Self { context, random, shards })
     }
 
-    /// Follows leaderships and deadlines until `stop` says so. Call it once.
+    /// Runs the shards until `stop` is set. Call this once.
     pub fn start(self: &Arc<Self>, stop: watch::Receiver<bool>) {
         let coordinator = self.clone();
         tasks::spawn(TaskKind::Coordinator, async move { coordinator.shards.run(stop).await });
     }
 
-    /// Follows a change of the metadata: where [`OFFSETS_TOPIC`] is, and which topics are gone, whose offsets go too. Call it
-    /// after the partitions have followed.
+    /// Applies a metadata change: tracks [`OFFSETS_TOPIC`] and deletes the offsets of deleted topics. Call this after
+    /// the partitions have applied it.
     pub fn follow(&self, old: &Image, new: &Image) {
         self.context.follow(new);
         self.shards.follow(new);
@@ -74,15 +74,16 @@ impl GroupCoordinator {
         Ok(self.shards.of(group_id)?)
     }
 
-    /// The shard of a group with members, which has a name.
+    /// The shard for a membership request, which requires a non-empty group id.
     fn named(&self, group_id: &str) -> Result<Arc<Shard<GroupShard>>, GroupError> {
         if group_id.is_empty() { Err(GroupError::InvalidGroupId) } else { self.shard(group_id) }
     }
 
-    /// Waits until the member's next generation begins.
+    /// Handles JoinGroup and waits for the next generation. If the future is dropped, the member stays until its
+    /// session expires, as in Kafka.
     ///
     /// # Errors
-    /// See [`JoinRefused`]. Dropped, the member stays in the group until its session ends, as in Kafka.
+    /// See [`JoinRefused`].
     pub async fn join(&self, request: JoinGroup) -> Result<Joined, JoinRefused> {
         let member_id = request.member_id.clone();
         let refused = |error| JoinRefused { error, member_id: member_id.clone() };
@@ -111,7 +112,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// A member of a consumer group lives, joins or leaves. Without a member id it gets one.
+    /// Handles ConsumerGroupHeartbeat, generating a member id if the request has none.
     ///
     /// # Errors
     /// See [`GroupError`].
@@ -135,7 +136,7 @@ impl GroupCoordinator {
         self.shard(group_id)?.with(|led, at| led.describe_consumers(group_id, at))?
     }
 
-    /// Waits for the assignment of the leader, and brings it where the member leads.
+    /// Handles SyncGroup and waits for the leader's assignment.
     ///
     /// # Errors
     /// See [`GroupError`].
@@ -152,25 +153,26 @@ impl GroupCoordinator {
     /// See [`GroupError`]; with [`GroupError::RebalanceInProgress`] the session is kept as well.
     pub fn heartbeat(&self, request: &Heartbeat) -> Result<(), GroupError> {
         match self.named(&request.group_id)?.with(|led, at| led.heartbeat(request, at)) {
-            // it need not look for another coordinator, and learns more when the groups are loaded
+            // The member need not look for another coordinator. A later heartbeat is checked once the groups are
+            // loaded.
             Err(GroupError::CoordinatorLoadInProgress) => Ok(()),
             answer => answer?,
         }
     }
 
-    /// Lets members go. Each has its own answer, in the order asked.
+    /// Removes members, and returns one result per member in request order.
     ///
     /// # Errors
-    /// The group cannot be asked here.
+    /// Fails if this broker cannot serve the group.
     pub fn leave(&self, group_id: &str, members: Vec<LeavingMember>) -> Result<Vec<LeftMember>, GroupError> {
         self.named(group_id)?.with(|led, at| led.leave(group_id, members, at))?
     }
 
-    /// Remembers offsets: answered once they are committed in [`OFFSETS_TOPIC`].
+    /// Stores offsets and waits until they are committed in [`OFFSETS_TOPIC`].
     ///
     /// # Errors
-    /// The whole commit was refused. [`GroupError::GroupIdNotFound`]: a generation of a group that is not there (below v9 the
-    /// answer is ILLEGAL_GENERATION).
+    /// An error rejects the whole commit. [`GroupError::GroupIdNotFound`] means that it names a generation of an
+    /// unknown group, which is ILLEGAL_GENERATION before v9.
     pub async fn commit_offsets(&self, request: CommitOffsets) -> Result<PartitionResults, GroupError> {
         let shard = self.shard(&request.group_id)?;
         let (results, done) = shard.with(|led, at| led.commit(request, at))??;
@@ -180,11 +182,11 @@ impl GroupCoordinator {
         Ok(results)
     }
 
-    /// What the coordinator of a producer's transaction must be asked for before offsets of a group can be part of it: see
+    /// Returns the guard for verifying a transaction before a group's offsets join it. See
     /// [`crate::partition::Partition::verify_transaction`].
     ///
     /// # Errors
-    /// The group cannot be asked here, or another has the producer's id since.
+    /// Fails if this broker cannot serve the group or the producer is fenced.
     pub fn verify_transaction(
         &self,
         group_id: &str,
@@ -194,11 +196,11 @@ impl GroupCoordinator {
         Ok(self.named(group_id)?.with(|led, _| led.log.verify_transaction(producer_id, producer_epoch))??)
     }
 
-    /// Writes the marker of a transaction into a partition of [`OFFSETS_TOPIC`]. What is given back waits until it is committed and
-    /// the transaction's offsets count, or do not.
+    /// Writes a transaction marker to a partition of [`OFFSETS_TOPIC`]. The returned future resolves once the marker is
+    /// committed and applied to the offsets.
     ///
     /// # Errors
-    /// Nothing was written: the partition's groups are not coordinated here, for example.
+    /// Fails without writing, for example if this broker does not coordinate the partition.
     pub fn end_transaction(
         &self,
         partition: i32,
@@ -211,18 +213,18 @@ impl GroupCoordinator {
         Ok(async move { shard.committed(done).await? })
     }
 
-    /// What was committed. A partition without an offset is answered with offset -1, as is any of a group that is not there.
+    /// Returns committed offsets. The offset is -1 if none was committed or the group does not exist.
     ///
     /// # Errors
-    /// The group cannot be asked here.
+    /// Fails if this broker cannot serve the group.
     pub fn fetch_offsets(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
         self.shard(&request.group_id)?.with(|led, _| led.fetch(request))?
     }
 
-    /// Forgets offsets of topics that the group does not subscribe to.
+    /// Deletes offsets of topics that the group does not subscribe to.
     ///
     /// # Errors
-    /// Nothing was forgotten: there is no such group, or it has members of another protocol type than `consumer`.
+    /// Fails without deleting if the group does not exist or has members whose protocol type is not `consumer`.
     pub async fn delete_offsets(
         &self,
         group_id: &str,
@@ -265,17 +267,17 @@ impl GroupCoordinator {
         Ok(listed)
     }
 
-    /// Deletes a group without members, with its offsets.
+    /// Deletes an empty group and its offsets.
     ///
     /// # Errors
-    /// [`GroupError::NonEmptyGroup`], [`GroupError::GroupIdNotFound`], or that it could not be written.
+    /// Returns [`GroupError::NonEmptyGroup`], [`GroupError::GroupIdNotFound`] or the error of the write.
     pub async fn delete_group(&self, group_id: &str) -> Result<(), GroupError> {
         let shard = self.shard(group_id)?;
         let done = shard.with(|led, at| led.delete_group(group_id, at))??;
         shard.committed(done).await
     }
 
-    /// What it follows.
+    /// The coordinator's settings.
     pub fn config(&self) -> &GroupConfig {
         &self.context
     }

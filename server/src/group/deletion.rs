@@ -1,5 +1,5 @@
-//! What is deleted from a shard: offsets, groups, what is kept no longer, what was of a topic that is gone. All of it by
-//! tombstones, and gone from the state once they are committed. Not here: their way into the log.
+//! Deletes offsets and groups on request, on expiry and after a topic deletion. They leave the state once their
+//! tombstones are committed.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use super::{
 };
 use crate::coordinator::RecordBytes;
 
-/// Tombstones in one batch, at most.
+/// The maximum number of tombstones in one batch.
 const TOMBSTONES_MAX: usize = 1000;
 
-/// A deletion that is on its way.
+/// Resolves when a deletion is committed.
 type Deleting = oneshot::Receiver<()>;
 
 impl GroupShard {
@@ -66,7 +66,7 @@ impl GroupShard {
         Ok((results, Some(receiver)))
     }
 
-    /// A topic is gone: so are its offsets, in every group.
+    /// Deletes the offsets of a deleted topic from all groups.
     pub fn forget_topic(&mut self, topic: &str, at: At<'_>) {
         let with_topic = self.groups.iter().map(|(id, entry)| (id.clone(), entry.offsets.of_topic(topic)));
         let with_topic: Vec<(Arc<str>, Vec<i32>)> = with_topic.filter(|(_, found)| !found.is_empty()).collect();
@@ -81,7 +81,7 @@ impl GroupShard {
         }
     }
 
-    /// Deletes offsets that are kept no longer, and groups without members that have none.
+    /// Deletes expired offsets, and empty groups without offsets.
     pub fn expire(&mut self, at: At<'_>, now_ms: i64) {
         self.retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
         let ids: Vec<Arc<str>> = self.groups.iter().map(|(id, _)| id.clone()).collect();
@@ -113,7 +113,8 @@ impl GroupShard {
         }
     }
 
-    /// Writes tombstones for offsets of a group, and behind them for the group itself; `done` hears of the last.
+    /// Writes tombstones for a group's offsets and then, optionally, for the group. `done` is notified when the last is
+    /// committed.
     fn bury(
         &mut self,
         id: &str,

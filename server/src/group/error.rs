@@ -1,12 +1,11 @@
-//! Why the group coordinator refused, one variant per Kafka code that a client can tell apart. Not here: the codes themselves
-//! (`api`).
+//! Errors of the group coordinator, with one variant per Kafka error code. `api` maps them to the codes.
 
 use crate::coordinator::CoordinatorError;
 
-/// A refusal of the coordinator, for a group or for one partition of a commit.
+/// An error for a whole request or for one partition of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum GroupError {
-    /// UNKNOWN_SERVER_ERROR (-1): what had to be written was refused by the log.
+    /// UNKNOWN_SERVER_ERROR (-1): the log rejected the records.
     #[error("the group's record could not be written")]
     Unknown,
     /// OFFSET_METADATA_TOO_LARGE (12).
@@ -39,7 +38,7 @@ pub enum GroupError {
     /// REBALANCE_IN_PROGRESS (27).
     #[error("the group is rebalancing, so a rejoin is needed")]
     RebalanceInProgress,
-    /// INVALID_PRODUCER_EPOCH (47): another has the producer's id since.
+    /// INVALID_PRODUCER_EPOCH (47): the producer has been fenced.
     #[error("the producer's epoch is not valid any more")]
     InvalidProducerEpoch,
     /// INVALID_TXN_STATE (48): the partition is not in the producer's transaction.
@@ -92,7 +91,7 @@ impl From<CoordinatorError> for GroupError {
             CoordinatorError::InvalidProducerEpoch => Self::InvalidProducerEpoch,
             CoordinatorError::InvalidTxnState => Self::InvalidTxnState,
             CoordinatorError::TransactionCoordinatorFenced => Self::TransactionCoordinatorFenced,
-            // since Kafka 4.0 its coordinator has no code of its own for a commit above a batch's size
+            // Since Kafka 4.0 its coordinator has no code of its own for a commit above a batch's size.
             CoordinatorError::TooLarge | CoordinatorError::Refused => Self::Unknown,
         }
     }

@@ -1,4 +1,4 @@
-//! The groups of one shard, each with its offsets, and which of them is due next. Pure. Not here: their log.
+//! The consumer groups of one shard with their offsets, indexed by id and by deadline.
 
 use std::{
     collections::{BTreeSet, HashMap, HashSet},
@@ -16,9 +16,9 @@ use super::{
 pub(super) struct GroupEntry {
     pub group: GroupKind,
     pub offsets: GroupOffsets,
-    /// Something of it is in the log.
+    /// The log has records of this group.
     pub is_written: bool,
-    /// Under which moment it stands among those that are due.
+    /// The deadline under which the group is listed in `due`.
     noted_ms: u64,
 }
 
@@ -27,7 +27,7 @@ impl GroupEntry {
         Self { group, offsets, is_written, noted_ms: u64::MAX }
     }
 
-    /// Nothing is lost with it.
+    /// Whether the entry can be dropped without losing any state.
     fn is_nothing(&self) -> bool {
         !self.is_written && self.offsets.is_empty() && self.group.is_unused()
     }
@@ -37,9 +37,9 @@ impl GroupEntry {
 #[derive(Debug, Default)]
 pub(super) struct Groups {
     by_id: HashMap<Arc<str>, GroupEntry>,
-    /// Those for which something is due, by when.
+    /// The groups with a deadline, sorted by it.
     due: BTreeSet<(u64, Arc<str>)>,
-    /// Those with offsets in the open transaction of a producer.
+    /// The groups with offsets in each producer's open transaction.
     in_transaction: HashMap<i64, HashSet<Arc<str>>>,
 }
 
@@ -52,7 +52,7 @@ impl Groups {
         self.by_id.get_mut(id)
     }
 
-    /// The group, made if it is not there.
+    /// Returns the group, creating it if necessary.
     pub fn get_or_make(&mut self, id: &str, now: Now) -> &mut GroupEntry {
         let made = || GroupEntry::new(GroupKind::Classic(classic::Group::new(id, now)), GroupOffsets::default(), false);
         self.by_id.entry(id.into()).or_insert_with(made)
@@ -68,15 +68,15 @@ impl Groups {
         }
     }
 
-    /// A producer's transaction has offsets of a group.
+    /// Records that a producer's transaction includes offsets of a group.
     pub fn note_transaction(&mut self, producer_id: i64, id: &Arc<str>) {
         self.in_transaction.entry(producer_id).or_default().insert(id.clone());
     }
 
-    /// A producer's transaction is committed, or aborted.
+    /// Commits or aborts the offsets in a producer's transaction.
     pub fn end_transaction(&mut self, producer_id: i64, committed: bool) {
         for id in self.in_transaction.remove(&producer_id).unwrap_or_default() {
-            // one that was deleted has none
+            // The group may have been deleted.
             if let Some(entry) = self.by_id.get_mut(&id) {
                 entry.offsets.end_transaction(producer_id, committed);
             }
@@ -87,7 +87,7 @@ impl Groups {
         self.by_id.iter()
     }
 
-    /// Notes when a group is due next, after anything was done with it. True: earlier than all that was due before.
+    /// Updates a group's deadline after any change. Returns true if the shard's next deadline moved earlier.
     pub fn note(&mut self, id: &str) -> bool {
         let Some(key) = self.by_id.get_key_value(id).map(|(key, _)| key.clone()) else { return false };
         let before_ms = self.due_ms();
@@ -108,12 +108,12 @@ impl Groups {
         wakes_ms < before_ms
     }
 
-    /// When the next is due; [`u64::MAX`]: none is.
+    /// The next deadline, or [`u64::MAX`] if there is none.
     pub fn due_ms(&self) -> u64 {
         self.due.first().map_or(u64::MAX, |(at_ms, _)| *at_ms)
     }
 
-    /// Those that are due.
+    /// The groups whose deadline has passed.
     pub fn due_by(&self, now_ms: u64) -> HashSet<Arc<str>> {
         self.due.iter().take_while(|(at_ms, _)| *at_ms <= now_ms).map(|(_, id)| id.clone()).collect()
     }

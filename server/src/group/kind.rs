@@ -1,4 +1,4 @@
-//! A group of either protocol, as far as it is the same for both. Not here: what its members ask.
+//! The operations that groups of both protocols have in common.
 
 use super::{
     classic, consumer,
@@ -8,12 +8,12 @@ use super::{
 };
 use crate::coordinator::RecordBytes;
 
-/// A group.
+/// A group of either protocol.
 #[derive(Debug)]
 pub(super) enum GroupKind {
-    /// Its members share out what there is themselves.
+    /// The members assign the partitions.
     Classic(classic::Group),
-    /// The coordinator does.
+    /// The coordinator assigns the partitions.
     Consumer(consumer::Group),
 }
 
@@ -27,27 +27,27 @@ macro_rules! either {
 }
 
 impl GroupKind {
-    /// Nothing is due before this moment; [`u64::MAX`]: nothing at all.
+    /// The earliest possible deadline, or [`u64::MAX`] if there is none.
     pub fn wakes_ms(&self) -> u64 {
         either!(self, group => group.wakes_ms())
     }
 
-    /// Whether it has neither members nor ids that were given out.
+    /// Whether the group has neither members nor pending member ids.
     pub fn is_unused(&self) -> bool {
         either!(self, group => group.is_unused())
     }
 
-    /// Whether it can be deleted.
+    /// Checks that the group can be deleted.
     pub fn check_delete(&self) -> Result<(), GroupError> {
         either!(self, group => group.check_delete())
     }
 
-    /// Whether some of its offsets can be deleted.
+    /// Checks that offsets of the group can be deleted.
     pub fn check_delete_offsets(&self) -> Result<(), GroupError> {
         either!(self, group => group.check_delete_offsets())
     }
 
-    /// Marks it as deleted, until that is committed; `false` takes it back.
+    /// Marks the group as dead while its deletion is uncommitted. `false` reverts that.
     pub fn set_dead(&mut self, dead: bool) {
         either!(self, group => group.set_dead(dead));
     }
@@ -57,7 +57,8 @@ impl GroupKind {
         either!(self, group => group.is_subscribed(topic))
     }
 
-    /// Since when an offset's retention counts, given its commit; `None`: offsets of the group are kept.
+    /// The start of the retention period for an offset committed at `commit_ms`, or `None` if the group's offsets do
+    /// not expire now.
     pub fn offsets_unused_since(&self, commit_ms: i64) -> Option<i64> {
         match self {
             Self::Classic(group) => group.offsets_unused_since(commit_ms),
@@ -65,12 +66,12 @@ impl GroupKind {
         }
     }
 
-    /// As ListGroups shows it.
+    /// The description that ListGroups returns.
     pub fn listed(&self) -> ListedGroup {
         either!(self, group => group.listed())
     }
 
-    /// All that is written of it, deleted.
+    /// The tombstones for all records of the group.
     pub fn tombstones(&self, id: &str) -> Result<Vec<RecordBytes>, RecordError> {
         match self {
             Self::Classic(_) => Ok(vec![(RecordKey::of_group(id)?, None)]),

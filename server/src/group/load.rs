@@ -1,4 +1,4 @@
-//! Groups from the records of their partition. Not here: reading them (`coordinator`).
+//! Rebuilds groups from the records of their partition, which `coordinator` reads.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,18 +13,18 @@ use super::{
     record::{ConsumerGroupRecord, GroupMetadataValue, OffsetCommitValue, RecordError, RecordKey},
 };
 
-/// Groups on their way out of a log.
+/// The groups loaded so far.
 #[derive(Default)]
 pub(super) struct Loading {
     by_id: HashMap<String, (Option<GroupMetadataValue>, GroupOffsets)>,
-    /// Those under the consumer protocol; what they were before is among the others.
+    /// The consumer-protocol groups. Their earlier classic state is in `by_id`.
     consumers: HashMap<String, consumer::Group>,
     /// Groups with offsets in the open transaction of a producer.
     in_transaction: HashMap<i64, HashSet<String>>,
 }
 
 impl Loading {
-    /// Takes in a record.
+    /// Applies one record.
     pub fn take(&mut self, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
         if batch.attributes.is_control() {
             if let Some(marker) = EndTransactionMarker::of_record(record) {

@@ -1,4 +1,4 @@
-//! What the coordinator is asked and what it answers, in Kafka's fields and without its wire. Not here: versions of requests.
+//! The requests and responses of the group coordinator, independent of the wire format and API version.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -6,69 +6,69 @@ use uuid::Uuid;
 use super::error::GroupError;
 use crate::partition::VerifiedAt;
 
-/// A member that wants to be in a group's next generation.
+/// A JoinGroup request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinGroup {
-    /// The group; not empty.
+    /// The group id, which is never empty.
     pub group_id: String,
-    /// Empty: it has none yet.
+    /// The member id, which is empty on the first join.
     pub member_id: String,
-    /// A static member's name, which it keeps over restarts.
+    /// The instance id of a static member, which it keeps across restarts.
     pub group_instance_id: Option<String>,
-    /// As the request's header says.
+    /// The client id from the request header.
     pub client_id: String,
-    /// As Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
-    /// Without a heartbeat for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// So long may it take to join again; the session timeout where the request has none (v0).
+    /// How long the member may take to rejoin. Version 0 uses the session timeout.
     pub rebalance_timeout_ms: i32,
     /// `consumer`, `connect`, ….
     pub protocol_type: String,
-    /// Name and metadata, the one it likes best first.
+    /// The name and metadata of each protocol, in order of preference.
     pub protocols: Vec<(String, Bytes)>,
-    /// Why it joins, for the log.
+    /// The client's reason for joining, which is logged.
     pub reason: Option<String>,
-    /// v4 and later: a dynamic member without an id is given one and told to come again (MEMBER_ID_REQUIRED).
+    /// From v4 on, a new dynamic member receives an id and must join again with it (MEMBER_ID_REQUIRED).
     pub requires_known_member_id: bool,
-    /// v9 and later: the leader can be told to assign nothing.
+    /// From v9 on, the leader can be told to skip the assignment.
     pub supports_skipping_assignment: bool,
 }
 
-/// A member's place in a generation.
+/// A successful JoinGroup response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Joined {
     /// The generation.
     pub generation_id: i32,
-    /// As all members said.
+    /// The protocol type of the group.
     pub protocol_type: Option<String>,
     /// The protocol that was chosen.
     pub protocol_name: Option<String>,
     /// Member id of the leader.
     pub leader: String,
-    /// The leader need not assign anything: what was assigned stands.
+    /// The leader should skip the assignment, because the current one stays valid.
     pub skip_assignment: bool,
-    /// Its own.
+    /// The id of the joining member.
     pub member_id: String,
-    /// All members, for the leader; none for the others.
+    /// All members if the recipient is the leader, and otherwise empty.
     pub members: Vec<JoinedMember>,
 }
 
 /// A member, as the leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinedMember {
-    /// Its id.
+    /// The id.
     pub member_id: String,
-    /// Its static name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// What it said under the chosen protocol.
+    /// The member's metadata for the selected protocol.
     pub metadata: Bytes,
 }
 
 /// A join that was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinRefused {
-    /// Why.
+    /// The reason.
     pub error: GroupError,
     /// The member id to answer with: a new one with MEMBER_ID_REQUIRED, else that of the request or an empty one.
     pub member_id: String,
@@ -80,20 +80,20 @@ impl From<GroupError> for JoinRefused {
     }
 }
 
-/// A member that wants its assignment; the leader brings them all.
+/// A SyncGroup request. The leader's request carries all assignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncGroup {
-    /// The group; not empty.
+    /// The group id, which is never empty.
     pub group_id: String,
-    /// As joined.
+    /// The generation from the JoinGroup response.
     pub generation_id: i32,
-    /// As joined.
+    /// The member id from the JoinGroup response.
     pub member_id: String,
-    /// A static member's name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// v5 and later, and may be null.
+    /// The protocol type, which is optional and exists from v5 on.
     pub protocol_type: Option<String>,
-    /// v5 and later, and may be null.
+    /// The protocol name, which is optional and exists from v5 on.
     pub protocol_name: Option<String>,
     /// Member id and its assignment.
     pub assignments: Vec<(String, Bytes)>,
@@ -102,138 +102,138 @@ pub struct SyncGroup {
 /// A member's assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Synced {
-    /// The group's.
+    /// The protocol type of the group.
     pub protocol_type: Option<String>,
     /// The protocol that was chosen.
     pub protocol_name: Option<String>,
-    /// As the leader wrote it.
+    /// The assignment from the group leader.
     pub assignment: Bytes,
 }
 
-/// A member's sign of life.
+/// A Heartbeat request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The group; not empty.
+    /// The group id, which is never empty.
     pub group_id: String,
-    /// As joined.
+    /// The generation from the JoinGroup response.
     pub generation_id: i32,
-    /// As joined.
+    /// The member id from the JoinGroup response.
     pub member_id: String,
-    /// A static member's name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
 }
 
 /// A member that leaves, or is made to leave.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeavingMember {
-    /// May be empty with an instance id.
+    /// The member id, which may be empty if an instance id is given.
     pub member_id: String,
-    /// A static member's name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// Why, for the log.
+    /// The client's reason for leaving, which is logged.
     pub reason: Option<String>,
 }
 
-/// What became of a [`LeavingMember`].
+/// The result for a [`LeavingMember`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftMember {
-    /// As asked.
+    /// The member id in the request.
     pub member_id: String,
-    /// As asked.
+    /// The instance id in the request.
     pub group_instance_id: Option<String>,
-    /// Why not.
+    /// The reason why the member was not removed, if any.
     pub error: Option<GroupError>,
 }
 
-/// Offsets to be remembered for a group.
+/// An OffsetCommit or TxnOffsetCommit request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitOffsets {
     /// The group.
     pub group_id: String,
-    /// Generation or member epoch, or -1 for a consumer that is no member.
+    /// The generation or member epoch, or -1 for a standalone consumer.
     pub generation_id: i32,
     /// v9 and later: the client knows member epochs.
     pub speaks_member_epochs: bool,
-    /// Empty for a consumer that is no member.
+    /// The member id, which is empty for a standalone consumer.
     pub member_id: String,
-    /// A static member's name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// v2 to v4: keep them so long after the commit; `None` for -1 and later versions.
+    /// The retention time that v2 to v4 can request. `None` for -1 and in later versions.
     pub retention_time_ms: Option<i64>,
-    /// What, by topic. Topics that do not exist are left out: their answers are the caller's.
+    /// The offsets by topic. The caller omits unknown topics and answers for them itself.
     pub topics: Vec<TopicCommit>,
-    /// Seen only once this is committed.
+    /// The transaction that must commit before the offsets become visible.
     pub transaction: Option<OffsetsTransaction>,
 }
 
 /// The transaction that a commit of offsets is part of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetsTransaction {
-    /// Whose.
+    /// The producer.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The epoch.
     pub producer_epoch: i16,
-    /// Its coordinator was asked, at this moment: see [`crate::partition::Partition::verify_transaction`].
+    /// The guard from verifying the transaction. See [`crate::partition::Partition::verify_transaction`].
     pub verified: Option<VerifiedAt>,
 }
 
 /// One topic's part of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicCommit {
-    /// Its name.
+    /// The name.
     pub topic: String,
-    /// Its id, where it is known; else nil. An offset is not given out for a topic of the same name and another id.
+    /// The topic id, or nil if unknown. The offset is not returned for a recreated topic with another id.
     pub topic_id: Uuid,
-    /// What, by partition.
+    /// The offsets by partition.
     pub partitions: Vec<PartitionCommit>,
 }
 
 /// One partition's part of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionCommit {
-    /// Which.
+    /// The partition.
     pub partition: i32,
     /// The next offset to read.
     pub offset: i64,
-    /// Epoch of the last record read; -1: not known.
+    /// Epoch of the last record read, or -1 if unknown.
     pub leader_epoch: i32,
-    /// The client's own note; null is written as empty.
+    /// The client's metadata. Null is stored as an empty string.
     pub metadata: Option<String>,
 }
 
 impl PartitionCommit {
-    /// Whether the note is longer than this number of UTF-16 units, which Kafka counts.
+    /// Whether the metadata exceeds the limit, which Kafka counts in UTF-16 code units.
     pub fn exceeds(&self, metadata_max: usize) -> bool {
         self.metadata.as_deref().is_some_and(|metadata| metadata.encode_utf16().count() > metadata_max)
     }
 }
 
-/// Per topic and partition, in the order asked: done, or why not.
+/// The result for each topic and partition, in request order.
 pub type PartitionResults = Vec<(String, Vec<(i32, Result<(), GroupError>)>)>;
 
-/// What a group is asked for.
+/// An OffsetFetch request for one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchOffsets {
     /// The group.
     pub group_id: String,
-    /// The member that asks, in v9 and later; none: nobody in particular.
+    /// The requesting member, if any (v9 and later).
     pub member_id: Option<String>,
     /// Its epoch; -1: none.
     pub member_epoch: i32,
     /// Partitions by topic, or all that were committed.
     pub topics: Option<Vec<TopicFetch>>,
-    /// No offset that a commit on its way, or an open transaction, is about to change.
+    /// Reports offsets as unstable while a pending commit or open transaction may change them.
     pub require_stable: bool,
 }
 
 /// One topic's part of a [`FetchOffsets`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicFetch {
-    /// Its name.
+    /// The name.
     pub topic: String,
     /// Its id, where it is known; else nil.
     pub topic_id: Uuid,
-    /// Which partitions.
+    /// The partitions.
     pub partitions: Vec<i32>,
 }
 
@@ -243,20 +243,20 @@ pub type FetchedOffsets = Vec<(String, Vec<FetchedOffset>)>;
 /// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedOffset {
-    /// Which partition.
+    /// The partition.
     pub partition: i32,
     /// The next offset to read; -1: none was committed.
     pub offset: i64,
-    /// Epoch of the last record read; -1: not known.
+    /// Epoch of the last record read, or -1 if unknown.
     pub leader_epoch: i32,
-    /// As committed.
+    /// The metadata that was committed with the offset.
     pub metadata: String,
-    /// It is about to change, and a stable one was asked for: UNSTABLE_OFFSET_COMMIT (88).
+    /// A stable offset was requested, but a change is pending: UNSTABLE_OFFSET_COMMIT (88).
     pub unstable: bool,
 }
 
 impl FetchedOffset {
-    /// Nothing was committed.
+    /// The result for a partition without a committed offset.
     pub fn none(partition: i32) -> Self {
         Self { partition, offset: -1, leader_epoch: -1, metadata: String::new(), unstable: false }
     }
@@ -269,16 +269,16 @@ pub enum GroupState {
     Empty,
     /// Members join the next generation.
     PreparingRebalance,
-    /// They have joined, and wait for the leader's assignment.
+    /// The members have joined and are waiting for the leader's assignment.
     CompletingRebalance,
-    /// Each has its assignment.
+    /// Every member has its assignment.
     Stable,
-    /// Gone.
+    /// The group is being deleted.
     Dead,
 }
 
 impl GroupState {
-    /// As DescribeGroups and ListGroups say it.
+    /// The name used by DescribeGroups and ListGroups.
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -295,39 +295,39 @@ impl GroupState {
 pub struct GroupDescription {
     /// The group.
     pub group_id: String,
-    /// Its state.
+    /// The state.
     pub state: GroupState,
-    /// Empty without members ever.
+    /// The protocol type, which is empty if the group has never had members.
     pub protocol_type: String,
     /// The chosen protocol; empty unless stable.
     pub protocol_name: String,
-    /// Its members.
+    /// The members.
     pub members: Vec<MemberDescription>,
 }
 
 /// A member as DescribeGroups shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// Its id.
+    /// The id.
     pub member_id: String,
-    /// Its static name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// As its client called itself.
+    /// The client id.
     pub client_id: String,
-    /// Where it is.
+    /// The client's address.
     pub client_host: String,
-    /// What it said under the chosen protocol; empty unless stable.
+    /// The member's metadata for the selected protocol. Empty unless the group is stable.
     pub metadata: Bytes,
-    /// As the leader wrote it.
+    /// The assignment from the group leader.
     pub assignment: Bytes,
 }
 
 /// Which groups to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ListFilter {
-    /// States by name, in any case; none: all.
+    /// The state names to include, ignoring case. An empty list matches all.
     pub states: Vec<String>,
-    /// Types by name (`classic`, `consumer`), in any case; none: all.
+    /// The types to include (`classic`, `consumer`), ignoring case. An empty list matches all.
     pub types: Vec<String>,
 }
 
@@ -336,9 +336,9 @@ pub struct ListFilter {
 pub struct ListedGroup {
     /// The group.
     pub group_id: String,
-    /// Empty without members ever.
+    /// The protocol type, which is empty if the group has never had members.
     pub protocol_type: String,
-    /// Its state.
+    /// The state.
     pub state: &'static str,
     /// `classic` or `consumer`.
     pub group_type: &'static str,

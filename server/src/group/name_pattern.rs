@@ -1,24 +1,24 @@
-//! Regular expressions that clients send, for whole names. They are those of RE2, which take linear time, and may quote as Java's
-//! `Pattern.quote` does. Not here: when topics are matched (`consumer::regex`).
+//! Compiles the regular expressions that clients send to match whole names. They have RE2 syntax, run in linear time,
+//! and may contain quotes from Java's `Pattern.quote`.
 
 use regex::{Regex, RegexBuilder};
 
-/// An expression, compiled.
+/// The maximum size of a compiled expression.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
 
-/// An expression that has to match all of a name.
+/// Compiles an expression that must match a whole name.
 ///
 /// # Errors
-/// It is none, or too large.
+/// Fails if the expression is invalid or too large.
 pub fn name_pattern(pattern: &str) -> Result<Regex, regex::Error> {
     let pattern = unquoted(pattern);
     let build = |text: &str| RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build();
-    // it must stand alone as well, so that none can close what is put around it
+    // Compile it alone first, so that it cannot close the group that is wrapped around it.
     build(&pattern)?;
     build(&format!("^(?:{pattern})$"))
 }
 
-/// What stands between `\Q` and `\E` stands for itself; `regex` knows no such quotes.
+/// Escapes the text between `\Q` and `\E`, because the `regex` crate does not support these quotes.
 fn unquoted(pattern: &str) -> String {
     let (mut plain, mut rest) = (String::with_capacity(pattern.len()), pattern);
     while let Some((before, escaped)) = rest.split_once('\\') {

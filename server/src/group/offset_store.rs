@@ -1,8 +1,8 @@
-//! The offsets that one group has committed, those of its open transactions, and those on their way. Pure. Not here: who may
-//! commit, how it is written.
+//! The committed, transactional and pending offsets of one group.
 //!
-//! Records are taken in by the order of the log. An offset in a transaction is seen once the transaction's marker has committed
-//! it, and only if nothing newer was committed meanwhile: its record's place in the log counts, not the marker's, as in Kafka.
+//! Records are applied in log order. A transactional offset becomes visible with its commit marker, unless a newer
+//! offset was committed meanwhile. As in Kafka, the position of the offset record decides which is newer, regardless of
+//! the marker's position.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,21 +14,21 @@ use super::{by_partition::ByPartition, message::FetchedOffset, record::OffsetCom
 #[derive(Debug, Default)]
 pub(super) struct GroupOffsets {
     offsets: ByPartition<Entry>,
-    /// Offsets of open transactions, by producer id. A transaction is there until its marker comes, even if tombstones have taken
-    /// all that it had.
+    /// The offsets of open transactions by producer id. An entry stays until its marker, even if tombstones have
+    /// emptied it.
     open: BTreeMap<i64, ByPartition<Taken>>,
-    /// Records taken in so far.
+    /// The number of records applied so far.
     taken: u64,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
     committed: Option<Taken>,
-    /// Commits that are written and not committed in the log yet. A tombstone behind them is meant for them too.
+    /// The number of written but uncommitted offsets. A later tombstone applies to them too.
     pending: u32,
 }
 
-/// An offset, and which record of the group's it was.
+/// An offset with the sequence number of its record.
 #[derive(Debug)]
 struct Taken {
     number: u64,
@@ -36,12 +36,12 @@ struct Taken {
 }
 
 impl GroupOffsets {
-    /// A commit is on its way, in a transaction or not.
+    /// Records that an offset is being written, with or without a transaction.
     pub fn begin(&mut self, topic: &str, partition: i32) {
         self.offsets.get_or_default(topic, partition).pending += 1;
     }
 
-    /// A commit that was on its way is in the log.
+    /// Applies a pending offset whose record is now committed.
     pub fn settle(&mut self, producer_id: Option<i64>, topic: &str, partition: i32, value: OffsetCommitValue) {
         let entry = self.offsets.get_or_default(topic, partition);
         entry.pending = entry.pending.saturating_sub(1);
@@ -51,14 +51,14 @@ impl GroupOffsets {
         }
     }
 
-    /// A commit that was on its way did not get there.
+    /// Drops a pending offset whose write was rejected.
     pub fn take_back(&mut self, topic: &str, partition: i32) {
         let entry = self.offsets.get_or_default(topic, partition);
         entry.pending = entry.pending.saturating_sub(1);
         self.sweep(topic, partition);
     }
 
-    /// A record of the log: a value, or a tombstone, which is meant for what transactions have before it, too.
+    /// Applies an offset record or a tombstone. A tombstone also removes earlier offsets in open transactions.
     pub fn load(&mut self, topic: &str, partition: i32, value: Option<OffsetCommitValue>) {
         if value.is_none() {
             self.open.values_mut().for_each(|offsets| offsets.remove(topic, partition));
@@ -68,7 +68,7 @@ impl GroupOffsets {
         self.sweep(topic, partition);
     }
 
-    /// A record of the log, in a producer's transaction.
+    /// Applies an offset record that belongs to a transaction.
     pub fn load_in_transaction(&mut self, producer_id: i64, topic: &str, partition: i32, value: OffsetCommitValue) {
         let taken = self.take(value);
         self.open.entry(producer_id).or_default().insert(topic, partition, taken);
@@ -80,7 +80,7 @@ impl GroupOffsets {
         Taken { number: self.taken, value }
     }
 
-    /// A marker of the log: the producer's transaction is committed, or aborted.
+    /// Applies the commit or abort marker of a producer's transaction.
     pub fn end_transaction(&mut self, producer_id: i64, committed: bool) {
         let offsets = self.open.remove(&producer_id).filter(|_| committed);
         for (topic, partition, taken) in offsets.into_iter().flat_map(ByPartition::into_values) {
@@ -97,7 +97,7 @@ impl GroupOffsets {
         }
     }
 
-    /// Whether nothing is committed, nothing on its way and no transaction open.
+    /// Whether there are no committed offsets, pending offsets or open transactions.
     pub fn is_empty(&self) -> bool {
         self.offsets.is_empty() && self.open.is_empty()
     }
@@ -111,13 +111,14 @@ impl GroupOffsets {
         self.open.values().any(|offsets| offsets.get(topic, partition).is_some())
     }
 
-    /// Whether a commit is on its way or in an open transaction, so that what is committed may not be for long.
+    /// Whether a pending write or an open transaction may change the committed offset.
     fn is_unstable(&self, topic: &str, partition: i32) -> bool {
         self.offsets.get(topic, partition).is_some_and(|entry| entry.pending > 0)
             || self.in_transaction(topic, partition)
     }
 
-    /// A partition's offset, for the topic of this id; nil is any. `stable`: none that is about to change.
+    /// A partition's offset. A nil `topic_id` matches any topic id. With `stable`, an offset that may change is
+    /// reported as unstable.
     pub fn fetch(&self, topic: &str, topic_id: Uuid, partition: i32, stable: bool) -> FetchedOffset {
         if stable && self.is_unstable(topic, partition) {
             return FetchedOffset { unstable: true, ..FetchedOffset::none(partition) };
@@ -135,7 +136,7 @@ impl GroupOffsets {
         }
     }
 
-    /// All that is committed, by topic.
+    /// All committed offsets by topic.
     pub fn fetch_all(&self, stable: bool) -> Vec<(String, Vec<FetchedOffset>)> {
         let of_topic = |(topic, partitions): (&String, &BTreeMap<i32, Entry>)| {
             let committed = partitions.iter().filter(|(_, entry)| entry.committed.is_some());
@@ -145,12 +146,12 @@ impl GroupOffsets {
         self.offsets.topics().map(of_topic).filter(|(_, offsets)| !offsets.is_empty()).collect()
     }
 
-    /// Whether there is something of a partition, committed, in a transaction or on its way.
+    /// Whether the partition has a committed, transactional or pending offset.
     pub fn has(&self, topic: &str, partition: i32) -> bool {
         self.offsets.get(topic, partition).is_some() || self.in_transaction(topic, partition)
     }
 
-    /// Everything there is something of, committed, in a transaction or on its way.
+    /// All partitions with a committed, transactional or pending offset.
     pub fn keys(&self) -> Vec<(String, i32)> {
         let open = self.open.values().flat_map(ByPartition::iter).map(|(topic, partition, _)| (topic, partition));
         let all = self.offsets.iter().map(|(topic, partition, _)| (topic, partition)).chain(open);
@@ -158,14 +159,15 @@ impl GroupOffsets {
         all.into_iter().map(|(topic, partition)| (topic.clone(), partition)).collect()
     }
 
-    /// Partitions of a topic of which there is something, as [`Self::keys`].
+    /// Like [`Self::keys`], for one topic.
     pub fn of_topic(&self, topic: &str) -> Vec<i32> {
         let open = self.open.values().flat_map(|offsets| offsets.partitions(topic));
         let all: BTreeSet<i32> = self.offsets.partitions(topic).chain(open).collect();
         all.into_iter().collect()
     }
 
-    /// What is kept no longer. `since` says from when on an offset is not used, given its commit; `None`: it is in use.
+    /// The expired offsets. `since` maps a commit time to the start of its retention period, or to `None` if the offset
+    /// is in use.
     pub fn expired(
         &self,
         now_ms: i64,
@@ -185,7 +187,7 @@ impl GroupOffsets {
         late.map(|(topic, partition, _)| (topic.clone(), partition)).collect()
     }
 
-    /// How many partitions there is something of, transactions aside.
+    /// The number of partitions with a committed or pending offset.
     pub fn len(&self) -> usize {
         self.offsets.iter().count()
     }

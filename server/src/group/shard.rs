@@ -1,5 +1,5 @@
-//! A shard that is loaded and led here: the groups, who waits for them, and their log. Everything here runs under the shard's
-//! lock, and does not wait. Not here: the lock, the task.
+//! An active shard of the group coordinator, with its groups, waiting requests and log. Everything here runs under the
+//! shard's lock and must not block.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -23,12 +23,12 @@ use super::{
 };
 use crate::coordinator::{self, Machine, ShardLog};
 
-/// Who waits for a join.
+/// Sends the response to a waiting JoinGroup request.
 pub(super) type JoinSender = oneshot::Sender<Result<Joined, JoinRefused>>;
-/// Who waits for a sync.
+/// Sends the response to a waiting SyncGroup request.
 pub(super) type SyncSender = oneshot::Sender<Result<Synced, GroupError>>;
 
-/// A commit under way: what is known at once, and who to wait for if anything was written.
+/// The immediate results of an offset commit, and the write to wait for, if any.
 pub(super) type Committing = (PartitionResults, Option<oneshot::Receiver<Result<(), GroupError>>>);
 
 #[derive(Debug)]
@@ -37,22 +37,22 @@ enum Waiter {
     Sync(SyncSender),
 }
 
-/// A loaded shard. Dropped, all who wait are told that this is not the coordinator any more.
+/// A loaded shard. Dropping it fails all waiting requests with NOT_COORDINATOR.
 #[derive(Debug)]
 pub(super) struct GroupShard {
     pub(super) groups: Groups,
     pub(super) log: ShardLog<Self>,
     waiting: HashMap<Token, Waiter>,
     next_token: u64,
-    /// When to look for what is kept no longer.
+    /// The time of the next check for expired offsets.
     pub(super) retention_ms: u64,
 }
 
-/// What an operation stands on.
+/// The context of an operation.
 pub(super) type At<'a> = coordinator::At<'a, GroupContext>;
 
 impl GroupShard {
-    /// Lets a classic group do something, and carries out what follows from it. `None`: there is no such group.
+    /// Runs a step on a classic group and carries out its effects. Returns `None` if there is no such group.
     pub(super) fn step<R>(
         &mut self,
         id: &str,
@@ -96,7 +96,7 @@ impl GroupShard {
     }
 
     fn answer(&mut self, answer: Answer) {
-        // who waited may have gone
+        // The receiver may have been dropped.
         match answer {
             Answer::Join(token, answer) => {
                 if let Some(Waiter::Join(sender)) = self.waiting.remove(&token) {
@@ -117,7 +117,8 @@ impl GroupShard {
         Token(self.next_token)
     }
 
-    /// See [`Group::join`]. A member without an id makes the group. Not for a group that [has consumers](Self::has_consumers).
+    /// See [`Group::join`]. A member without an id makes the group. Not for a group that [has
+    /// consumers](Self::has_consumers).
     pub fn join(&mut self, request: JoinGroup, sender: JoinSender, new_id: impl FnOnce() -> String, at: At<'_>) {
         let id = request.group_id.clone();
         if let Err(error) = self.leave_consumer_protocol(&id, at) {
@@ -217,14 +218,14 @@ impl GroupShard {
             Some(transaction) => self.append_in(transaction, &records, what, at)?,
             None => self.log.append(at.now.wall_ms, &records, what)?,
         }
-        // a group without members lives by what is written of it
+        // A group without members exists only because it has records.
         let entry = self.groups.get_or_make(&group_id, at.now);
         entry.is_written = true;
         keys.iter().for_each(|(topic, partition)| entry.offsets.begin(topic, *partition));
         Ok((results, Some(receiver)))
     }
 
-    /// What is committed.
+    /// Returns committed offsets.
     pub fn fetch(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
         if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
             group.check_fetch(request.member_id.as_deref(), request.member_epoch)?;
@@ -253,7 +254,7 @@ impl GroupShard {
         self.groups.iter().map(|(_, entry)| entry.group.listed())
     }
 
-    /// An entry, for what is not a member's business.
+    /// A group's entry, for administrative operations.
     pub(super) fn entry(&mut self, id: &str) -> Option<&mut GroupEntry> {
         self.groups.get_mut(id)
     }
@@ -326,7 +327,7 @@ impl Machine for GroupShard {
                 let _ = done.send(Err(error));
             }
             WrittenWhat::Marker { done, .. } => drop(done.send(Err(error))),
-            // nobody's but the coordinator's own: always taken
+            // These writes have no producer id, so the log never rejects them later.
             WrittenWhat::Group { .. } | WrittenWhat::Consumers { .. } | WrittenWhat::Tombstones { .. } => {}
         }
     }
@@ -346,7 +347,7 @@ impl Machine for GroupShard {
     }
 }
 
-/// What can be said at once of each partition of a commit, and what is to be written.
+/// Splits an offset commit into the immediate result for each partition and the offsets to write.
 fn sorted_out(
     topics: Vec<TopicCommit>,
     expire_ms: Option<i64>,

@@ -1,4 +1,4 @@
-//! The room through its door, over partitions with a real journal and a simulated disk.
+//! Tests the module through `GroupCoordinator`, on partitions with a real journal and a simulated disk.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ const OFFSETS_ID: Uuid = Uuid::from_u128(50);
 const TOPIC_ID: Uuid = Uuid::from_u128(51);
 const PARTITIONS: i32 = 3;
 const NOW: i64 = 1_800_000_000_000;
-/// Longer than anything takes on a machine that has other work.
+/// A timeout that is long enough even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A broker's partitions and its coordinator.
@@ -51,7 +51,7 @@ fn quick() -> GroupConfig {
 }
 
 impl Fixture {
-    /// With the topic of offsets and another, `t`.
+    /// Creates the offsets topic and a topic `t`.
     async fn new(config: GroupConfig) -> Self {
         let disk = SimDisk::new();
         disk.create_dir_all(Path::new("/data")).unwrap();
@@ -103,7 +103,7 @@ impl Fixture {
         self.apply(&records);
     }
 
-    /// All shards are led.
+    /// Waits until all shards are active.
     async fn loaded(&self) {
         let names = ["a", "b", "c"];
         assert_eq!(names.map(|name| self.coordinator.partition_for(name).unwrap()), [1, 2, 0], "one of each");
@@ -124,7 +124,7 @@ impl Fixture {
         }
     }
 
-    /// What a start after a power cut finds.
+    /// Restarts the broker after a power cut.
     async fn after_power_cut(&self, config: GroupConfig) -> Self {
         let fixture = Self::open(self.disk.power_cut(3), self.image.clone(), config);
         fixture.loaded().await;
@@ -187,7 +187,7 @@ impl Fixture {
         self.coordinator.fetch_offsets(&request).unwrap()[0].1[0].offset
     }
 
-    /// Puts records into the log behind the coordinator's back.
+    /// Appends records to the log without going through the coordinator.
     async fn append(&self, partition: i32, records: &[(&[u8], Option<&[u8]>)]) {
         let mut builder = BatchBuilder::new();
         records.iter().for_each(|(key, value)| builder.append_plain(NOW, Some(key), *value));
@@ -217,7 +217,7 @@ fn join(group: &str, member_id: &str) -> JoinGroup {
         session_timeout_ms: 600_000,
         rebalance_timeout_ms: 600_000,
         protocol_type: "consumer".to_owned(),
-        // topic t, no data
+        // Topic t, no data.
         protocols: vec![("range".to_owned(), Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t\xff\xff\xff\xff"))],
         reason: None,
         requires_known_member_id: false,
@@ -225,7 +225,7 @@ fn join(group: &str, member_id: &str) -> JoinGroup {
     }
 }
 
-/// A commit of partition 0 of a topic by nobody in particular.
+/// A standalone consumer's commit for partition 0 of a topic.
 fn simple(group: &str, topic: &str, offset: i64) -> CommitOffsets {
     let commit = PartitionCommit { partition: 0, offset, leader_epoch: 1, metadata: None };
     CommitOffsets {

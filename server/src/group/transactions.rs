@@ -1,5 +1,4 @@
-//! Transactions that have offsets of groups: their batches and their markers. Not here: who coordinates them, what a marker does to
-//! the offsets (`offset_store`).
+//! Writes transactional offsets and their markers. `offset_store` applies them.
 
 use bytes::Bytes;
 use tidemark_record::{BatchBuilder, BatchHeader, EndTransactionMarker, TransactionResult};
@@ -34,7 +33,7 @@ impl GroupShard {
         self.log.append_batch(batch, &verified.map_or(options, |verified| options.verified(verified)), what)
     }
 
-    /// Appends the marker of a producer's transaction; its offsets count, or not, once that is committed.
+    /// Appends a transaction marker. It is applied to the offsets once it is committed.
     pub fn write_marker(
         &self,
         marker: &Bytes,

@@ -1,5 +1,4 @@
-//! What appends of a shard of groups are about, on their way to being committed. Not here: how records are appended
-//! (`coordinator`).
+//! Describes the pending writes of a group shard.
 
 use std::sync::Arc;
 
@@ -12,12 +11,12 @@ use super::{
 };
 use crate::coordinator::RecordBytes;
 
-/// What was appended.
+/// The content of a pending write.
 #[derive(Debug)]
 pub(super) enum WrittenWhat {
-    /// A group.
+    /// The record of a classic group.
     Group { group_id: Arc<str>, id: StoreId },
-    /// What has changed of a consumer group: it is taken in already, and only the answer waits.
+    /// Changes to a consumer group. They are already applied, and only the response waits for the commit.
     Consumers { done: Done },
     /// Offsets of a group, in the transaction of a producer or in none.
     Offsets {
@@ -32,16 +31,16 @@ pub(super) enum WrittenWhat {
     Tombstones { group_id: Arc<str>, offsets: Vec<(String, i32)>, with_group: bool, done: Option<Done> },
 }
 
-/// Who waits for an append; dropped without a word, it is not known whether the append stays.
+/// Notifies the request that waits for a write. If it is dropped, the outcome of the write is unknown.
 pub(super) type Done = oneshot::Sender<()>;
 
-/// Who waits for an append of a producer's, which may be refused in the end.
+/// Like `Done`, for a write with a producer id, which the log may still reject.
 pub(super) type Judged = oneshot::Sender<Result<(), GroupError>>;
 
-/// The record of an offset.
+/// Encodes the record for an offset.
 ///
 /// # Errors
-/// A text of it is too long.
+/// Fails if a string is too long.
 pub(super) fn offset_record(
     group: &str,
     topic: &str,

@@ -59,11 +59,11 @@ pub struct MemberCheckpoint {
 /// One replica's part of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaCheckpoint {
-    /// Its id.
+    /// The id.
     pub replica: ReplicaId,
-    /// Its topic.
+    /// The topic.
     pub topic_id: [u8; 16],
-    /// Its partition.
+    /// The partition.
     pub partition: i32,
     /// Its directory's name.
     pub dir: String,
@@ -71,7 +71,7 @@ pub struct ReplicaCheckpoint {
     pub captured: Lsn,
     /// Its entries bypass the journal.
     pub unjournaled: bool,
-    /// Its log start offset.
+    /// The log start offset.
     pub log_start_offset: i64,
     /// Its newest vote: term, node, committed.
     pub vote: Option<(u64, u64, bool)>,

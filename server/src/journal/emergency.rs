@@ -19,7 +19,7 @@ pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
         && has_room(disk, dir, first_file_bytes)
         && fill(disk, &path, first_file_bytes * FILES).is_err()
     {
-        // the next checkpoint tries again
+        // The next checkpoint tries again.
         release(disk, dir);
     }
 }

@@ -7,12 +7,12 @@ use crate::os::disk::lacks_descriptors;
 /// Why the journal could not be opened or written.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error("journal {path}: {cause}")]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// Written by a newer Tidemark.
@@ -20,9 +20,9 @@ pub enum JournalError {
     NewerVersion {
         /// The file.
         path: PathBuf,
-        /// In the file.
+        /// The format version in the file.
         found: u32,
-        /// Understood here.
+        /// The format version that this program supports.
         known: u32,
     },
     /// Written by a Tidemark from before the first release.
@@ -32,9 +32,9 @@ pub enum JournalError {
     OlderVersion {
         /// The file.
         path: PathBuf,
-        /// In the file.
+        /// The format version in the file.
         found: u32,
-        /// Understood here.
+        /// The format version that this program supports.
         known: u32,
     },
     /// No checkpoint file can be read.
@@ -66,7 +66,7 @@ pub enum JournalError {
     Full {
         /// The file that could not be made.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// An earlier write or sync failed; nothing is retried.
@@ -81,8 +81,8 @@ impl JournalError {
     }
 }
 
-/// A write or a sync of the journal failed. The kernel may have dropped the pages, so nothing is retried: the process ends,
-/// and recovery decides at the next start.
+/// A write or a sync of the journal failed. The kernel may have dropped the pages, so nothing is retried: the process
+/// ends, and recovery decides at the next start.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error(
     "the journal could not {action}: {cause}; nothing more is acknowledged. Check the disk, then start again: what was acknowledged is recovered"
@@ -90,6 +90,6 @@ impl JournalError {
 pub struct JournalFailed {
     /// `write` or `sync`.
     pub action: &'static str,
-    /// What the machine said.
+    /// The operating system's error.
     pub cause: Arc<io::Error>,
 }

@@ -45,7 +45,7 @@ pub struct Torn {
 pub enum Record<'a> {
     /// A frame appended to a replica's log, exactly as stored in the segment.
     Entry {
-        /// Whose log.
+        /// The replica.
         replica: ReplicaId,
         /// Raft index of the frame.
         index: u64,
@@ -62,7 +62,7 @@ pub enum Record<'a> {
     },
     /// A replica's log now ends before this index and offset.
     Truncate {
-        /// Whose log.
+        /// The replica.
         replica: ReplicaId,
         /// The first index that is gone.
         next_index: u64,
@@ -71,7 +71,7 @@ pub enum Record<'a> {
     },
     /// A replica's log now starts at this offset.
     LogStart {
-        /// Whose log.
+        /// The replica.
         replica: ReplicaId,
         /// Records below it are gone.
         log_start_offset: i64,
@@ -99,27 +99,27 @@ pub enum Record<'a> {
     },
     /// A solo replica was created.
     CreateReplica {
-        /// Its id.
+        /// The id.
         replica: ReplicaId,
-        /// Its topic.
+        /// The topic.
         topic_id: [u8; 16],
-        /// Its partition.
+        /// The partition.
         partition: i32,
         /// The directory's name.
         dir: &'a str,
     },
     /// A replica is gone; its directory may still be there.
     DeleteReplica {
-        /// Its id.
+        /// The id.
         replica: ReplicaId,
     },
     /// A replica was created as a Raft member.
     CreateMember {
-        /// Its id.
+        /// The id.
         replica: ReplicaId,
-        /// Its topic.
+        /// The topic.
         topic_id: [u8; 16],
-        /// Its partition.
+        /// The partition.
         partition: i32,
         /// The Raft node id.
         node: u64,
@@ -141,7 +141,7 @@ pub enum Record<'a> {
     },
     /// A replica's log was emptied and continues at this position.
     Reset {
-        /// Whose log.
+        /// The replica.
         replica: ReplicaId,
         /// The next frame's Raft index.
         next_index: u64,
@@ -152,7 +152,7 @@ pub enum Record<'a> {
     },
     /// A synced snapshot directory replaces a replica's log, and is then renamed to the log's name.
     Install {
-        /// Whose log.
+        /// The replica.
         replica: ReplicaId,
         /// The snapshot.
         installed: &'a Installed,
@@ -164,7 +164,7 @@ pub enum Record<'a> {
 pub struct Installed {
     /// The name of the staging directory.
     pub dir: String,
-    /// Its log start offset.
+    /// The log start offset.
     pub log_start_offset: i64,
     /// The end of the log.
     pub end: LogEnd,

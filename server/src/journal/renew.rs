@@ -26,7 +26,7 @@ pub(super) fn write_again(parts: &[Part], synced: Lsn, end: Lsn) -> Result<(), J
             continue;
         }
         let offset = |lsn: Lsn| FILE_HEADER_LEN.saturating_add(lsn.0.saturating_sub(start.0));
-        // a header is synced together with the first records
+        // A header is synced together with the first records.
         let from = if start < synced { offset(synced) } else { 0 };
         copy_onto_itself(part, from, offset(upto).saturating_add(RECORD_HEADER_LEN as u64))?;
     }

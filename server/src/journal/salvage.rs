@@ -10,7 +10,7 @@ use super::{
     record::{Header, Lsn, RECORD_HEADER_LEN},
 };
 
-/// Bytes read at once.
+/// The size of one read.
 const WINDOW: usize = 256 * 1024;
 
 /// Where replay starts, and the checksum of the record before it.

@@ -174,7 +174,7 @@ fn rot_below_a_synced_mark_is_damage_and_never_a_clean_end() {
             assert_eq!(replayed(&recovery), expected);
         }
     }
-    // the last record has no mark above it: it may be a torn tail
+    // The last record has no mark above it: it may be a torn tail.
     let torn = disk.process_killed();
     torn.corrupt(&file, 64 + ends[5] as usize + 80, 1);
     let recovery = open(&torn).unwrap();
@@ -385,7 +385,7 @@ fn a_payload_made_to_look_like_a_record_is_none() {
             opens_segment: false,
         };
         journal.append(&entry, None).unwrap();
-        // the record's own header is torn, its payload is not
+        // The record's own header is torn, its payload is not.
         disk.corrupt(&journal_files(&disk)[0], 64 + torn_at.0 as usize + 20, 1);
         let recovery = open(&disk.process_killed()).unwrap();
         let mut made = false;

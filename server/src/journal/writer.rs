@@ -538,7 +538,7 @@ impl Shared {
             state.next_sequence += 1;
             (state.next_sequence - 1, bytes)
         };
-        // without a spare the next append makes its file itself, and reports what is wrong
+        // Without a spare the next append makes its file itself, and reports what is wrong.
         if let Ok(file) = self.create_file(sequence, bytes) {
             self.lock().spare.push(file);
         }

@@ -25,9 +25,9 @@ pub struct Appended {
     pub base_offset: i64,
     /// Offset of its last record; base offset - 1 for an internal frame.
     pub last_offset: i64,
-    /// Its Raft index.
+    /// The Raft index.
     pub index: u64,
-    /// Its leader epoch.
+    /// The leader epoch.
     pub leader_epoch: i32,
     /// Its first 16 bytes as written; the rest is as it was given.
     pub prefix: [u8; PATCHED_LEN],
@@ -162,7 +162,7 @@ impl Log {
         let mut size = u64::from(self.active().size);
         let fits = |(place, (header, frame)): &(usize, &(BatchHeader, &[u8]))| {
             size += frame.len() as u64;
-            // the first batch with a timestamp decides how old the segment is
+            // The first batch with a timestamp decides how old the segment is.
             *place == 0
                 || (self.active().first_timestamp >= 0
                     && !self.is_due(header, header.base_offset, size, header.max_timestamp))

@@ -14,9 +14,9 @@ use super::{
 /// A frame with its Raft index.
 #[derive(Debug, Clone)]
 pub struct IndexedFrame {
-    /// Its Raft index.
+    /// The Raft index.
     pub index: u64,
-    /// Its header.
+    /// The header.
     pub header: BatchHeader,
     /// The whole frame. Empty for a batch if only headers were requested.
     pub bytes: Bytes,

@@ -76,7 +76,7 @@ pub struct SegmentCheck {
 /// Base offsets of the segments in a partition's directory, rising.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on an I/O error.
 pub fn segments_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, LogError> {
     let entries = at(dir, disk.read_dir(dir))?;
     let base = |name: &str| name.strip_suffix(".log").filter(|stem| stem.len() == 20)?.parse().ok();
@@ -196,7 +196,7 @@ impl Checker {
         }
         check.next_offset = check.next_offset.max(header.next_offset());
         let compacted = check.header.is_some_and(|header| header.is_compacted());
-        // frames of a compacted segment have no index of their own
+        // Frames of a compacted segment have no index of their own.
         check.next_index = if position == 0 || compacted { index } else { index.map(|index| index + 1) };
         check.compacted = Compacted::parse(bytes).filter(|_| compacted && header.is_internal());
         check.last_leader_epoch = header.partition_leader_epoch;

@@ -28,7 +28,7 @@ impl Log {
                 unless_lacking(fresh.index.flush(&*disk, &fresh.index_path(&dir)))?;
             }
         }
-        // rows that cannot be written now stay in memory until they can
+        // Rows that cannot be written now stay in memory until they can.
         unless_lacking(fresh.index.flush(&*disk, &fresh.index_path(&dir)))?;
         fresh.size = old.size;
         let behind = fresh.compacted.map_or(index, |compacted| compacted.next_index);

@@ -7,12 +7,12 @@ use crate::os::disk::{is_lack, is_unreadable, lacks_descriptors};
 /// A log could not be opened, synced or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error("{path}: {cause}")]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the machine said.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// A segment was written by a newer Tidemark.
@@ -22,7 +22,7 @@ pub enum LogError {
         path: PathBuf,
         /// The format version in the segment header.
         found: u16,
-        /// Understood here.
+        /// The format version that this program supports.
         known: u16,
     },
     /// The directory holds another partition than expected.
@@ -73,7 +73,7 @@ impl LogError {
 /// Why a frame was not appended. After an I/O error the log is unusable, because it is unknown how much was written.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
     /// Compare-and-append found a different log end offset.
@@ -116,7 +116,7 @@ pub enum ReadError {
         /// First good offset behind it.
         to: i64,
     },
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
 }

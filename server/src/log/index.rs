@@ -230,7 +230,7 @@ impl SegmentIndex {
         Ok(bytes.chunks(ROW_LEN).map(Row::decode).collect())
     }
 
-    /// Closes the file; the next touch opens it again.
+    /// Closes the file. It is reopened on demand.
     pub fn close_file(&mut self) {
         self.file = OnceLock::new();
     }

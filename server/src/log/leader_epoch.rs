@@ -30,7 +30,8 @@ pub(super) struct EpochCache {
 }
 
 impl EpochCache {
-    /// Notes that a leader starts in `epoch` at the log's end. In memory only: without a frame it leaves no trace on disk.
+    /// Notes that a leader starts in `epoch` at the log's end. In memory only: without a frame it leaves no trace on
+    /// disk.
     pub fn begin(&mut self, epoch: i32, start_offset: i64, first_index: u64) {
         if self.entries.last().is_some_and(|last| last.epoch >= epoch) {
             return;
@@ -52,8 +53,8 @@ impl EpochCache {
         self.unsaved = true;
     }
 
-    /// The largest epoch at or below `epoch` and the offset where it ends; `None` for an epoch above all. Below all of them
-    /// the answer is the epoch asked for and where the first begins (`LeaderEpochFileCache.endOffsetFor`).
+    /// The largest epoch at or below `epoch` and the offset where it ends; `None` for an epoch above all. Below all of
+    /// them the answer is the epoch asked for and where the first begins (`LeaderEpochFileCache.endOffsetFor`).
     pub fn end_offset_for(&self, epoch: i32, log_end_offset: i64) -> Option<(i32, i64)> {
         let next = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let found = next.checked_sub(1).and_then(|place| self.entries.get(place));
@@ -97,7 +98,7 @@ impl EpochCache {
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
         let mut text = format!("1\n{}\n", self.entries.len());
         for entry in &self.entries {
-            // writing to a String cannot fail
+            // Writing to a String cannot fail.
             let _ = writeln!(text, "{} {} {}", entry.epoch, entry.start_offset, entry.first_index);
         }
         let (path, temporary) = (dir.join(FILE), dir.join("leader-epoch-checkpoint.tmp"));

@@ -94,11 +94,11 @@ impl Capture {
 }
 
 impl Log {
-    /// Makes a new log of a partition with one replica: one segment with its header frame, and the membership frame that
-    /// every log starts with.
+    /// Makes a new log of a partition with one replica: one segment with its header frame, and the membership frame
+    /// that every log starts with.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn create(disk: SharedDisk, dir: &Path, identity: LogIdentity, config: LogConfig) -> Result<Self, LogError> {
         Self::create_with(disk, dir, identity, config, Some(&ALONE))
     }
@@ -262,7 +262,7 @@ impl Log {
         self.identity
     }
 
-    /// Its directory.
+    /// The directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -286,7 +286,7 @@ impl Log {
         self.quarantined = apart;
     }
 
-    /// Its settings.
+    /// The settings.
     pub fn config(&self) -> LogConfig {
         self.config
     }

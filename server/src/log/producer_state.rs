@@ -51,7 +51,7 @@ struct Producer {
 pub struct ProducerInfo {
     /// Producer id.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The epoch.
     pub producer_epoch: i16,
     /// Sequence of its last record; -1 if none.
     pub last_sequence: i32,
@@ -74,7 +74,7 @@ pub enum SequenceCheck {
         base_offset: i64,
         /// The offset of the last record.
         last_offset: i64,
-        /// Its max timestamp.
+        /// The max timestamp.
         timestamp: i64,
     },
 }

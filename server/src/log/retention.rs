@@ -124,7 +124,7 @@ impl Log {
     /// Whether there is a segment that [`Self::delete_purged_segments`] would remove.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn has_purged_segments(&self, upto: u64) -> Result<bool, LogError> {
         let Some(next) = self.segments.get(1).filter(|next| next.base_offset <= self.log_start_offset) else {
             return Ok(false);
@@ -132,11 +132,11 @@ impl Log {
         Ok(next.read_header(&*self.disk, &self.dir)?.first_index <= upto.saturating_add(1))
     }
 
-    /// The Raft index of the last frame in segments that lie wholly below the log start; `None` if there is none. The active
-    /// segment is sealed first where all of it lies there.
+    /// The Raft index of the last frame in segments that lie wholly below the log start; `None` if there is none. The
+    /// active segment is sealed first where all of it lies there.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn last_expired_index(&mut self) -> Result<Option<u64>, LogError> {
         self.roll_expired()?;
         let place = self.segments.partition_point(|segment| segment.base_offset <= self.deletable_below());

@@ -17,9 +17,9 @@ const WINDOW: usize = 1 << 20;
 pub enum Scanned {
     /// A complete frame with a valid checksum.
     Frame {
-        /// Where it starts.
+        /// The byte position in the segment.
         position: u64,
-        /// Its header.
+        /// The header.
         header: BatchHeader,
         /// The whole frame.
         bytes: Bytes,
@@ -48,7 +48,7 @@ impl FrameScan {
     /// Opens a segment file for reading.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Self, LogError> {
         let file = at(path, disk.open(path, OpenMode::Read))?;
         let end = at(path, file.size())?;

@@ -128,7 +128,7 @@ impl Segment {
         Ok(file)
     }
 
-    /// Closes its files; the next touch opens them again.
+    /// Closes the segment's files. They are reopened on demand.
     pub fn close_files(&mut self) {
         self.file = OnceLock::new();
         self.index.close_file();
@@ -198,7 +198,8 @@ impl Segment {
         self.index.flush(disk, &path)
     }
 
-    /// The row with the largest key for which `before` holds, or `None` where the walk must start at the segment's start.
+    /// The row with the largest key for which `before` holds, or `None` where the walk must start at the segment's
+    /// start.
     pub fn row_where(&self, disk: &dyn Disk, dir: &Path, before: impl Fn(&Row) -> bool) -> Option<Row> {
         if self.index_bad.load(Ordering::Relaxed) {
             return None;

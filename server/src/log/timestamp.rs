@@ -7,7 +7,7 @@ use super::{error::ReadError, fit::Fit, index::Row, log::Log, segment::records_t
 /// A record found by its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampOffset {
-    /// Its offset.
+    /// The offset.
     pub offset: i64,
     /// Its timestamp, milliseconds since 1970.
     pub timestamp: i64,
@@ -19,7 +19,7 @@ impl Log {
     /// The first record, by offset, whose timestamp is at or after `target`, below `upper_offset`.
     ///
     /// # Errors
-    /// Damage, or the disk's.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn offset_for_timestamp(&self, target: i64, upper_offset: i64) -> Result<Option<TimestampOffset>, ReadError> {
         for place in 0..self.segments.len() {
             if self.max_timestamp_of(place)? < target {
@@ -35,7 +35,7 @@ impl Log {
     /// The first record with the largest timestamp below `upper_offset`.
     ///
     /// # Errors
-    /// Damage, or the disk's.
+    /// Fails on an I/O error or if the log is damaged.
     pub fn max_timestamp_offset(&self, upper_offset: i64) -> Result<Option<TimestampOffset>, ReadError> {
         let mut largest = -1;
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.log_start_offset);

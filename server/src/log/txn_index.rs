@@ -197,7 +197,7 @@ impl TxnIndex {
         Ok(self.file.get_or_init(|| file).clone())
     }
 
-    /// Closes the file; the next touch opens it again.
+    /// Closes the file. It is reopened on demand.
     pub fn close_file(&mut self) {
         self.file = OnceLock::new();
     }

@@ -15,9 +15,9 @@ const FIRST_WINDOW: usize = 4 * 1024;
 /// One frame found.
 #[derive(Debug, Clone, Copy)]
 pub struct WalkedFrame {
-    /// Where it starts.
+    /// The byte position in the segment.
     pub position: u64,
-    /// Its header.
+    /// The header.
     pub header: BatchHeader,
 }
 
@@ -83,7 +83,7 @@ impl FrameWalk {
     /// Reads a whole frame's bytes.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails on an I/O error.
     pub fn read_frame(&self, frame: &WalkedFrame) -> Result<Vec<u8>, LogError> {
         let mut bytes = vec![0; frame.header.size_in_bytes()];
         at(&self.path, self.file.read_exact_at(&mut bytes, frame.position))?;

@@ -17,10 +17,11 @@ pub fn of_parts(parts: &[IoSlice<'_>]) -> u32 {
     parts.iter().fold(0, |crc, part| append(crc, part))
 }
 
-/// The checksum of two pieces from the checksum of each, without reading them again. Costs about as much as reading 1 KiB,
-/// whatever the length.
+/// The checksum of two pieces from the checksum of each, without reading them again. Costs about as much as reading 1
+/// KiB, whatever the length.
 ///
-/// A checksum is the remainder of the bytes, taken as a polynomial over GF(2); `len` bytes behind it multiply it by x^(8·len).
+/// A checksum is the remainder of the bytes, taken as a polynomial over GF(2); `len` bytes behind it multiply it by
+/// x^(8·len).
 pub fn combine(first: u32, second: u32, second_len: usize) -> u32 {
     let (mut shifted, mut left) = (first, second_len);
     while left != 0 {

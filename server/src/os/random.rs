@@ -32,7 +32,7 @@ impl Random {
         match &self.0 {
             Kind::Os => {
                 let mut bytes = [0; 8];
-                // the call cannot fail for 8 bytes once the kernel's pool is up, long before a broker starts
+                // The call cannot fail for 8 bytes once the kernel's pool is up, long before a broker starts.
                 let _ = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
                 u64::from_ne_bytes(bytes)
             }

@@ -1,4 +1,4 @@
-//! Settings of this room. Not here: where they are read from.
+//! The settings of the transaction coordinator.
 
 use crate::coordinator::Limits;
 
@@ -9,17 +9,17 @@ pub struct TxnConfig {
     pub timeout_max_ms: i32,
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often open transactions are looked at.
     pub abort_interval_ms: u64,
-    /// `transactional.id.expiration.ms`: an id without a transaction is kept so long.
+    /// `transactional.id.expiration.ms`: how long an idle id is kept.
     pub id_expiration_ms: i64,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`: how often ids are looked at.
     pub expiry_interval_ms: u64,
-    /// `message.max.bytes`: a record, at most.
+    /// `message.max.bytes`: the maximum size of a record.
     pub batch_bytes_max: usize,
     /// `transaction.state.log.load.buffer.size`: bytes read at once while loading.
     pub load_buffer_bytes: usize,
-    /// `request.timeout.ms`: a write is answered by then.
+    /// `request.timeout.ms`: how long a request waits for its write.
     pub commit_timeout_ms: u64,
-    /// What transactional ids may take of memory in one shard; beyond it those that are longest idle go before their time.
+    /// The memory limit for the transactional ids of one shard. Above it, the longest idle ids expire early.
     pub shard_bytes_max: usize,
 }
 
@@ -39,7 +39,7 @@ impl Default for TxnConfig {
 }
 
 impl TxnConfig {
-    /// Of reads and writes of the transactions' topic.
+    /// The limits for reading and writing `__transaction_state`.
     pub(super) fn limits(&self) -> Limits {
         let Self { commit_timeout_ms, batch_bytes_max, load_buffer_bytes, .. } = *self;
         Limits { commit_timeout_ms, batch_bytes_max, load_buffer_bytes }

@@ -1,5 +1,5 @@
-//! The door of the room: what the APIs ask, taken to the shard that has the transactional id, and the errands that shards leave.
-//! Not here: a transaction's state, a shard's log.
+//! The entry point of the module, which routes each request to the shard of its transactional id and runs the shards'
+//! background jobs.
 
 use std::{
     sync::{
@@ -36,16 +36,16 @@ use crate::{
 /// The topic that holds transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// Between two tries to write a marker or a record.
+/// The initial and maximum pause between attempts to write a marker or record.
 const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 
-/// A partition that this broker has not heard of by then is gone.
+/// A partition that is still missing from this broker's metadata after this time counts as deleted.
 const HEARD_OF_WITHIN: Duration = Duration::from_secs(1);
 
-/// Transactions, for those partitions of [`TRANSACTIONS_TOPIC`] that this broker leads. Every operation on a transactional id whose
-/// partition is led elsewhere is refused with [`TxnError::NotCoordinator`], and while it is loaded with
-/// [`TxnError::CoordinatorLoadInProgress`].
+/// Transactions, for those partitions of [`TRANSACTIONS_TOPIC`] that this broker leads. Every operation on a
+/// transactional id whose partition is led elsewhere is refused with [`TxnError::NotCoordinator`], and while it is
+/// loaded with [`TxnError::CoordinatorLoadInProgress`].
 #[derive(Debug)]
 pub struct TxnCoordinator {
     shared: Arc<Shared>,
@@ -54,7 +54,7 @@ pub struct TxnCoordinator {
 }
 
 impl TxnCoordinator {
-    /// Over this broker's partitions; it leads nothing before [`Self::start`].
+    /// Creates the coordinator. It serves no request until [`Self::start`] is called.
     pub fn new(config: TxnConfig, partitions: Arc<Partitions>, clock: Clock) -> Arc<Self> {
         let (limits, level) = (config.limits(), AtomicI16::new(TransactionVersion::EPOCH_BUMP.0));
         let shared = Arc::new(Shared { config, level, jobs: JobQueue::default() });
@@ -62,9 +62,9 @@ impl TxnCoordinator {
         Arc::new(Self { shared, shards, outside: OnceLock::new() })
     }
 
-    /// Follows leaderships and deadlines, and ends transactions, until `stop` says so. Call it once.
+    /// Runs the shards and completes transactions until `stop` is set. Call this once.
     pub fn start(self: &Arc<Self>, outside: Arc<dyn Outside>, stop: watch::Receiver<bool>) {
-        // once, at start
+        // This is set only once, at startup.
         let _first_wins = self.outside.set(outside);
         let coordinator = self.clone();
         tasks::spawn(TaskKind::Coordinator, async move {
@@ -75,19 +75,19 @@ impl TxnCoordinator {
         });
     }
 
-    /// Follows a change of the metadata: where [`TRANSACTIONS_TOPIC`] is, and which version is in force. Call it after the partitions
-    /// have followed.
+    /// Applies a metadata change to [`TRANSACTIONS_TOPIC`] or `transaction.version`. Call this after the partitions
+    /// have applied it.
     pub fn follow(&self, new: &Image) {
         self.set_version(TransactionVersion(new.feature_level(TRANSACTION_VERSION)));
         self.shards.follow(new);
     }
 
-    /// `transaction.version` is this from now on.
+    /// Sets the active `transaction.version`.
     pub(super) fn set_version(&self, version: TransactionVersion) {
         self.shared.level.store(version.0, Ordering::Relaxed);
     }
 
-    /// What it follows.
+    /// The coordinator's settings.
     pub fn config(&self) -> &TxnConfig {
         &self.shared.config
     }
@@ -105,7 +105,7 @@ impl TxnCoordinator {
         }
     }
 
-    /// Does something that may need another producer id, and waits until it stands.
+    /// Runs an operation, allocating a producer id if it needs one, and waits for its commit.
     async fn change<A>(
         &self,
         transactional_id: &str,
@@ -128,10 +128,11 @@ impl TxnCoordinator {
         }
     }
 
-    /// A producer takes a transactional id: all that had it before are fenced.
+    /// Handles InitProducerId, which fences all earlier producers with this transactional id.
     ///
     /// # Errors
-    /// [`TxnError::ConcurrentTransactions`]: a transaction that was open is aborted now, or is ending; ask again soon.
+    /// [`TxnError::ConcurrentTransactions`] means that a transaction is still being aborted or completed, and the
+    /// client should retry.
     pub async fn init_producer_id(&self, request: &InitProducerId) -> Result<ProducerIdentity, TxnError> {
         if request.transactional_id.is_empty() {
             return Err(TxnError::InvalidRequest);
@@ -142,24 +143,24 @@ impl TxnCoordinator {
         self.change(&request.transactional_id, |led, new_id, at| led.init(request, new_id, at)).await?
     }
 
-    /// Partitions become part of the producer's transaction.
+    /// Adds partitions to the producer's transaction.
     ///
     /// # Errors
-    /// See [`TxnError`]; nothing was added.
+    /// See [`TxnError`]. Nothing was added.
     pub async fn add_partitions(&self, request: &AddPartitions) -> Result<(), TxnError> {
         self.change(&request.transactional_id, |led, _, at| led.add(request, at)).await
     }
 
-    /// Those of the partitions that do not belong to the producer's transaction.
+    /// Returns the requested partitions that are not in the producer's transaction.
     ///
     /// # Errors
-    /// See [`TxnError`]: it holds for all of them.
+    /// See [`TxnError`]. The error applies to all partitions.
     pub fn verify_partitions(&self, request: &AddPartitions) -> Result<Vec<(String, i32)>, TxnError> {
         self.shard(&request.transactional_id)?.with(|led, _| led.verify(request))?
     }
 
-    /// The producer ends its transaction. It stands when this returns, and partitions learn of it soon. Gives who the producer is
-    /// from now on.
+    /// Commits or aborts a transaction, and returns the producer's next id and epoch. The outcome is final on return,
+    /// and the markers are written afterwards.
     ///
     /// # Errors
     /// See [`TxnError`].
@@ -167,10 +168,10 @@ impl TxnCoordinator {
         self.change(&request.transactional_id, |led, new_id, at| led.end(request, new_id, at)).await
     }
 
-    /// A transactional id as it is.
+    /// Describes a transactional id.
     ///
     /// # Errors
-    /// [`TxnError::TransactionalIdNotFound`], or it cannot be asked here.
+    /// Fails with [`TxnError::TransactionalIdNotFound`], or if this broker cannot serve the id.
     pub fn describe(&self, transactional_id: &str) -> Result<TransactionDescription, TxnError> {
         self.shard(transactional_id)?.with(|led, _| led.describe(transactional_id))?
     }
@@ -209,15 +210,15 @@ impl TxnCoordinator {
             Job::Abort { transactional_id: id, producer } => {
                 match self.change(&id, |led, new_id, at| led.abort(&id, producer, new_id, at)).await {
                     Ok(()) => tracing::info!(transactional_id = %id, "transaction took too long and is aborted"),
-                    // it has ended meanwhile, or another coordinator looks after it
+                    // The transaction has ended meanwhile, or another coordinator has taken over.
                     Err(error) => tracing::debug!(transactional_id = %id, %error, "transaction is not aborted"),
                 }
             }
         }
     }
 
-    /// Tells every partition how a transaction has ended, however long it takes, and then its record. Given up where this is not its
-    /// coordinator any more: whoever is does it again.
+    /// Writes the marker to every partition, retrying indefinitely, and then the completion record. It stops if this
+    /// broker is no longer the coordinator, since the successor repeats the work.
     async fn finish(&self, id: &str, marker: Marker, mut left: TopicPartitions) {
         let (Ok(shard), Some(outside)) = (self.shard(id), self.outside.get()) else { return };
         let (began, mut pause) = (Instant::now(), RETRY);
@@ -239,7 +240,7 @@ impl TxnCoordinator {
             if left.is_empty() {
                 match shard.with(|led, at| led.complete(id, &marker, at)) {
                     Ok(Ok(())) | Err(_) => return,
-                    // the log says why; a disk that is full stays so for a while
+                    // The cause is already logged. Back off, because a full disk does not recover quickly.
                     Ok(Err(_)) => pause = RETRY_MAX.min(pause * 2),
                 }
             }

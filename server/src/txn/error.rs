@@ -1,12 +1,11 @@
-//! Why the transaction coordinator refused, one variant per Kafka code that a client can tell apart. Not here: the codes
-//! themselves (`api`).
+//! Errors of the transaction coordinator, with one variant per Kafka error code. `api` maps them to the codes.
 
 use crate::coordinator::CoordinatorError;
 
-/// A refusal of the coordinator.
+/// Why the coordinator rejected a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum TxnError {
-    /// UNKNOWN_SERVER_ERROR (-1): what had to be written was refused by the log.
+    /// UNKNOWN_SERVER_ERROR (-1): the log rejected the record.
     #[error("the transaction's record could not be written")]
     Unknown,
     /// COORDINATOR_LOAD_IN_PROGRESS (14).
@@ -50,7 +49,7 @@ impl From<CoordinatorError> for TxnError {
             CoordinatorError::LoadInProgress => Self::CoordinatorLoadInProgress,
             CoordinatorError::NotCoordinator => Self::NotCoordinator,
             CoordinatorError::NotAvailable => Self::CoordinatorNotAvailable,
-            // the rest is said of producers' batches, and none is appended here
+            // This includes the errors for batches with a producer id, which this coordinator never writes.
             _ => Self::Unknown,
         }
     }

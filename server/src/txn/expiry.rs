@@ -1,5 +1,5 @@
-//! Transactional ids that are kept no longer: those that nobody used for long, and, where there are too many, those that are
-//! longest idle. An id with an open transaction is never forgotten. Not here: producers in partitions (`log`).
+//! Expires transactional ids that have been idle for too long, and evicts the longest idle ones when a shard is full.
+//! An id with an open transaction is never removed.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use super::{
     transaction::Transaction,
 };
 
-/// Tombstones in one batch, at most.
+/// The maximum number of tombstones in one batch.
 const TOMBSTONES_MAX: usize = 1000;
-/// An id that was used so lately may be in use.
+/// An id that was used within this time is never evicted.
 const IDLE_MS_MIN: i64 = 60_000;
-/// Between two looks for room.
+/// The minimum time between two evictions.
 const CROWDED_MS: u64 = 1000;
 
 impl TxnShard {
-    /// Forgets ids that nobody has used for long.
+    /// Deletes the ids that have been idle for longer than the expiration time.
     pub(super) fn expire(&mut self, at: At<'_>, now_ms: i64) {
         let config = &at.config.config;
         self.expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
@@ -40,10 +40,10 @@ impl TxnShard {
         idle.filter(move |(_, transaction)| transaction.update_ms <= until_ms)
     }
 
-    /// Sees to it that another id has a place. A flood of ids that were never used makes room for itself.
+    /// Makes space for a new id by evicting idle ones, so that a flood of unused ids displaces itself.
     ///
     /// # Errors
-    /// There are too many that may be in use.
+    /// Fails if too many ids may still be in use.
     pub(super) fn make_room(&mut self, id: &str, at: At<'_>) -> Result<(), TxnError> {
         let max = at.config.config.shard_bytes_max;
         if self.bytes + id.len() <= max {
@@ -89,7 +89,7 @@ impl TxnShard {
         }
     }
 
-    /// Its tombstone is committed.
+    /// Removes an id whose tombstone is committed.
     pub(super) fn forget(&mut self, id: &str) {
         if let Some(entry) = self.by_id.remove(id) {
             self.bytes = self.bytes.saturating_sub(weight(id, &entry.transaction));

@@ -1,4 +1,4 @@
-//! What shards leave to be done without their lock: it needs other brokers, and time. Not here: doing it (`coordinator`).
+//! Work that must run outside a shard's lock, because it waits for other brokers. `coordinator` runs it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -6,16 +6,17 @@ use tokio::sync::Notify;
 
 use super::{message::ProducerIdentity, outside::Marker, transaction::TopicPartitions};
 
-/// Something to do for a transactional id.
+/// A background job for a transactional id.
 #[derive(Debug)]
 pub(super) enum Job {
-    /// Its transaction is ending: every partition has to know, and then its record says so.
+    /// Writes the marker to every partition and then completes the transaction.
     Finish { transactional_id: Arc<str>, marker: Marker, partitions: TopicPartitions },
-    /// Its transaction takes too long.
+    /// Aborts a transaction that has timed out.
     Abort { transactional_id: Arc<str>, producer: ProducerIdentity },
 }
 
-/// Errands that nobody has begun. At most one of each kind per transactional id, but for those of a shard that was led before.
+/// The jobs that have not started. There is at most one of each kind per transactional id, apart from those of an
+/// earlier leadership.
 #[derive(Debug, Default)]
 pub(super) struct JobQueue {
     waiting: Mutex<Vec<Job>>,
@@ -23,13 +24,13 @@ pub(super) struct JobQueue {
 }
 
 impl JobQueue {
-    /// Leaves one to be done.
+    /// Queues a job.
     pub fn push(&self, job: Job) {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push(job);
         self.added.notify_one();
     }
 
-    /// Waits until there are some, and takes them.
+    /// Waits for jobs and takes all of them.
     pub async fn take(&self) -> Vec<Job> {
         loop {
             let taken = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));

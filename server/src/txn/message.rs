@@ -1,76 +1,76 @@
-//! What is asked of the transaction coordinator, and what it answers. Not here: how either looks on the wire.
+//! The requests and responses of the transaction coordinator, independent of the wire format.
 
 use super::{state::TransactionState, transaction::TopicPartitions, version::TransactionVersion};
 
-/// A producer in one of its epochs.
+/// A producer id with its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerIdentity {
-    /// Its id.
+    /// The id.
     pub id: i64,
-    /// Its epoch.
+    /// The epoch.
     pub epoch: i16,
 }
 
-/// A producer that begins, or goes on after an error.
+/// An InitProducerId request from a producer that starts or recovers from an error.
 #[derive(Debug, Clone)]
 pub struct InitProducerId {
-    /// Its transactional id.
+    /// The transactional id.
     pub transactional_id: String,
-    /// How long a transaction of its may take, in milliseconds.
+    /// The transaction timeout.
     pub timeout_ms: i32,
-    /// Who it was before the error (KIP-360).
+    /// The id and epoch of a recovering producer (KIP-360).
     pub former: Option<ProducerIdentity>,
 }
 
-/// Partitions that a transaction is to have, or should have.
+/// An AddPartitionsToTxn request, which adds or verifies partitions.
 #[derive(Debug, Clone)]
 pub struct AddPartitions {
     /// The transactional id.
     pub transactional_id: String,
-    /// Whose transaction.
+    /// The producer that owns the transaction.
     pub producer: ProducerIdentity,
-    /// Which partitions.
+    /// The partitions.
     pub partitions: TopicPartitions,
-    /// What the client speaks.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
-/// A transaction's end, as its producer wants it.
+/// An EndTxn request.
 #[derive(Debug, Clone)]
 pub struct EndTransaction {
     /// The transactional id.
     pub transactional_id: String,
-    /// Whose transaction.
+    /// The producer that owns the transaction.
     pub producer: ProducerIdentity,
-    /// Else it is aborted.
+    /// True to commit, false to abort.
     pub commit: bool,
-    /// What the client speaks.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
-/// A transactional id as it is.
+/// A transactional id as DescribeTransactions shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionDescription {
-    /// Its producer.
+    /// The producer.
     pub producer: ProducerIdentity,
-    /// Where it stands.
+    /// The state of the transaction.
     pub state: TransactionState,
     /// How long a transaction may take, in milliseconds.
     pub timeout_ms: i32,
-    /// When the present or last one began, in milliseconds since 1970; -1: none did.
+    /// The start of the current or last transaction in milliseconds since 1970, or -1.
     pub start_ms: i64,
-    /// What belongs to the present one.
+    /// The partitions of the current transaction.
     pub partitions: TopicPartitions,
 }
 
-/// Which transactional ids to list; what is empty or `None` filters nothing.
+/// The filters of ListTransactions. An empty filter matches everything.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionFilter {
-    /// By the names of their states.
+    /// The state names to include.
     pub states: Vec<String>,
-    /// By their producers.
+    /// The producer ids to include.
     pub producer_ids: Vec<i64>,
-    /// Whose present or last transaction began longer ago, in milliseconds.
+    /// Includes only ids whose current or last transaction started more than this long ago.
     pub longer_than_ms: Option<i64>,
 }
 
@@ -81,6 +81,6 @@ pub struct ListedTransaction {
     pub transactional_id: String,
     /// Its producer's id.
     pub producer_id: i64,
-    /// Where it stands.
+    /// The state of the transaction.
     pub state: TransactionState,
 }

@@ -1,20 +1,21 @@
-//! The transaction coordinator: which transaction a transactional id has, who may go on with it, how it ends. State in memory,
-//! rebuilt from `__transaction_state`, whose records are Kafka's own.
+//! The transaction coordinator. Its state is in memory and is rebuilt from `__transaction_state`, which has Kafka's
+//! record formats.
 //!
 //! ```text
-//! TxnCoordinator ─▶ Shard (one per partition of __transaction_state) ─▶ Led ─▶ Transaction (pure)
+//! TxnCoordinator ─▶ Shard (one per partition of __transaction_state) ─▶ TxnShard ─▶ Transaction
 //!       │                                                               │
-//!       └◀── Errands: markers to be written, transactions out of time ◀─┘
-//! ```
-//! ```text
+//!       └◀── JobQueue: markers to write, transactions to abort ◀────────┘
+//!
 //! Empty ─▶ Ongoing ─▶ PrepareCommit ──markers in every partition──▶ CompleteCommit ─▶ Ongoing, Empty
 //!             └─────▶ PrepareAbort ───markers in every partition──▶ CompleteAbort ──▶ Ongoing, Empty
 //! ```
-//! Shards, their log and their tasks are those of `coordinator`: a transaction has a state once its record is committed. From
-//! `Prepare…` on nothing can change how it ends: whoever leads the partition next writes the markers again.
 //!
-//! Tasks: one that runs the errands. Bounds: those of `coordinator`, and 8 MiB of transactional ids per shard. Not here: the
-//! wire and the way to other brokers (`api`), offsets of groups (`group`), what a partition makes of a marker (`partition`).
+//! `coordinator` provides the shards, their logs and their tasks. A state change takes effect once its record is
+//! committed. From a `Prepare…` state on the outcome is final, and a new leader writes the markers again.
+//!
+//! One task runs the jobs. Besides the limits of `coordinator`, each shard holds at most 8 MiB of transactional ids.
+//! `api` handles the wire format and reaches other brokers, `group` handles transactional offsets, and `partition`
+//! applies markers.
 
 mod config;
 mod coordinator;

@@ -1,4 +1,4 @@
-//! What the coordinator needs of other rooms and brokers; the node gives it. Not here: how it is done (`api`).
+//! The services that the transaction coordinator needs from other modules and brokers. `api` implements them.
 
 use std::fmt;
 
@@ -6,25 +6,25 @@ use futures_util::future::BoxFuture;
 
 use super::{error::TxnError, message::ProducerIdentity, transaction::TopicPartitions, version::TransactionVersion};
 
-/// How a transaction has ended, for the partitions that belong to it.
+/// The marker that tells a partition the outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Marker {
-    /// Whose transaction.
+    /// The producer that owns the transaction.
     pub producer: ProducerIdentity,
-    /// Else it is aborted.
+    /// True for a commit, false for an abort.
     pub commit: bool,
-    /// Leader epoch of the coordinator's partition: partitions refuse a coordinator that another has replaced.
+    /// The leader epoch of the coordinator's partition, which lets partitions fence a replaced coordinator.
     pub coordinator_epoch: i32,
-    /// What the transaction's client speaks.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
 /// Partitions that do not have a marker yet.
 #[derive(Debug, Default)]
 pub struct MarkersLeft {
-    /// They could not be reached, or not write it.
+    /// The partitions that were unreachable or failed to write the marker.
     pub unwritten: TopicPartitions,
-    /// This broker's metadata has none of them: they are gone, or it has not heard of them yet.
+    /// The partitions that are missing from this broker's metadata, because they are deleted or not known yet.
     pub unknown: TopicPartitions,
 }
 
@@ -33,12 +33,13 @@ pub struct MarkersLeft {
 #[error("another coordinator has taken over")]
 pub struct Replaced;
 
-/// The coordinator's ways out.
+/// Allocates producer ids and writes markers for the coordinator.
 pub trait Outside: fmt::Debug + Send + Sync {
-    /// A producer id that was never given out.
+    /// Allocates an unused producer id.
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>>;
 
-    /// Writes a marker into partitions, wherever they are led; done when it is committed. Gives those that do not have it yet.
+    /// Writes a marker to the leaders of the partitions and waits for the commits. Returns the partitions that still
+    /// lack it.
     fn write_marker(&self, marker: Marker, partitions: TopicPartitions)
     -> BoxFuture<'_, Result<MarkersLeft, Replaced>>;
 }

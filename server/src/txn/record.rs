@@ -1,5 +1,4 @@
-//! Records of `__transaction_state` in Kafka's own formats: `TransactionLogKey` v0, `TransactionLogValue` v0–1. Not here: batches,
-//! what a transaction may become.
+//! The records of `__transaction_state`: Kafka's `TransactionLogKey` v0 and `TransactionLogValue` v0–1.
 
 use super::{
     message::ProducerIdentity,
@@ -18,20 +17,20 @@ const PREVIOUS_PRODUCER_ID: u32 = 0;
 const NEXT_PRODUCER_ID: u32 = 1;
 const CLIENT_VERSION: u32 = 2;
 
-/// The key of a transactional id.
+/// Encodes the key for a transactional id.
 ///
 /// # Errors
-/// It is too long.
+/// Fails if the id is too long.
 pub(super) fn encode_key(transactional_id: &str) -> Result<Vec<u8>, RecordError> {
     let mut writer = Writer::new(KEY_VERSION, false);
     writer.string(Some(transactional_id), "the transactional id")?;
     Ok(writer.out)
 }
 
-/// The transactional id that a key says.
+/// Decodes a key into its transactional id.
 ///
 /// # Errors
-/// It is cut short, or a key of another kind.
+/// Fails if the key is truncated or of another kind.
 pub(super) fn decode_key(bytes: &[u8]) -> Result<String, RecordError> {
     let mut reader = Reader::new(bytes, KEY);
     match reader.i16()? {
@@ -40,10 +39,10 @@ pub(super) fn decode_key(bytes: &[u8]) -> Result<String, RecordError> {
     }
 }
 
-/// A transaction as a value, as brokers of this level of `transaction.version` read it.
+/// Encodes a transaction for this level of `transaction.version`.
 ///
 /// # Errors
-/// A topic's name is too long, or there are too many.
+/// Fails if a topic name or the topic list is too long.
 pub(super) fn encode_value(transaction: &Transaction, level: TransactionVersion) -> Result<Vec<u8>, RecordError> {
     let flexible = level.has_flexible_records();
     let mut writer = Writer::new(if flexible { NEWEST } else { 0 }, flexible);
@@ -76,10 +75,10 @@ pub(super) fn encode_value(transaction: &Transaction, level: TransactionVersion)
     Ok(writer.out)
 }
 
-/// The transaction that a value says.
+/// Decodes a transaction.
 ///
 /// # Errors
-/// It is cut short, malformed, or says what cannot be.
+/// Fails if the value is truncated, malformed or inconsistent.
 pub(super) fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
     let (mut reader, _) = Reader::of_value(bytes, VALUE, NEWEST, FLEXIBLE_SINCE)?;
     let producer = ProducerIdentity { id: reader.i64()?, epoch: reader.i16()? };

@@ -1,5 +1,6 @@
-//! The transactional ids of a shard that is led here, and their log. Everything here runs under the shard's lock, and does not
-//! wait. Not here: what a transaction may become (`transaction`), what is forgotten (`expiry`).
+//! An active shard of the transaction coordinator. Everything here runs under the shard's lock and must not block.
+//!
+//! `transaction` has the state transitions, and `expiry` removes idle ids.
 
 use std::{
     collections::HashMap,
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::coordinator::{self, Machine, Now, RecordError, ShardLog};
 
-/// What the shards of this broker share.
+/// The state that all transaction shards of this broker share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub config: TxnConfig,
@@ -43,50 +44,50 @@ impl Shared {
     }
 }
 
-/// What an operation stands on.
+/// The context of an operation.
 pub(super) type At<'a> = coordinator::At<'a, Shared>;
 
 /// A transactional id in memory.
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// As its last committed record has it.
+    /// The state in the last committed record.
     pub transaction: Transaction,
-    /// Another record is on its way.
+    /// A newer record is written but not committed yet.
     pub is_changing: bool,
 }
 
-/// A loaded shard. Dropped, all who wait are told that this is not the coordinator any more.
+/// A loaded shard. Dropping it fails all waiting requests with NOT_COORDINATOR.
 #[derive(Debug)]
 pub(super) struct TxnShard {
     pub(super) by_id: HashMap<Arc<str>, Entry>,
     pub(super) log: ShardLog<Self>,
-    /// What the ids take of memory, about.
+    /// The approximate memory used by the ids.
     pub(super) bytes: usize,
-    /// When to look for transactions that take too long.
+    /// The time of the next check for timed-out transactions.
     abort_ms: u64,
-    /// When to look for ids that are kept no longer.
+    /// The time of the next check for expired ids.
     pub(super) expiry_ms: u64,
-    /// Before that, no room is made again.
+    /// The earliest time for the next eviction.
     pub(super) crowded_ms: u64,
 }
 
-/// What was appended.
+/// The content of a pending write.
 #[derive(Debug)]
 pub(super) enum Written {
-    /// A transactional id as it is now.
+    /// The new state of a transactional id.
     Becomes { id: Arc<str>, next: Box<Transaction>, done: oneshot::Sender<()> },
-    /// Ids that are gone.
+    /// Tombstones for these ids.
     Forgotten(Vec<Arc<str>>),
 }
 
-/// How far an operation has come.
+/// The immediate result of an operation.
 #[derive(Debug)]
 pub(super) enum Step<A> {
-    /// It stands already.
+    /// No write was needed.
     Done(A),
-    /// It stands once the record is committed.
+    /// The result applies once the record is committed.
     Written(A, oneshot::Receiver<()>),
-    /// Another producer id is needed: again with one.
+    /// The caller must retry with a new producer id.
     NeedsProducerId,
 }
 
@@ -114,7 +115,7 @@ impl TxnShard {
             }
         };
         let answer = |next: &Transaction| match next.state {
-            // this epoch is nobody's: who asks again gets the next one
+            // This epoch only fences the old producer. The retry gets the next one.
             TransactionState::PrepareAbort => Err(TxnError::ConcurrentTransactions),
             _ => Ok(next.producer),
         };
@@ -139,7 +140,7 @@ impl TxnShard {
         Ok(missing.map(|(topic, partition)| (topic.to_owned(), partition)).collect())
     }
 
-    /// See [`Transaction::end`]. The answer is who the producer is from now on.
+    /// See [`Transaction::end`]. Returns the producer's next id and epoch.
     pub fn end(
         &mut self,
         request: &EndTransaction,
@@ -156,7 +157,7 @@ impl TxnShard {
         self.carry_out(id, verdict, |next| next.completed(next.update_ms).producer, at)
     }
 
-    /// Aborts a transaction that takes too long, if it is still there.
+    /// Aborts a timed-out transaction if it is still open.
     pub fn abort(
         &mut self,
         id: &str,
@@ -181,7 +182,7 @@ impl TxnShard {
         marker.coordinator_epoch == self.log.epoch() && self.by_id.get(id).is_some_and(is_same)
     }
 
-    /// Every partition has the marker.
+    /// Completes a transaction after all its markers are written.
     pub fn complete(&mut self, id: &str, marker: &Marker, at: At<'_>) -> Result<(), TxnError> {
         if self.is_ending(id, marker) {
             let next = self.entry(id)?.transaction.completed(at.now.wall_ms);
@@ -207,7 +208,7 @@ impl TxnShard {
         }
     }
 
-    /// Appends what a transactional id becomes; it is so once that is committed.
+    /// Appends the next state of a transactional id, which takes effect once it is committed.
     fn write(&mut self, id: &str, next: Transaction, at: At<'_>) -> Result<oneshot::Receiver<()>, TxnError> {
         let record =
             record::encode_key(id).and_then(|key| Ok((key, Some(record::encode_value(&next, at.config.level())?))));
@@ -246,7 +247,7 @@ impl TxnShard {
         }
     }
 
-    /// A transactional id as it is.
+    /// Describes a transactional id.
     pub fn describe(&self, id: &str) -> Result<TransactionDescription, TxnError> {
         let entry = self.by_id.get(id).ok_or(TxnError::TransactionalIdNotFound)?;
         Ok(entry.transaction.description())
@@ -270,13 +271,13 @@ impl TxnShard {
     }
 }
 
-/// Clients without epochs of their transactions are told first that the transaction is not theirs.
+/// Whether the error says that another producer owns the id. Before transaction version 2, that error takes precedence.
 fn is_anothers(verdict: &Result<Verdict, TxnError>, version: TransactionVersion) -> bool {
     let refused = matches!(verdict, Err(TxnError::InvalidProducerIdMapping | TxnError::ProducerFenced));
     refused && !version.bumps_epoch()
 }
 
-/// What a transactional id takes of memory, about.
+/// The approximate memory used by a transactional id.
 pub(super) fn weight(id: &str, transaction: &Transaction) -> usize {
     const ENTRY: usize = 256;
     const TOPIC: usize = 96;
@@ -317,7 +318,7 @@ impl Machine for TxnShard {
         match written {
             Written::Becomes { id, next, done } => {
                 self.becomes(&id, *next, at.config);
-                // who waited may have gone
+                // The receiver may have been dropped.
                 let _ = done.send(());
             }
             Written::Forgotten(ids) => ids.iter().for_each(|id| self.forget(id)),

@@ -1,23 +1,23 @@
-//! Where a transaction stands, by Kafka's names and numbers. Not here: what leads from one to the next (`transaction`).
+//! The states of a transaction, with Kafka's names and numbers. `transaction` has the transitions.
 
 /// The state of a transactional id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TransactionState {
-    /// It has a producer and no transaction yet.
+    /// The id has a producer but no transaction yet.
     Empty,
-    /// Partitions belong to it, or will.
+    /// A transaction is open.
     Ongoing,
-    /// It will be committed: markers are on their way.
+    /// The commit is decided, and its markers are being written.
     PrepareCommit,
-    /// It will be aborted: markers are on their way.
+    /// The abort is decided, and its markers are being written.
     PrepareAbort,
-    /// Every partition knows that it was committed.
+    /// All commit markers are written.
     CompleteCommit,
-    /// Every partition knows that it was aborted.
+    /// All abort markers are written.
     CompleteAbort,
 }
 
-/// Names that Kafka knows and that no transactional id here is ever seen in.
+/// Kafka's transient states, which never occur here.
 const PASSING: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 impl TransactionState {
@@ -47,7 +47,7 @@ impl TransactionState {
         PASSING.contains(&name) || Self::ALL.iter().any(|state| state.name() == name)
     }
 
-    /// As records have it.
+    /// The number of the state in records.
     pub(super) fn id(self) -> i8 {
         self as i8
     }
@@ -56,12 +56,12 @@ impl TransactionState {
         Self::ALL.into_iter().find(|state| state.id() == id)
     }
 
-    /// Its end is decided, and not known everywhere yet.
+    /// Whether the outcome is decided but markers are still outstanding.
     pub fn is_ending(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
 
-    /// There is no transaction, or only one that has ended.
+    /// Whether no transaction is open or being completed.
     pub fn is_idle(self) -> bool {
         matches!(self, Self::Empty | Self::CompleteCommit | Self::CompleteAbort)
     }

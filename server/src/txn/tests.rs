@@ -1,4 +1,5 @@
-//! The room through its door, over partitions with a real journal and a simulated disk; markers go nowhere but into a list.
+//! Tests the module through `TxnCoordinator`, on partitions with a real journal and a simulated disk. Markers are only
+//! collected in a list.
 
 use std::{
     path::Path,
@@ -42,7 +43,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 struct World {
     next_id: AtomicI64,
-    /// Nobody takes markers for now.
+    /// Makes all marker writes fail.
     is_deaf: AtomicBool,
     markers: Mutex<Vec<(Marker, TopicPartitions)>>,
 }
@@ -92,7 +93,7 @@ impl Fixture {
         Self::open(disk, &Image::default(), image, config, Arc::default()).await
     }
 
-    /// Over what was known when it ended.
+    /// Opens a broker whose metadata was `known` when it stopped.
     async fn open(disk: SimDisk, known: &Image, image: Image, txn_config: TxnConfig, world: Arc<World>) -> Self {
         let (clock, random) = (Clock::manual(NOW), Random::seeded(1));
         let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) };
@@ -144,7 +145,7 @@ impl Fixture {
         timeout(PATIENCE, self.coordinator.init_producer_id(&request)).await.expect("an answer")
     }
 
-    /// Asks again while the transaction before is ending.
+    /// Initialises a producer, retrying while the previous transaction completes.
     async fn take(&self, id: &str) -> ProducerIdentity {
         loop {
             match self.init(id, None).await {

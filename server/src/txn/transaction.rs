@@ -1,5 +1,5 @@
-//! What a transactional id is, and what becomes of it: pure, one value to the next. As Kafka's `TransactionCoordinator` and
-//! `TransactionMetadata`, which decide where anything is in doubt. Not here: the log, and who waits.
+//! The state of a transactional id and its transitions, as pure functions. They follow Kafka's `TransactionCoordinator`
+//! and `TransactionMetadata`, which are the reference in case of doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +22,12 @@ pub(super) const NO_PRODUCER_ID: i64 = -1;
 pub(super) const NO_EPOCH: i16 = -1;
 const NO_TIME: i64 = -1;
 
-/// A transactional id, as its last record has it.
+/// The state of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// Its producer; the epoch is -1 before the first one has been answered.
+    /// The current producer. Its epoch is -1 before the first InitProducerId.
     pub producer: ProducerIdentity,
-    /// The epoch that the same producer had before: who comes with it has missed an answer. Not in records.
+    /// The producer's previous epoch, which identifies a retry after a lost response. It is not persisted.
     pub last_epoch: i16,
     /// The producer's id before the present one.
     pub previous_producer_id: i64,
@@ -35,36 +35,36 @@ pub struct Transaction {
     pub next_producer_id: i64,
     /// How long a transaction may take, in milliseconds.
     pub timeout_ms: i32,
-    /// Where it stands.
+    /// The state of the transaction.
     pub state: TransactionState,
-    /// What belongs to the transaction.
+    /// The partitions of the current transaction.
     pub partitions: TopicPartitions,
-    /// When the present or last one began, in milliseconds since 1970; -1: none did.
+    /// The start of the current or last transaction in milliseconds since 1970, or -1.
     pub start_ms: i64,
-    /// When anything changed last.
+    /// The time of the last change.
     pub update_ms: i64,
-    /// What the client of the transaction speaks.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
-/// What a request comes to.
+/// The effect of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is so already.
+    /// No change is needed.
     Done,
-    /// It becomes this.
+    /// The id moves to this state.
     Becomes(Transaction),
-    /// Another producer id is needed: ask again with one.
+    /// The caller must retry with a new producer id.
     NeedsProducerId,
 }
 
-/// Kafka gives no client the last one: there has to be one left to fence it.
+/// Whether the epochs are used up. Kafka reserves the last one for fencing the producer.
 fn is_exhausted(epoch: i16) -> bool {
     epoch >= i16::MAX - 1
 }
 
 impl Transaction {
-    /// Of a transactional id that nobody had.
+    /// The state of a new transactional id.
     pub fn new(producer_id: i64, now_ms: i64) -> Self {
         Self {
             producer: ProducerIdentity { id: producer_id, epoch: NO_EPOCH },
@@ -80,15 +80,15 @@ impl Transaction {
         }
     }
 
-    /// The next value: whatever changes, the producer's id is the previous one then.
+    /// The base for the next state. Every transition records the current producer id as the previous one.
     fn next(&self, state: TransactionState, now_ms: i64) -> Self {
         Self { state, previous_producer_id: self.producer.id, update_ms: now_ms, ..self.clone() }
     }
 
-    /// A producer begins. An open transaction becomes one that is aborted: its producer has to ask again.
+    /// Handles InitProducerId. An open transaction is aborted first, and the producer must then retry.
     ///
     /// # Errors
-    /// Another producer has the id, or a transaction is ending.
+    /// Fails if the producer is fenced or a transaction is being completed.
     pub fn init(
         &self,
         request: &InitProducerId,
@@ -100,10 +100,10 @@ impl Transaction {
         let is_known = |former: &ProducerIdentity| {
             epoch == NO_EPOCH
                 || former.id == id
-                // it may have missed the answer with its new id
+                // The producer may have missed the response with its new id.
                 || (former.id == self.previous_producer_id && is_exhausted(former.epoch))
         };
-        // first: who has missed nothing may have an id by now that comes with the end
+        // Check this first, because the producer may already use a new id that applies only after the completion.
         if self.state.is_ending() {
             return Err(TxnError::ConcurrentTransactions);
         }
@@ -128,7 +128,7 @@ impl Transaction {
             next.last_epoch = former.map_or(NO_EPOCH, |_| epoch);
         } else if is_latest {
             next.producer.epoch = epoch + 1;
-            // who begins anew fences all before it
+            // A new producer fences all earlier ones.
             next.last_epoch = former.map_or(NO_EPOCH, |_| epoch);
         } else if !is_last {
             return Err(TxnError::ProducerFenced);
@@ -136,12 +136,12 @@ impl Transaction {
         Ok(Verdict::Becomes(next))
     }
 
-    /// Partitions become part of the transaction, which begins with the first.
+    /// Adds partitions to the transaction, starting one if necessary.
     ///
     /// # Errors
-    /// It is another producer's, or the transaction before is ending.
+    /// Fails if another producer owns the id or the previous transaction is being completed.
     pub fn add(&self, request: &AddPartitions, now_ms: i64) -> Result<Verdict, TxnError> {
-        // first: the answer to its end may have given the producer a new id, which is known here once the end is complete
+        // Check this first, because EndTxn may have returned a new id that applies only after the completion.
         if self.state.is_ending() {
             return Err(TxnError::ConcurrentTransactions);
         }
@@ -159,10 +159,10 @@ impl Transaction {
         Ok(Verdict::Becomes(next))
     }
 
-    /// Those of the partitions that do not belong to the transaction.
+    /// Returns the given partitions that are not in the transaction.
     ///
     /// # Errors
-    /// It is another producer's, or it is ending.
+    /// Fails if another producer owns the id or the transaction is being completed.
     pub fn verify<'a>(
         &'a self,
         producer: ProducerIdentity,
@@ -187,10 +187,10 @@ impl Transaction {
         })
     }
 
-    /// The producer ends the transaction.
+    /// Handles EndTxn.
     ///
     /// # Errors
-    /// It is another producer's, or there is none to end so.
+    /// Fails if another producer owns the id or the state does not allow this outcome.
     pub fn end(&self, request: &EndTransaction, new_id: Option<i64>, now_ms: i64) -> Result<Verdict, TxnError> {
         if request.version.bumps_epoch() {
             return self.end_and_bump(request, new_id, now_ms);
@@ -204,12 +204,12 @@ impl Transaction {
         }
     }
 
-    /// A client without epochs of its transactions.
+    /// Ends a transaction without bumping the epoch, as before transaction version 2.
     fn ended(&self, commit: bool, now_ms: i64) -> Self {
         Self { version: TransactionVersion::CLASSIC, ..self.next(prepare(commit), now_ms) }
     }
 
-    /// The epoch tells a repeated request from the next one: what has ended is asked for with the epoch before.
+    /// Ends a transaction under version 2. A retry is recognised by its use of the previous epoch.
     fn end_and_bump(&self, request: &EndTransaction, new_id: Option<i64>, now_ms: i64) -> Result<Verdict, TxnError> {
         let (asked, own) = (request.producer, self.producer);
         let was_renamed = self.previous_producer_id == asked.id && asked.epoch == i16::MAX - 1 && own.epoch == 0;
@@ -229,7 +229,7 @@ impl Transaction {
             (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) if is_repeated => {
                 Ok(Verdict::Done)
             }
-            // nothing was produced, or the coordinator never heard of it
+            // Nothing was produced, or the coordinator never learned of it.
             (_, false) if !is_repeated => Ok(self.bumped(false, request.version, new_id, now_ms)),
             _ => Err(TxnError::InvalidTxnState),
         }
@@ -250,10 +250,10 @@ impl Transaction {
         Verdict::Becomes(next)
     }
 
-    /// The coordinator ends the open transaction: its producer has another epoch from then on, so that it cannot go on.
+    /// Aborts the open transaction on the coordinator's initiative, and bumps the epoch to fence the producer.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if no transaction is open.
     pub fn abort(&self, new_id: Option<i64>, level: TransactionVersion, now_ms: i64) -> Result<Verdict, TxnError> {
         if self.state != TransactionState::Ongoing {
             return Err(TxnError::InvalidTxnState);
@@ -267,7 +267,7 @@ impl Transaction {
         Ok(Verdict::Becomes(next))
     }
 
-    /// Every partition knows how it has ended. As it was where it is not ending.
+    /// The state after all markers are written. It is unchanged unless the transaction is being completed.
     pub fn completed(&self, now_ms: i64) -> Self {
         let state = match self.state {
             TransactionState::PrepareCommit => TransactionState::CompleteCommit,
@@ -282,13 +282,13 @@ impl Transaction {
         next
     }
 
-    /// Whether the open transaction takes longer than it may.
+    /// Whether the open transaction has timed out.
     pub fn is_late(&self, now_ms: i64) -> bool {
         let until_ms = self.start_ms.saturating_add(self.timeout_ms.into());
         self.state == TransactionState::Ongoing && until_ms < now_ms
     }
 
-    /// As others may see it.
+    /// The description for DescribeTransactions.
     pub fn description(&self) -> TransactionDescription {
         let Self { producer, state, timeout_ms, start_ms, .. } = *self;
         TransactionDescription { producer, state, timeout_ms, start_ms, partitions: self.partitions.clone() }

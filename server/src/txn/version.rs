@@ -1,12 +1,12 @@
-//! `transaction.version`, Kafka's feature: how producers, coordinator and partitions speak of a transaction (KIP-890). Not here:
-//! which one is in force (`metadata`).
+//! Kafka's `transaction.version` feature, which selects the transaction protocol (KIP-890). `metadata` holds the active
+//! level.
 
 /// A level of the feature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionVersion(pub i16);
 
 impl TransactionVersion {
-    /// Of clients that know no other.
+    /// The original protocol, which older clients use.
     pub const CLASSIC: Self = Self(0);
     /// Each transaction has its own epoch, and partitions are added by producing into them.
     pub const EPOCH_BUMP: Self = Self(2);

@@ -1,4 +1,4 @@
-//! What a group does by itself as time passes: sessions end, rebalances end, whoever is late is put out. Not here: the timer.
+//! The timeouts of a classic group: sessions, rebalances, syncs and writes.
 
 use super::{
     effects::Step,
@@ -7,12 +7,12 @@ use super::{
 use crate::group::message::GroupState;
 
 impl Group {
-    /// Nothing is due before this moment; [`u64::MAX`]: nothing at all.
+    /// The earliest possible deadline, or [`u64::MAX`] if there is none.
     pub fn wakes_ms(&self) -> u64 {
         self.wakes_ms
     }
 
-    /// Does what is due.
+    /// Handles the deadlines that have expired.
     pub fn tick(&mut self, step: &mut Step<'_>) {
         if self.wakes_ms <= step.now.mono_ms {
             self.give_up_stores(step);
@@ -56,7 +56,7 @@ impl Group {
         }
     }
 
-    /// Members that did not ask for their assignment are out.
+    /// Removes the members that did not send SyncGroup in time.
     fn end_sync(&mut self, step: &mut Step<'_>) {
         if self.sync_ends_ms.is_none_or(|at_ms| at_ms > step.now.mono_ms) {
             return;
@@ -83,7 +83,7 @@ impl Group {
         let ended: Vec<String> = ended.map(|member| member.id.clone()).collect();
         for member_id in ended {
             let Some(member) = self.members.get_mut(&member_id) else { continue };
-            // what came before may have begun its session anew
+            // An earlier iteration may have renewed this member's session.
             if member.session_ends_ms.is_none_or(|at_ms| at_ms > now_ms) {
                 continue;
             }
@@ -100,7 +100,8 @@ impl Group {
         }
     }
 
-    /// As Kafka where a member is given up: even the first rebalance of a group ends then, if all that are left have come.
+    /// Completes the rebalance if all remaining members have joined. As in Kafka, this ends even the initial delay when
+    /// a member expires.
     fn complete_if_all_joined(&mut self, step: &mut Step<'_>) {
         if self.state == GroupState::PreparingRebalance && self.all_joined() {
             self.complete_join(step);

@@ -1,4 +1,4 @@
-//! What a step of a group gives: answers to those who wait, and records to be written. Not here: who carries them out.
+//! The input and output of one step of a classic group. The shard sends the responses and writes the records.
 
 use bytes::Bytes;
 
@@ -10,53 +10,53 @@ use crate::group::{
     record::GroupMetadataValue,
 };
 
-/// Someone who waits for an answer; given by the caller, never twice.
+/// Identifies a waiting request. The caller assigns tokens and never reuses them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// A record on its way, by a number of the group's own.
+/// Identifies a pending write within its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StoreId(pub u64);
 
-/// An answer to one who waits.
+/// The response to a waiting request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// To a join.
+    /// A JoinGroup response.
     Join(Token, Result<Joined, JoinRefused>),
-    /// To a sync.
+    /// A SyncGroup response.
     Sync(Token, Result<Synced, GroupError>),
 }
 
-/// A record to be written; [`super::Group::stored`] is told how that went.
+/// A record to write. The caller reports the result to [`super::Group::stored`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
-    /// Which.
+    /// The id of the write.
     pub id: StoreId,
-    /// What.
+    /// The value of the record.
     pub value: GroupMetadataValue,
 }
 
-/// Everything that a step gives.
+/// The output of a step.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// To be sent at once.
+    /// The responses to send immediately.
     pub answers: Vec<Answer>,
-    /// To be appended in this order.
+    /// The records to append, in order.
     pub stores: Vec<Store>,
 }
 
-/// What a step stands on.
+/// The context of a step.
 pub struct Step<'a> {
     /// The time.
     pub now: Now,
     /// The limits.
     pub config: &'a GroupConfig,
-    /// What it gives.
+    /// Collects the step's output.
     pub out: &'a mut Effects,
 }
 
 impl Step<'_> {
-    /// The moment so many milliseconds from now. A negative time is none.
+    /// The time `ms` from now. A negative duration counts as zero.
     pub(super) fn after(&self, ms: i32) -> u64 {
         self.now.mono_ms.saturating_add(u64::try_from(ms).unwrap_or(0))
     }

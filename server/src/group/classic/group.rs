@@ -1,5 +1,5 @@
-//! One group: what it holds, how members come and go, how it moves from state to state. Not here: what each request asks of it
-//! (`join`, `sync`, `leave`), the moments at which it moves by itself (`deadlines`).
+//! The state of a classic group and its transitions. `join`, `sync` and `leave` handle requests, and `deadlines`
+//! handles timeouts.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -21,49 +21,49 @@ use crate::group::{
 pub struct Group {
     pub(super) id: String,
     pub(super) state: GroupState,
-    /// It was empty before it began to rebalance: the first members wait for more.
+    /// The group was empty before this rebalance, so the initial rebalance delay applies.
     pub(super) was_empty: bool,
-    /// Since when it is in its state, milliseconds since 1970.
+    /// The time of the last state change, in milliseconds since 1970.
     pub(super) state_since_ms: Option<i64>,
     pub(super) protocol_type: Option<String>,
     pub(super) protocol_name: Option<String>,
     pub(super) generation_id: i32,
     pub(super) leader: Option<String>,
     pub(super) members: BTreeMap<String, Member>,
-    /// Static names and the members that have them.
+    /// The member ids of static members, by instance id.
     pub(super) statics: HashMap<String, String>,
-    /// Ids that were given out and did not come yet, and when they are given up.
+    /// The member ids that were issued but have not joined yet, with their expiry times.
     pub(super) pending_joins: BTreeMap<String, u64>,
-    /// Members of this generation that did not ask for their assignment yet.
+    /// The members of this generation that have not sent SyncGroup yet.
     pub(super) pending_syncs: HashSet<String>,
-    /// Members that wait for the next generation.
+    /// The number of members that are waiting for a JoinGroup response.
     pub(super) joining: usize,
     pub(super) supported: Supported,
-    /// Topics of a consumer group; `None`: not known.
+    /// The topics that the consumers subscribe to, if known.
     pub(super) subscribed: Option<HashSet<String>>,
     pub(super) join_deadline: Option<JoinDeadline>,
-    /// When members that did not ask for their assignment are put out.
+    /// The deadline for members to send SyncGroup.
     pub(super) sync_ends_ms: Option<u64>,
     pub(super) storing: Vec<Storing>,
     pub(super) next_store: u64,
-    /// Nothing is due before.
+    /// The earliest possible deadline.
     pub(super) wakes_ms: u64,
 }
 
-/// When a rebalance ends, whoever has come by then.
+/// When a rebalance completes even if members are missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum JoinDeadline {
-    /// A group that was empty waits for members, and longer while more come.
+    /// The initial delay of an empty group, which is extended while new members arrive.
     Initial {
         at_ms: u64,
-        /// How long this wait was.
+        /// The length of the current delay.
         delay_ms: u64,
-        /// How much longer it may get.
+        /// By how much the delay may still be extended.
         remaining_ms: u64,
-        /// Another member came meanwhile.
+        /// Another member joined during the current delay.
         grew: bool,
     },
-    /// Members of the last generation have this long to come again.
+    /// The deadline for the previous generation's members to rejoin.
     Rejoin { at_ms: u64 },
 }
 
@@ -121,7 +121,7 @@ impl Group {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// The longest that any member gives itself to join again.
+    /// The largest rebalance timeout of any member.
     pub(super) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0)
     }
@@ -133,7 +133,7 @@ impl Group {
         self.protocol_type.as_deref() == Some(protocol_type) && self.supported.any_common(protocols, self.members.len())
     }
 
-    /// Whether a member is who it says, by its id and its static name.
+    /// Validates a member id and its instance id.
     pub(super) fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), GroupError> {
         if let Some(instance_id) = instance_id {
             match self.statics.get(instance_id) {
@@ -145,7 +145,7 @@ impl Group {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(GroupError::UnknownMemberId) }
     }
 
-    /// Lets a member in; it waits for the next generation if there is a token.
+    /// Adds a member. With a token, it waits for the next generation.
     pub(super) fn add(&mut self, mut member: Member, protocol_type: &str, token: Option<Token>) {
         if let Some(instance_id) = &member.instance_id {
             self.statics.insert(instance_id.clone(), member.id.clone());
@@ -161,7 +161,7 @@ impl Group {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Forgets an id, whether a member has it or not. Its waits have been answered.
+    /// Removes a member or a pending member id. Its waiting requests must already be answered.
     pub(super) fn remove(&mut self, member_id: &str) {
         if let Some(member) = self.members.remove(member_id) {
             self.supported.remove(&member.protocols);
@@ -177,7 +177,8 @@ impl Group {
         self.pending_syncs.remove(member_id);
     }
 
-    /// Answers whatever a member waits for, and puts it out. Its client may not know its id yet, so it is told to join anew.
+    /// Fails a member's waiting requests and removes it. The client may not know its id yet, so it is told to join as a
+    /// new member.
     pub(super) fn put_out(&mut self, member_id: &str, step: &mut Step<'_>) {
         if let Some(member) = self.members.get_mut(member_id) {
             let (joining, syncing) = (member.joining.take(), member.syncing.take());
@@ -192,7 +193,7 @@ impl Group {
         self.remove(member_id);
     }
 
-    /// Takes over what a member says of itself anew; it waits for the next generation.
+    /// Updates a rejoining member, which then waits for the next generation.
     pub(super) fn update(&mut self, request: JoinGroup, member_id: &str, token: Token, step: &mut Step<'_>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         self.supported.remove(&member.protocols);
@@ -201,13 +202,13 @@ impl Group {
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
         member.session_timeout_ms = request.session_timeout_ms;
         match member.joining.replace(token) {
-            // its client asked again; nobody listens to the first answer, most likely
+            // The client has retried, and is probably no longer waiting for the first response.
             Some(before) => step.refuse_join(before, GroupError::RebalanceInProgress, member_id),
             None => self.joining += 1,
         }
     }
 
-    /// Begins a member's session anew.
+    /// Renews a member's session.
     pub(super) fn touch(&mut self, member_id: &str, step: &Step<'_>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let ends_ms = step.after(member.session_timeout_ms);
@@ -215,7 +216,7 @@ impl Group {
         self.wake_by(ends_ms);
     }
 
-    /// A rebalance is due: begins one, or ends the one that is on if all have come.
+    /// Starts a rebalance, or completes the current one if all members have joined.
     pub(super) fn rebalance_or_complete(&mut self, reason: &str, step: &mut Step<'_>) {
         match self.state {
             GroupState::Empty | GroupState::CompletingRebalance | GroupState::Stable => self.rebalance(reason, step),
@@ -252,14 +253,14 @@ impl Group {
         self.wake_by(at_ms);
     }
 
-    /// Ends a rebalance if all have come; the first of a group goes on to its deadline.
+    /// Completes the rebalance if all members have joined. The initial rebalance still waits for its delay.
     pub(super) fn complete_if_joined(&mut self, step: &mut Step<'_>) {
         if self.state == GroupState::PreparingRebalance && !self.was_empty && self.all_joined() {
             self.complete_join(step);
         }
     }
 
-    /// Takes assignments back before anybody has seen them, and tells those who wait for one why.
+    /// Discards undelivered assignments and fails the waiting SyncGroup requests.
     pub(super) fn withdraw(&mut self, error: GroupError, step: &mut Step<'_>) {
         let mut told = Vec::new();
         for member in self.members.values_mut() {

@@ -1,5 +1,5 @@
-//! Joining: new members, those that come again, static ones that take their former place; and the end of a rebalance. Not here:
-//! what follows it (`sync`).
+//! Handles JoinGroup for new, rejoining and static members, and completes the join phase. `sync` handles the next
+//! phase.
 
 use super::{
     effects::{Step, Token},
@@ -13,17 +13,17 @@ use crate::group::{
     message::{GroupState, JoinGroup, Joined, JoinedMember},
 };
 
-/// A new member's client does not know its id before the rebalance ends, so it cannot send heartbeats. If it is gone, nobody
-/// notices for so long.
+/// The timeout for a new member. It cannot send heartbeats until the rebalance gives it an id, so a dead one stays
+/// unnoticed for this long.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: u64 = 5 * 60 * 1000;
-/// Ids that may be given out and not used, over what the group may have of members.
+/// The maximum number of issued but unused member ids, in addition to the group's members.
 const PENDING_JOINS_MAX: usize = 10_000;
-/// What members say of all their protocols may take so many times what a record can hold. What they say of the one that is
-/// chosen has to fit into one, or the group never becomes stable.
+/// The limit on the members' metadata for all protocols, as a multiple of the maximum record size. The metadata for the
+/// selected protocol must fit into one record, or the group never becomes stable.
 const SAID_RECORDS_MAX: usize = 8;
 
 impl Group {
-    /// A member wants to be in the next generation. `new_id` makes what follows the `-` of a new member's id.
+    /// Handles JoinGroup. `new_id` generates the suffix of a new member id.
     pub fn join(&mut self, request: JoinGroup, token: Token, new_id: impl FnOnce() -> String, step: &mut Step<'_>) {
         if !self.accepts(&request.member_id, step) {
             self.remove(&request.member_id);
@@ -49,7 +49,8 @@ impl Group {
         }
     }
 
-    /// Whether there is room for it: of members that come again, the last to come find none where the limit was lowered.
+    /// Whether the group size limit allows this member. After the limit is lowered, the last members to rejoin are
+    /// rejected.
     fn accepts(&self, member_id: &str, step: &Step<'_>) -> bool {
         let max = usize::try_from(step.config.group_size_max).unwrap_or(0);
         match self.state {
@@ -64,7 +65,7 @@ impl Group {
         }
     }
 
-    /// Whether the group may say what it would say with this member.
+    /// Whether the group's protocol metadata stays within its limit with this member.
     fn has_room_for(&self, request: &JoinGroup, step: &Step<'_>) -> bool {
         let known = request.group_instance_id.as_ref().and_then(|instance_id| self.statics.get(instance_id));
         let before = self.members.get(known.unwrap_or(&request.member_id));
@@ -90,7 +91,7 @@ impl Group {
         }
     }
 
-    /// Lets a new member in.
+    /// Adds a new member to the group.
     fn enter(&mut self, request: JoinGroup, member_id: String, token: Token, step: &mut Step<'_>) {
         if let (GroupState::PreparingRebalance, Some(JoinDeadline::Initial { grew, .. })) =
             (self.state, &mut self.join_deadline)
@@ -108,7 +109,7 @@ impl Group {
 
     fn join_known(&mut self, request: JoinGroup, token: Token, step: &mut Step<'_>) {
         let member_id = request.member_id.clone();
-        // an id that was given out is of a dynamic member
+        // Only dynamic members have pending ids.
         if request.group_instance_id.is_none() && self.pending_joins.contains_key(&member_id) {
             return self.enter(request, member_id, token, step);
         }
@@ -118,7 +119,7 @@ impl Group {
         let same = self.members.get(&member_id).is_some_and(|member| member.protocols == request.protocols);
         let leads = self.is_leader(&member_id);
         match self.state {
-            // it did not hear of this generation: it is told again
+            // The member missed the response for this generation, so send it again.
             GroupState::CompletingRebalance if same => {
                 let members = if leads { self.joined_members() } else { Vec::new() };
                 let joined = self.joined(&member_id, members);
@@ -128,7 +129,7 @@ impl Group {
                 let joined = self.joined(&member_id, Vec::new());
                 step.join(token, Ok(joined));
             }
-            // a leader that joins wants a rebalance: what it assigns has changed, for all we know
+            // A rejoining leader triggers a rebalance, because the inputs of its assignment may have changed.
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
                 let reason = format!("member {member_id} joins again; {}", reason(&request));
                 self.update(request, &member_id, token, step);
@@ -138,7 +139,7 @@ impl Group {
         }
     }
 
-    /// A static member is back under a new id. What its former self waits for is fenced.
+    /// Handles a static member that rejoins with a new id, and fences the requests of its old id.
     fn take_place(&mut self, request: JoinGroup, old_id: &str, new_id: String, token: Token, step: &mut Step<'_>) {
         let leader_before = self.leader.clone().unwrap_or_default();
         let Some(former) = self.rename(old_id, &new_id, step) else { return };
@@ -152,13 +153,13 @@ impl Group {
                 let assignments = self.assignments();
                 self.store(&assignments, StoringWhat::StaticMember(place), step);
             }
-            // the leader may know the former id only, and would assign to that
+            // The leader may know only the old id and would assign partitions to that.
             GroupState::Stable | GroupState::CompletingRebalance => self.rebalance(&reason, step),
             _ => self.complete_if_joined(step),
         }
     }
 
-    /// Gives a member another id; its place, and its leadership, go with it. Gives what it was.
+    /// Changes a member's id, keeping its state and leadership. Returns the previous member.
     pub(super) fn rename(&mut self, old_id: &str, new_id: &str, step: &mut Step<'_>) -> Option<Member> {
         let mut member = self.members.remove(old_id)?;
         let (joining, syncing) = (member.joining.take(), member.syncing.take());
@@ -184,14 +185,14 @@ impl Group {
         Some(former)
     }
 
-    /// Ends a rebalance: dynamic members that did not come are out, the others are told the next generation.
+    /// Completes the join phase: removes the dynamic members that did not rejoin, and starts the next generation.
     pub(super) fn complete_join(&mut self, step: &mut Step<'_>) {
         self.join_deadline = None;
         let late = self.members.values().filter(|member| member.joining.is_none() && member.instance_id.is_none());
         let late: Vec<String> = late.map(|member| member.id.clone()).collect();
         late.iter().for_each(|member_id| self.put_out(member_id, step));
         if !self.members.is_empty() && !self.elect_joined_leader() {
-            // nobody came, and those that are left are static: they are waited for until their sessions end
+            // No member has rejoined and only static ones remain. Wait until their sessions expire.
             return self.await_rejoins(step);
         }
         self.generation_id = self.generation_id.saturating_add(1);
@@ -209,7 +210,7 @@ impl Group {
         self.announce(step);
     }
 
-    /// Tells the generation to all who wait for it; each then has to ask for its assignment.
+    /// Sends the JoinGroup responses for the new generation. Each member must then send SyncGroup.
     fn announce(&mut self, step: &mut Step<'_>) {
         let (generation, members) = (self.generation_id, self.members.len());
         tracing::info!(group = self.id, generation, members, "group has a new generation");
@@ -232,7 +233,7 @@ impl Group {
         self.wake_by(at_ms);
     }
 
-    /// The leader stays if it has come, else the first that has takes its place. False: nobody has.
+    /// Keeps the leader if it has rejoined, and otherwise picks the first member that has. Returns false if none has.
     fn elect_joined_leader(&mut self) -> bool {
         let has_come = |id: &String| self.members.get(id).is_some_and(|member| member.joining.is_some());
         if self.leader.as_ref().is_some_and(has_come) {

@@ -1,4 +1,4 @@
-//! Leaving: members that say so, or are made to by an operator. Not here: members that are given up (`deadlines`).
+//! Handles LeaveGroup from members and admin clients. `deadlines` removes members that time out.
 
 use super::{effects::Step, group::Group};
 use crate::group::{
@@ -7,10 +7,10 @@ use crate::group::{
 };
 
 impl Group {
-    /// Lets members go, each by its id or its static name.
+    /// Removes members by member id or instance id.
     ///
     /// # Errors
-    /// The group is on its way out itself.
+    /// Fails if the group is being deleted.
     pub fn leave(&mut self, members: Vec<LeavingMember>, step: &mut Step<'_>) -> Result<Vec<LeftMember>, GroupError> {
         if self.state == GroupState::Dead {
             return Err(GroupError::CoordinatorNotAvailable);
@@ -35,7 +35,7 @@ impl Group {
         Ok(left)
     }
 
-    /// The id of the one that is meant.
+    /// Resolves the id of a leaving member.
     fn leaving(&self, member_id: &str, instance_id: Option<&str>) -> Result<String, GroupError> {
         if member_id.is_empty() {
             let known = instance_id.and_then(|instance_id| self.statics.get(instance_id));

@@ -1,4 +1,4 @@
-//! One member of a group. Not here: the rules of the group.
+//! A member of a classic group.
 
 use bytes::Bytes;
 
@@ -17,14 +17,14 @@ pub(super) struct Member {
     pub client_host: String,
     pub rebalance_timeout_ms: i32,
     pub session_timeout_ms: i32,
-    /// Name and metadata, the one it likes best first; no name twice.
+    /// The name and metadata of each protocol in order of preference, without duplicates.
     pub protocols: Vec<(String, Bytes)>,
     pub assignment: Bytes,
-    /// It waits for the next generation.
+    /// The member's waiting JoinGroup request.
     pub joining: Option<Token>,
-    /// It waits for its assignment.
+    /// The member's waiting SyncGroup request.
     pub syncing: Option<Token>,
-    /// It has never been told its generation: it may not know its id, and is given up after a while even though it waits.
+    /// The member has never received a generation. It may not know its id, and times out even while it waits.
     pub is_new: bool,
     /// When its session ends.
     pub session_ends_ms: Option<u64>,
@@ -48,7 +48,7 @@ impl Member {
         }
     }
 
-    /// As it was written. It supports what was chosen; what else it did is not written.
+    /// Restores a member from its record, which holds only the selected protocol.
     pub fn loaded(value: MemberValue, protocol: &str) -> Self {
         let session_timeout_ms = value.session_timeout_ms;
         Self {
@@ -83,7 +83,7 @@ impl Member {
         }
     }
 
-    /// What it said under a protocol.
+    /// The member's metadata for a protocol.
     pub fn metadata(&self, protocol: &str) -> Bytes {
         let mut found = self.protocols.iter().filter(|(name, _)| name == protocol);
         found.next().map(|(_, metadata)| metadata.clone()).unwrap_or_default()
@@ -108,13 +108,13 @@ impl Member {
         }
     }
 
-    /// Who waits for the group need not send heartbeats.
+    /// Whether the member is waiting for a response and therefore need not send heartbeats.
     pub fn is_excused(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
 }
 
-/// Without those whose name came before. Copied: what is kept for long must not keep a whole request with it.
+/// Removes duplicate protocol names. The metadata is copied, so that it does not keep the whole request in memory.
 pub fn distinct(protocols: Vec<(String, Bytes)>) -> Vec<(String, Bytes)> {
     let mut kept: Vec<(String, Bytes)> = Vec::with_capacity(protocols.len());
     let mut names = std::collections::HashSet::new();

@@ -1,4 +1,4 @@
-//! What a classic group gives to a consumer group that takes its place, and takes from one whose place it takes. Not here: when.
+//! The classic group's side of a conversion to or from the consumer protocol.
 
 use bytes::Bytes;
 
@@ -13,16 +13,16 @@ use crate::group::{
     record::{GroupMetadataValue, MemberValue},
 };
 
-/// A member as it is written, and all its protocols.
+/// A member's record with all its protocols.
 type WholeMember = (MemberValue, Vec<(String, Bytes)>);
 
 impl Group {
-    /// Its name.
+    /// The group id.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Its generation.
+    /// The current generation.
     pub fn generation_id(&self) -> i32 {
         self.generation_id
     }
@@ -32,7 +32,7 @@ impl Group {
         if self.protocol_type.as_deref() != Some(protocol_type) {
             return None;
         }
-        // in its first rebalance, none is chosen yet
+        // During the first rebalance, no protocol is selected yet.
         let protocol = self.protocol_name.clone().or_else(|| self.supported.choose(self.members.values()))?;
         let whole = |member: &Member| (member.value(&protocol, member.assignment.clone()), member.protocols.clone());
         Some(self.members.values().map(whole).collect())
@@ -51,12 +51,12 @@ impl Group {
         group
     }
 
-    /// As it is written.
+    /// The group's record.
     pub fn written(&self) -> GroupMetadataValue {
         self.value(&self.assignments())
     }
 
-    /// It is a classic group from now on: sessions begin anew, and so does everything, if its members have to join again.
+    /// Activates a converted group: renews all sessions, and starts a rebalance if requested.
     pub fn begin_as_classic(&mut self, has_to_rebalance: bool, step: &mut Step<'_>) {
         self.begin(step);
         if has_to_rebalance && self.state == GroupState::Stable {
@@ -64,7 +64,7 @@ impl Group {
         }
     }
 
-    /// Another group has its place: whoever waits has to join that.
+    /// Fails all waiting requests after a conversion, so that the members rejoin the new group.
     pub fn dissolve(&mut self, step: &mut Step<'_>) {
         self.withdraw(GroupError::RebalanceInProgress, step);
         for member in self.members.values_mut() {

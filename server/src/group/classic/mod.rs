@@ -1,15 +1,16 @@
-//! A group under the classic protocol: who is in it, in which generation, with what assignment. As Kafka's
-//! `GroupMetadataManager` and `ClassicGroup`, which decide where anything is in doubt.
+//! A group that uses the classic rebalance protocol. It follows Kafka's `GroupMetadataManager` and `ClassicGroup`,
+//! which are the reference in case of doubt.
 //!
 //! ```text
-//! Empty ──join──▶ PreparingRebalance ──all have come, or time is up──▶ CompletingRebalance ──leader's sync, stored──▶ Stable
-//!   ▲                 │ ▲ ▲                                                   │                                        │
-//!   └──nobody came────┘ │ └── a member comes, leaves, changes or is given up ─┘                                        │
-//!                       └──────────────────────────────────────────────────────────────────────────────────────────────┘
+//! Empty ──join──▶ PreparingRebalance ──all joined, or timeout──▶ CompletingRebalance ──assignment stored──▶ Stable
+//!   ▲                 │   ▲                                               │                                   │
+//!   └──no members─────┘   └── a member joins, leaves, changes or expires ─┴───────────────────────────────────┘
 //! ```
-//! Pure: time comes in, answers and records come out (`Effects`); no locks, no tasks, no clock. A member waits by a token, and
-//! each token is answered once. What is written is answered when the caller says that it is committed (`Group::stored`).
-//! Nothing is O(members) but the ends of a rebalance and of sessions.
+//!
+//! The state machine has no locks, tasks or clock. It takes the time as input and returns responses and records
+//! (`Effects`). Each waiting request has a token, which is answered exactly once. A response that depends on a record
+//! is sent after the caller reports its commit (`Group::stored`). Only completing a rebalance and expiring sessions
+//! take O(members) time.
 
 mod deadlines;
 mod effects;

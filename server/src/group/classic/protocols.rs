@@ -1,5 +1,4 @@
-//! Which protocols the members of a group have in common, and which one they choose. Not here: what is in them, but for the
-//! topics of a consumer's subscription.
+//! Selects a protocol that all members support, and extracts the topics from consumer subscriptions.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,11 +13,11 @@ pub(super) const CONSUMER: &str = "consumer";
 #[derive(Debug, Default)]
 pub(super) struct Supported {
     members: HashMap<String, usize>,
-    /// What members say of their protocols takes so much memory.
+    /// The memory used by all members' protocol metadata.
     pub bytes: usize,
 }
 
-/// What a member says of its protocols takes so much memory.
+/// The memory used by one member's protocol metadata.
 pub(super) fn bytes_of(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, metadata)| size_of::<(String, Bytes)>() + name.len() + metadata.len()).sum()
 }
@@ -43,12 +42,12 @@ impl Supported {
         }
     }
 
-    /// Whether all of so many members support one of these.
+    /// Whether one of these protocols is supported by all `members`.
     pub fn any_common(&self, protocols: &[(String, Bytes)], members: usize) -> bool {
         protocols.iter().any(|(name, _)| self.members.get(name).copied().unwrap_or(0) == members)
     }
 
-    /// What most members like best of what all support; of equals the first by name.
+    /// The common protocol that most members prefer. Ties are broken by name.
     pub fn choose<'m>(&self, members: impl ExactSizeIterator<Item = &'m Member>) -> Option<String> {
         let count = members.len();
         let mut votes: HashMap<&str, usize> = HashMap::new();
@@ -63,13 +62,13 @@ impl Supported {
     }
 }
 
-/// Topics that the members of a consumer group subscribe to; `None` if one of them does not say it in a way that can be read.
+/// The topics that the members subscribe to, or `None` if a subscription cannot be parsed.
 pub(super) fn subscribed<'m>(members: impl Iterator<Item = &'m Member>, protocol: &str) -> Option<HashSet<String>> {
     let mut topics = HashSet::new();
     let mut last: Option<Bytes> = None;
     for member in members {
         let metadata = member.metadata(protocol);
-        // members of one application say the same
+        // Members of one application usually send identical metadata.
         if last.as_ref() != Some(&metadata) {
             read_topics(&metadata, &mut topics)?;
             last = Some(metadata);
@@ -78,7 +77,7 @@ pub(super) fn subscribed<'m>(members: impl Iterator<Item = &'m Member>, protocol
     Some(topics)
 }
 
-/// The front of a subscription, which is the same in all its versions: topics and the client's own data.
+/// Parses the topics and user data of a subscription, which are the same in all versions.
 fn read_topics(mut rest: &[u8], topics: &mut HashSet<String>) -> Option<()> {
     let _version = read::<2>(&mut rest)?;
     let count = i32::from_be_bytes(read(&mut rest)?);

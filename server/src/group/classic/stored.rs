@@ -1,4 +1,4 @@
-//! What a group writes, and what follows once that is committed or has failed. Not here: how records are appended.
+//! Writes a classic group's record, and handles the commit or failure of the write.
 
 use std::collections::HashMap;
 
@@ -11,23 +11,23 @@ use super::{
 };
 use crate::group::{error::GroupError, message::GroupState, record::GroupMetadataValue};
 
-/// A record on its way that somebody waits for.
+/// A pending write.
 #[derive(Debug)]
 pub(super) struct Storing {
     id: StoreId,
     what: StoringWhat,
-    /// By then it counts as failed.
+    /// The deadline after which the write counts as failed.
     at_ms: u64,
 }
 
-/// What is on its way.
+/// The purpose of a pending write.
 #[derive(Debug)]
 pub(super) enum StoringWhat {
     /// The leader's assignment for a generation.
     Assignment { generation_id: i32, assignments: HashMap<String, Bytes> },
     /// The new id of a static member of a stable group.
     StaticMember(StaticMember),
-    /// That the group is empty: nobody waits for it.
+    /// The group has become empty. No request waits for this write.
     Empty,
 }
 
@@ -35,14 +35,14 @@ pub(super) enum StoringWhat {
 #[derive(Debug)]
 pub(super) struct StaticMember {
     pub new_id: String,
-    /// As it was.
+    /// The member before it rejoined.
     pub former: Box<Member>,
     pub leader_before: String,
     pub supports_skipping: bool,
 }
 
 impl Group {
-    /// Asks for the group to be written as it is, with these assignments.
+    /// Requests a write of the group with these assignments.
     pub(super) fn store(&mut self, assignments: &HashMap<String, Bytes>, what: StoringWhat, step: &mut Step<'_>) {
         let (id, value) = (self.next_store_id(), self.value(assignments));
         step.out.stores.push(Store { id, value });
@@ -53,12 +53,12 @@ impl Group {
         }
     }
 
-    /// What becomes of a record. One that has failed by its deadline is not asked for any more.
+    /// Handles the result of a write. A result that arrives after the deadline is ignored.
     pub fn stored(&mut self, id: StoreId, result: Result<(), GroupError>, step: &mut Step<'_>) {
         let Some(at) = self.storing.iter().position(|storing| storing.id == id) else { return };
         match self.storing.remove(at).what {
             StoringWhat::Assignment { generation_id, assignments } => {
-                // another rebalance may have begun meanwhile
+                // Another rebalance may have begun meanwhile.
                 if self.state == GroupState::CompletingRebalance && self.generation_id == generation_id {
                     match result {
                         Ok(()) => self.become_stable(&assignments, step),
@@ -71,7 +71,7 @@ impl Group {
         }
     }
 
-    /// Records that were not committed in time: whoever waits is told, whatever becomes of them.
+    /// Fails the requests whose writes timed out, even though the writes may still be committed.
     pub(super) fn give_up_stores(&mut self, step: &mut Step<'_>) {
         let late = self.storing.iter().filter(|storing| storing.at_ms <= step.now.mono_ms);
         let late: Vec<StoreId> = late.map(|storing| storing.id).collect();
@@ -104,7 +104,7 @@ impl Group {
 
     fn place_stored(&mut self, place: StaticMember, result: Result<(), GroupError>, step: &mut Step<'_>) {
         let StaticMember { new_id, former, leader_before, supports_skipping } = place;
-        // it may be gone, or have been answered by a rebalance
+        // The member may have left, or a rebalance may have answered its request.
         let Some(token) = self.members.get(&new_id).and_then(|member| member.joining) else { return };
         if let Err(error) = result {
             tracing::warn!(group = self.id, member = new_id, %error, "static member could not be stored under its new id");
@@ -122,13 +122,13 @@ impl Group {
             joined.skip_assignment = leads;
             joined.members = if leads { self.joined_members() } else { Vec::new() };
         } else {
-            // else it would think that it leads, and assign
+            // Otherwise the member would consider itself the leader and compute an assignment.
             joined.leader = leader_before;
         }
         step.join(token, Ok(joined));
     }
 
-    /// Takes back that a member has a new id; who waited for it is answered by the caller.
+    /// Restores a static member's previous id. The caller answers its request.
     fn restore(&mut self, new_id: &str, former: &Member, step: &mut Step<'_>) {
         if let Some(member) = self.members.get_mut(new_id) {
             self.joining -= usize::from(member.joining.take().is_some());
@@ -142,7 +142,7 @@ impl Group {
         self.touch(&former.id, step);
     }
 
-    /// The group as it is written.
+    /// Builds the group's record.
     pub(super) fn value(&self, assignments: &HashMap<String, Bytes>) -> GroupMetadataValue {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let assigned = |member: &Member| assignments.get(&member.id).cloned().unwrap_or_default();

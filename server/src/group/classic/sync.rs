@@ -1,5 +1,4 @@
-//! Once a generation is known: the leader brings assignments, the others wait for theirs; then heartbeats and commits show that
-//! members live. Not here: how a generation comes about (`join`).
+//! Handles SyncGroup, Heartbeat and the validation of offset commits for a classic group.
 
 use std::collections::HashMap;
 
@@ -16,7 +15,7 @@ use crate::group::{
 };
 
 impl Group {
-    /// A member asks for its assignment; the leader brings them all.
+    /// Handles SyncGroup. The leader's request carries the assignments of all members.
     pub fn sync(&mut self, request: SyncGroup, token: Token, step: &mut Step<'_>) {
         if let Err(error) = self.check_sync(&request) {
             return step.sync(token, Err(error));
@@ -53,12 +52,13 @@ impl Group {
         let SyncGroup { member_id, assignments, .. } = request;
         let before = self.members.get_mut(&member_id).and_then(|member| member.syncing.replace(token));
         if let Some(before) = before {
-            // its client asked again; nobody listens to the first answer, most likely
+            // The client has retried, and is probably no longer waiting for the first response.
             step.sync(before, Err(GroupError::RebalanceInProgress));
         }
         self.mark_synced(&member_id);
         if self.is_leader(&member_id) {
-            // copied: what is kept for long must not keep a whole request with it; nor is kept what is for nobody
+            // Drop assignments for unknown members. Copy the others, so that they do not keep the whole request in
+            // memory.
             let for_members = assignments.into_iter().filter(|(id, _)| self.members.contains_key(id));
             let assignments: HashMap<String, Bytes> =
                 for_members.map(|(id, assignment)| (id, Bytes::copy_from_slice(&assignment))).collect();
@@ -90,10 +90,10 @@ impl Group {
         }
     }
 
-    /// A member lives.
+    /// Handles a heartbeat.
     ///
     /// # Errors
-    /// It has to join again; with [`GroupError::RebalanceInProgress`] its session goes on all the same.
+    /// An error means that the member must rejoin. [`GroupError::RebalanceInProgress`] still renews its session.
     pub fn heartbeat(&mut self, request: &Heartbeat, step: &Step<'_>) -> Result<(), GroupError> {
         if self.state == GroupState::Dead {
             return Err(GroupError::CoordinatorNotAvailable);
@@ -109,11 +109,11 @@ impl Group {
         }
     }
 
-    /// Whether offsets may be committed in a transaction. Before version 3 a request says nothing of a member; nor does it keep
-    /// one's session, or wait for a rebalance.
+    /// Validates a transactional offset commit. Requests before version 3 carry no member. The commit neither renews a
+    /// session nor waits for a rebalance.
     ///
     /// # Errors
-    /// They may not.
+    /// Returns the reason why the commit is not allowed.
     pub fn check_transactional_commit(
         &self,
         member_id: &str,
@@ -130,10 +130,10 @@ impl Group {
         if generation_id == self.generation_id { Ok(()) } else { Err(GroupError::IllegalGeneration) }
     }
 
-    /// Whether a member, or a consumer that is none, may commit offsets. A member's commit is a sign of life.
+    /// Validates an offset commit from a member or a standalone consumer. A member's commit renews its session.
     ///
     /// # Errors
-    /// It may not.
+    /// Returns the reason why the commit is not allowed.
     pub fn check_commit(
         &mut self,
         member_id: &str,
@@ -143,7 +143,7 @@ impl Group {
     ) -> Result<(), GroupError> {
         match self.state {
             GroupState::Dead => return Err(GroupError::CoordinatorNotAvailable),
-            // an admin client, or a consumer that chooses its partitions itself
+            // The commit comes from an admin client or a consumer with manual assignment.
             GroupState::Empty if generation_id < 0 => return Ok(()),
             _ => {}
         }

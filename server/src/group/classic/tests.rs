@@ -1,4 +1,4 @@
-//! Groups, step by step: what each request and each moment gives. `model` drives one at random.
+//! Step-by-step tests of classic groups. `model` drives a group with random input.
 
 mod model;
 mod rebalances;

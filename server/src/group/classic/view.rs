@@ -1,4 +1,4 @@
-//! A group as others see it, and as it comes back from its log. Not here: what changes it.
+//! Loads a classic group from its record, and answers queries about it.
 
 use super::{
     effects::{Now, Step},
@@ -16,10 +16,10 @@ use crate::group::{
 const CLASSIC: &str = "classic";
 
 impl Group {
-    /// As it was last written: stable, or empty.
+    /// Restores a group from its last record, as either stable or empty.
     ///
     /// # Errors
-    /// It says what cannot be.
+    /// Fails if the record is inconsistent.
     pub fn loaded(id: &str, value: GroupMetadataValue, now: Now) -> Result<Self, RecordError> {
         let mut group = Self::new(id, now);
         let GroupMetadataValue { protocol_type, generation, protocol, leader, state_since_ms, members } = value;
@@ -47,7 +47,7 @@ impl Group {
         Ok(group)
     }
 
-    /// The coordinator begins with it: every member's session begins anew.
+    /// Activates a loaded group and renews all sessions.
     pub fn begin(&mut self, step: &mut Step<'_>) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         ids.iter().for_each(|member_id| self.touch(member_id, step));
@@ -56,15 +56,15 @@ impl Group {
         }
     }
 
-    /// Whether it has neither members nor ids that were given out.
+    /// Whether the group has neither members nor pending member ids.
     pub fn is_unused(&self) -> bool {
         self.state == GroupState::Empty && self.pending_joins.is_empty()
     }
 
-    /// Whether it can be deleted.
+    /// Checks that the group can be deleted.
     ///
     /// # Errors
-    /// It has members, or is deleted already.
+    /// Fails if it has members or is already deleted.
     pub fn check_delete(&self) -> Result<(), GroupError> {
         match self.state {
             GroupState::Empty => Ok(()),
@@ -73,10 +73,10 @@ impl Group {
         }
     }
 
-    /// Whether some of its offsets can be deleted.
+    /// Checks that offsets of the group can be deleted.
     ///
     /// # Errors
-    /// It has members whose topics cannot be known, or is deleted already.
+    /// Fails if its members' subscriptions are unknown or it is already deleted.
     pub fn check_delete_offsets(&self) -> Result<(), GroupError> {
         match self.state {
             GroupState::Empty => Ok(()),
@@ -86,17 +86,19 @@ impl Group {
         }
     }
 
-    /// Marks it as deleted, until that is committed; `false` takes it back.
+    /// Marks the group as dead while its deletion is uncommitted. `false` reverts that.
     pub fn set_dead(&mut self, dead: bool) {
         self.state = if dead { GroupState::Dead } else { GroupState::Empty };
     }
 
-    /// Whether its members read a topic; of a consumer group whose topics are not known, any.
+    /// Whether a member subscribes to the topic. Consumers with unknown subscriptions count as subscribed to every
+    /// topic.
     pub fn is_subscribed(&self, topic: &str) -> bool {
         self.subscribed.as_ref().map_or_else(|| self.is_consumers(), |topics| topics.contains(topic))
     }
 
-    /// Since when an offset's retention counts, given its commit; `None`: offsets of the group are kept.
+    /// The start of the retention period for an offset committed at `commit_ms`, or `None` if the group's offsets do
+    /// not expire now.
     pub fn offsets_unused_since(&self, commit_ms: i64) -> Option<i64> {
         match (&self.protocol_type, self.state) {
             (None, _) => Some(commit_ms),
@@ -106,7 +108,7 @@ impl Group {
         }
     }
 
-    /// As DescribeGroups shows it.
+    /// The description that DescribeGroups returns.
     pub fn described(&self) -> GroupDescription {
         let protocol = self.protocol_name.as_deref().filter(|_| self.state == GroupState::Stable);
         GroupDescription {
@@ -118,7 +120,7 @@ impl Group {
         }
     }
 
-    /// As ListGroups shows it.
+    /// The description that ListGroups returns.
     pub fn listed(&self) -> ListedGroup {
         ListedGroup {
             group_id: self.id.clone(),

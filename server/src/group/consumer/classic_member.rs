@@ -1,6 +1,7 @@
-//! Members of a consumer group that speak the classic protocol: JoinGroup stands for a heartbeat that changes something,
-//! SyncGroup fetches what came of it, Heartbeat tells when to join again. Their generation is their member epoch. Not here: how
-//! the group came to have them (`migration`).
+//! Serves classic-protocol members in a group that uses the consumer protocol.
+//!
+//! JoinGroup acts as a full heartbeat, SyncGroup fetches the resulting assignment, and Heartbeat signals when to
+//! rejoin. The generation is the member epoch. `migration` converts the group itself.
 
 use std::sync::Arc;
 
@@ -18,10 +19,10 @@ use crate::group::{
 };
 
 impl Group {
-    /// A member comes, or comes again. Its answer counts once the changes are committed.
+    /// Handles JoinGroup. The response may be sent once the changes are committed.
     ///
     /// # Errors
-    /// See [`JoinRefused`]. What has changed must be taken back then.
+    /// See [`JoinRefused`]. The caller must then revert the changes.
     pub fn classic_join(
         &mut self,
         request: JoinGroup,
@@ -108,7 +109,7 @@ impl Group {
             assignor: known(|known| known.assignor.clone()),
             classic: Some(ClassicMember {
                 session_timeout_ms: request.session_timeout_ms,
-                // copied: what is kept for long must not keep a whole request with it
+                // The metadata is copied, so that it does not keep the whole request in memory.
                 protocols: crate::group::classic::distinct(request.protocols),
             }),
         }
@@ -120,13 +121,13 @@ impl Group {
         self.deadlines.set(id, |deadlines| (deadlines.join_ms, deadlines.sync_ms) = (None, Some(at_ms)));
     }
 
-    /// Gives it so much time to join again, unless that runs already.
+    /// Starts the member's rejoin timeout, unless it is already running.
     fn await_join(&mut self, id: &Arc<str>, step: &Step<'_>) {
         let at_ms = step.after(self.members.get(id).map_or(0, |member| member.rebalance_timeout_ms));
         self.deadlines.set(id, |deadlines| deadlines.join_ms = deadlines.join_ms.or(Some(at_ms)));
     }
 
-    /// A member that speaks the classic protocol, in the generation that it says.
+    /// Looks up a classic member and validates its generation.
     fn known_classic(
         &self,
         member_id: &str,
@@ -142,7 +143,7 @@ impl Group {
         Ok((id, classic))
     }
 
-    /// A member asks for its assignment.
+    /// Handles SyncGroup.
     ///
     /// # Errors
     /// See [`GroupError`].
@@ -166,10 +167,10 @@ impl Group {
         Ok(Synced { protocol_type, protocol_name, assignment })
     }
 
-    /// A member lives.
+    /// Handles a classic heartbeat.
     ///
     /// # Errors
-    /// With [`GroupError::RebalanceInProgress`] it has to join again, and its session goes on all the same.
+    /// [`GroupError::RebalanceInProgress`] tells the member to rejoin, but still renews its session.
     pub fn classic_heartbeat(&mut self, request: &Heartbeat, step: &Step<'_>) -> Result<(), GroupError> {
         let Heartbeat { member_id, group_instance_id, generation_id, .. } = request;
         let (id, _) = self.known_classic(member_id, group_instance_id.as_deref(), *generation_id)?;
@@ -188,14 +189,14 @@ impl Group {
         Ok(())
     }
 
-    /// Whether something of its target is still with another member.
+    /// Whether another member still owns a partition of this member's target.
     fn waits_for_others(&self, id: &Arc<str>) -> bool {
         let target = self.targets.get(id).into_iter().flat_map(|target| target.iter());
         let mut partitions = target.flat_map(|(topic_id, partitions)| partitions.iter().map(|one| (*topic_id, *one)));
         partitions.any(|partition| self.owners.get(&partition).is_some_and(|owner| owner != id))
     }
 
-    /// Lets members go, each by its id or its static name, whatever they speak.
+    /// Handles LeaveGroup for members of either protocol, by member id or instance id.
     pub fn classic_leave(&mut self, members: Vec<LeavingMember>, step: &mut Step<'_>) -> Vec<LeftMember> {
         let (mut left, mut ids) = (Vec::with_capacity(members.len()), Vec::new());
         for LeavingMember { member_id, group_instance_id, reason } in members {

@@ -1,33 +1,33 @@
-//! What a group does by itself as time passes: members are given up, regular expressions are matched again. Not here: the timer.
+//! The timers of a consumer group, which expire members and refresh regular expressions.
 
 use std::{collections::HashMap, sync::Arc};
 
 use super::{effects::Step, group::Group};
 use crate::group::{classic::Now, record::MemberState};
 
-/// After records that were refused.
+/// The delay before retrying after a rejected write.
 const TRY_AGAIN_MS: u64 = 1000;
 
-/// Moments, in milliseconds of the clock that never jumps.
+/// The group's deadlines, in milliseconds on the monotonic clock.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines {
     members: HashMap<Arc<str>, MemberDeadlines>,
     /// When regular expressions are to be matched.
     regexes_ms: Option<u64>,
-    /// Nothing is due before; none: nothing is.
+    /// The earliest possible deadline, if any.
     wakes_ms: Option<u64>,
 }
 
-/// A member is given up at the first of these.
+/// A member's deadlines. It is removed when any of them expires.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct MemberDeadlines {
-    /// Its session ends.
+    /// The end of the session.
     pub session_ms: Option<u64>,
-    /// It has given back by then what it must, if it is still in this epoch.
+    /// The deadline for revoking partitions, which applies while the member is still in this epoch.
     pub revoke_ms: Option<(u64, i32)>,
-    /// One that speaks the classic protocol joins again by then.
+    /// The deadline for a classic member to rejoin.
     pub join_ms: Option<u64>,
-    /// One that has joined so asks for its assignment by then.
+    /// The deadline for a classic member to send SyncGroup.
     pub sync_ms: Option<u64>,
 }
 
@@ -39,7 +39,7 @@ impl MemberDeadlines {
 }
 
 impl Deadlines {
-    /// Changes what is due of a member.
+    /// Updates a member's deadlines.
     pub fn set(&mut self, member_id: &Arc<str>, set: impl FnOnce(&mut MemberDeadlines)) {
         let deadlines = self.members.entry(member_id.clone()).or_default();
         set(deadlines);
@@ -48,7 +48,7 @@ impl Deadlines {
         }
     }
 
-    /// Regular expressions are matched at this moment, or before.
+    /// Schedules the regular expressions to be matched no later than `at_ms`.
     pub fn match_regexes_by(&mut self, at_ms: u64) {
         self.regexes_ms = Some(self.regexes_ms.map_or(at_ms, |before_ms| before_ms.min(at_ms)));
         self.wake_by(at_ms);
@@ -58,19 +58,19 @@ impl Deadlines {
         self.wakes_ms = Some(self.wakes_ms.map_or(at_ms, |before_ms| before_ms.min(at_ms)));
     }
 
-    /// What was due is still due, but not at once.
+    /// Postpones the expired deadlines for a retry.
     pub fn try_again(&mut self, now: Now) {
         self.wakes_ms = Some(now.mono_ms + TRY_AGAIN_MS);
     }
 }
 
 impl Group {
-    /// Nothing is due before this moment; [`u64::MAX`]: nothing at all.
+    /// The earliest possible deadline, or [`u64::MAX`] if there is none.
     pub fn wakes_ms(&self) -> u64 {
         self.deadlines.wakes_ms.unwrap_or(u64::MAX)
     }
 
-    /// The coordinator begins with it: every member's session begins anew.
+    /// Activates a loaded group and renews all sessions.
     pub fn begin(&mut self, step: &mut Step<'_>) {
         self.mend(step);
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
@@ -81,7 +81,7 @@ impl Group {
         self.deadlines.match_regexes_by(step.now.mono_ms);
     }
 
-    /// Begins a member's session anew.
+    /// Renews a member's session.
     pub(super) fn touch(&mut self, member_id: &Arc<str>, step: &Step<'_>) {
         let Some(member) = self.members.get(member_id) else { return };
         let classic = member.classic.as_ref();
@@ -90,8 +90,7 @@ impl Group {
         self.deadlines.set(member_id, |deadlines| deadlines.session_ms = Some(at_ms));
     }
 
-    /// A member that has to give partitions back has its rebalance timeout for that. Those that speak the classic protocol have
-    /// other deadlines.
+    /// Gives a member its rebalance timeout to revoke partitions. Classic members have other deadlines.
     pub(super) fn watch_revocation(&mut self, member_id: &Arc<str>, step: &Step<'_>) {
         let Some(member) = self.members.get(member_id).filter(|member| member.classic.is_none()) else { return };
         let (current, at_ms) = (self.current(member_id), step.after(member.rebalance_timeout_ms));
@@ -99,7 +98,7 @@ impl Group {
         self.deadlines.set(member_id, |deadlines| deadlines.revoke_ms = revoke_ms);
     }
 
-    /// Does what is due.
+    /// Handles the deadlines that have expired.
     pub fn tick(&mut self, step: &mut Step<'_>) {
         let now_ms = step.now.mono_ms;
         if self.wakes_ms() > now_ms {
@@ -110,7 +109,7 @@ impl Group {
         members.retain(|id, _| self.members.contains_key(id));
         let (mut late, mut wakes_ms) = (Vec::new(), None);
         for (id, deadlines) in &mut members {
-            // who has left the epoch meanwhile has given back what it had to
+            // A member that has moved to another epoch has completed its revocation.
             deadlines.revoke_ms = deadlines.revoke_ms.filter(|(_, epoch)| self.current(id).epoch == *epoch);
             let reason = match deadlines {
                 _ if is_due(deadlines.session_ms) => "its session has ended",

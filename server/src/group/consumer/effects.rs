@@ -1,4 +1,4 @@
-//! What a step of a group stands on and what it gives. Not here: who writes it.
+//! The input and output of one step of a consumer group.
 
 use super::topics::Topics;
 use crate::group::{
@@ -8,26 +8,26 @@ use crate::group::{
     record::{ConsumerGroupRecord, RecordError},
 };
 
-/// Everything that a step gives.
+/// The output of a step.
 #[derive(Debug, Default)]
 pub struct Changes {
     /// Keys and values, to be appended as one batch.
     pub records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    /// What stood under those keys before.
+    /// The previous values of those keys, for reverting the step.
     pub(super) former: Vec<ConsumerGroupRecord>,
-    /// One of them cannot be written.
+    /// Set if a record could not be encoded.
     pub(super) unwritable: Option<RecordError>,
-    /// The members that are left speak the classic protocol alone: the group becomes a classic one.
+    /// Only classic members remain, so the group must be converted to a classic group.
     pub becomes_classic: bool,
-    /// They have to join anew then, because there is something to be shared out.
+    /// The converted group must rebalance, because partitions need to be reassigned.
     pub has_to_rebalance: bool,
 }
 
 impl Changes {
-    /// Whether all of it can be written.
+    /// Checks that all records were encoded.
     ///
     /// # Errors
-    /// A text is longer than a record can hold.
+    /// Fails if a string is too long for its record.
     pub fn check(&self) -> Result<(), GroupError> {
         match &self.unwritable {
             None => Ok(()),
@@ -39,22 +39,22 @@ impl Changes {
     }
 }
 
-/// What a step stands on.
+/// The context of a step.
 pub struct Step<'a> {
     /// The time.
     pub now: Now,
     /// The limits.
     pub config: &'a GroupConfig,
-    /// The group's own times, or those of all.
+    /// The timeouts that apply to this group.
     pub times: ConsumerTimes,
-    /// What there is to read.
+    /// The existing topics.
     pub topics: &'a Topics,
-    /// What it gives.
+    /// Collects the step's output.
     pub out: &'a mut Changes,
 }
 
 impl Step<'_> {
-    /// The moment so many milliseconds from now. A negative time is none.
+    /// The time `ms` from now. A negative duration counts as zero.
     pub(super) fn after(&self, ms: i32) -> u64 {
         self.now.mono_ms.saturating_add(u64::try_from(ms).unwrap_or(0))
     }

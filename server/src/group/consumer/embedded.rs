@@ -1,5 +1,6 @@
-//! What consumers of the classic protocol say to each other inside JoinGroup and SyncGroup: Kafka's `ConsumerProtocolSubscription`
-//! and `ConsumerProtocolAssignment`, v0–3. In a consumer group the coordinator is the one that they talk to.
+//! Kafka's `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment` (v0–3), which classic consumers embed in
+//! JoinGroup and SyncGroup. In a consumer-protocol group, the coordinator reads and writes them in place of a group
+//! leader.
 
 use bytes::Bytes;
 
@@ -12,7 +13,7 @@ pub(super) const CONSUMER: &str = "consumer";
 /// The newest version whose assignments are written.
 const NEWEST: i16 = 3;
 
-/// What a consumer reads and has.
+/// A consumer's subscribed topics and owned partitions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Subscription {
     pub version: i16,
@@ -22,7 +23,7 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    /// `None`: it cannot be read. Topics that are not there any more are left out of what it has.
+    /// Parses a subscription, or returns `None` if it is malformed. Owned partitions of deleted topics are dropped.
     pub fn read(bytes: &[u8], topics: &Topics) -> Option<Self> {
         let mut rest = Rest(bytes);
         let version = rest.i16()?;
@@ -38,7 +39,7 @@ impl Subscription {
     }
 }
 
-/// What a leader assigned. `None`: it cannot be read, or it has data of an assignor's own, which would be lost.
+/// Parses a leader's assignment. Returns `None` if it is malformed or has user data, which a conversion would lose.
 pub(super) fn read_assignment(bytes: &[u8], topics: &Topics) -> Option<Partitions> {
     if bytes.is_empty() {
         return Some(Partitions::new());
@@ -57,7 +58,7 @@ pub(super) fn write_assignment(version: i16, assigned: &Partitions, topics: &Top
     let count = |len: usize| i32::try_from(len).unwrap_or(i32::MAX).to_be_bytes();
     out.extend(count(named.len()));
     for (name, partitions) in named {
-        // names of topics are short
+        // Names of topics are short.
         out.extend(i16::try_from(name.len()).unwrap_or(i16::MAX).to_be_bytes());
         out.extend_from_slice(name.as_bytes());
         out.extend(count(partitions.len()));
@@ -67,7 +68,7 @@ pub(super) fn write_assignment(version: i16, assigned: &Partitions, topics: &Top
     out.into()
 }
 
-/// Bytes that may be anything.
+/// A reader over untrusted bytes.
 struct Rest<'a>(&'a [u8]);
 
 impl Rest<'_> {
@@ -85,12 +86,12 @@ impl Rest<'_> {
         self.take().map(i32::from_be_bytes)
     }
 
-    /// Of elements of two bytes or more.
+    /// Reads an array length and checks it against the remaining bytes.
     fn count(&mut self) -> Option<usize> {
         usize::try_from(self.i32()?).ok().filter(|count| *count <= self.0.len())
     }
 
-    /// Outside: it is cut short; inside: it is null.
+    /// Reads a nullable string. The outer `None` means that the input is truncated.
     fn string(&mut self) -> Option<Option<String>> {
         let Ok(len) = usize::try_from(self.i16()?) else { return Some(None) };
         let (text, rest) = self.0.split_at_checked(len)?;
@@ -98,7 +99,7 @@ impl Rest<'_> {
         Some(Some(std::str::from_utf8(text).ok()?.to_owned()))
     }
 
-    /// Passes over data of the assignor's own; how much there was.
+    /// Skips the assignor's user data and returns its length.
     fn user_data(&mut self) -> Option<usize> {
         let len = usize::try_from(self.i32()?).unwrap_or(0);
         self.0 = self.0.split_at_checked(len)?.1;

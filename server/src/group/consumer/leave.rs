@@ -1,4 +1,4 @@
-//! Leaving: members that say so, static ones that will be back, and those that are given up. Not here: when that is.
+//! Removes members that leave or are fenced, and handles the temporary leave of static members.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,7 +13,7 @@ use crate::group::{
 };
 
 impl Group {
-    /// A member's last heartbeat, or that of a static member which will be back.
+    /// Handles a heartbeat that leaves the group, permanently or temporarily.
     pub(super) fn leave(
         &mut self,
         request: ConsumerHeartbeat,
@@ -35,7 +35,8 @@ impl Group {
         })
     }
 
-    /// A static member keeps its place until its session ends; what it gets back then is as good as from the beginning.
+    /// Keeps a static member's assignment until its session expires. When it returns, its partitions count as owned
+    /// from the start.
     fn leave_for_now(&mut self, id: &Arc<str>, step: &mut Step<'_>) {
         let current = self.current(id).clone();
         let assigned = current.assigned.into_iter().map(|(topic_id, partitions)| {
@@ -51,7 +52,7 @@ impl Group {
         self.put(ConsumerGroupRecord::Current(id.clone(), Some(away)), step);
     }
 
-    /// The id of a member, which must be who it says.
+    /// Looks up a member and validates its instance id.
     pub(super) fn known(&self, member_id: &str, instance_id: Option<&str>) -> Result<Arc<str>, GroupError> {
         match instance_id {
             None => self.members.get_key_value(member_id).map(|(id, _)| id.clone()).ok_or(GroupError::UnknownMemberId),
@@ -63,7 +64,7 @@ impl Group {
         }
     }
 
-    /// Members are out. Where only such are left that speak the classic protocol, the group becomes a classic one.
+    /// Removes members. If only classic members remain, the group becomes a classic group.
     pub(super) fn fence(&mut self, ids: &[Arc<str>], step: &mut Step<'_>) {
         if ids.is_empty() {
             return;
@@ -83,14 +84,14 @@ impl Group {
         self.put(ConsumerGroupRecord::Member(id.clone(), None), step);
     }
 
-    /// Regular expressions that nobody reads by any more.
+    /// Deletes the regular expressions that no member subscribes to any more.
     pub(super) fn forget_regexes(&mut self, step: &mut Step<'_>) {
         let unused = |regex: &&String| !self.tally.regexes.contains_key(*regex);
         let unused: Vec<String> = self.regexes.keys().filter(unused).cloned().collect();
         unused.into_iter().for_each(|regex| self.put(ConsumerGroupRecord::Regex(regex, None), step));
     }
 
-    /// All records of the group, deleted.
+    /// The tombstones for all records of the group.
     pub fn tombstones(&self) -> Vec<ConsumerGroupRecord> {
         let ids: BTreeSet<&Arc<str>> =
             self.members.keys().chain(self.current.keys()).chain(self.targets.keys()).collect();

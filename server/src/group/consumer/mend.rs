@@ -1,5 +1,5 @@
-//! What lost records leave behind, made good by the coordinator that loads the group: without this, partitions could be held for
-//! ever by a member that nobody knows, and a group whose epoch has fallen would assign nothing. Not here: reading records.
+//! Repairs a group that was loaded from a log with lost records. Otherwise an unknown member could own partitions
+//! forever, and a group whose epoch went backwards would never assign any.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! A group between the two protocols, while its members read: a classic group becomes a consumer group with the first member
-//! that speaks the consumer protocol, and goes back with the last. Not here: what such members are asked (`classic_member`).
+//! Converts a live group between the two protocols. A classic group is upgraded when the first consumer-protocol member
+//! joins, and downgraded when the last one leaves.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use crate::group::{
 };
 
 impl Group {
-    /// A classic group as a consumer group: every member has what its leader gave it, in its generation as the epoch. `None`: it
-    /// cannot be one, because the policy forbids it, it is too large, or its members are no consumers that can be understood.
+    /// Converts a classic group. Members keep their assignments, and the generation becomes their epoch. Returns `None`
+    /// if the policy forbids it, the group is too large, or its members' metadata cannot be parsed.
     pub fn of_classic(classic: &classic::Group, step: &mut Step<'_>) -> Option<Self> {
         let members = classic.as_members(CONSUMER)?;
         let config = &step.config.consumer;
@@ -78,8 +78,7 @@ impl Group {
         Some(())
     }
 
-    /// Whether the group would be a classic one, and may be, without these members and with so many others that speak that
-    /// protocol.
+    /// Whether the group can be downgraded after removing `ids` and adding `others` classic members.
     pub(super) fn is_classic_without(&self, ids: &[Arc<str>], others: usize, config: &GroupConfig) -> bool {
         let members = ids.iter().filter_map(|id| self.members.get(id));
         let classic = self.tally.classic - members.filter(|member| member.classic.is_some()).count();
@@ -87,7 +86,8 @@ impl Group {
         classic == left && (1..=max).contains(&(left + others)) && config.consumer.migration_policy.downgrades()
     }
 
-    /// The group as a classic one, each member with its target. `None`: a member's subscription cannot be read.
+    /// Converts to a classic group in which each member has its target. Returns `None` if a subscription cannot be
+    /// parsed.
     pub fn to_classic(&self, topics: &Topics, now: Now) -> Option<classic::Group> {
         let members = self.members.iter().map(|(id, member)| {
             let classic = member.classic.as_ref()?;

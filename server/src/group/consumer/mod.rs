@@ -1,18 +1,20 @@
-//! A group under the consumer protocol (KIP-848): members say what they read, and the coordinator decides who gets what. As
-//! Kafka's `GroupMetadataManager` and `ConsumerGroup`, which decide where anything is in doubt.
+//! A group that uses the consumer protocol (KIP-848), in which the coordinator assigns the partitions. It follows
+//! Kafka's `GroupMetadataManager` and `ConsumerGroup`, which are the reference in case of doubt.
 //!
 //! ```text
-//! heartbeat ─▶ member ─▶ group epoch ─▶ target assignment ─▶ what the member has now ─▶ answer
-//!              (said)    (+1 if topics   (at most one per      (first it gives back, then
-//!                         or members     assignment interval)   it gets what others gave back)
-//!                         have changed)
+//! heartbeat ─▶ member ───▶ group epoch ──▶ target assignment ───▶ current assignment ─▶ response
+//!              metadata    (+1 if topics   (at most once per      (revoke first, then take over
+//!                           or members      assignment interval)   what others have released)
+//!                           have changed)
 //! ```
-//! Pure: time and topics come in, records come out (`Changes`). The state is the latest value under each key, and nothing but
-//! [`Group::apply`] changes it, so what a new leader reads from the log is the state. A step is taken back where its records
-//! were refused ([`Group::revert`]). Kept beside the records, and begun anew by each leader: sessions and other deadlines.
 //!
-//! Members that speak the classic protocol are members like others (`classic_member`); a group moves between the two kinds while
-//! its members read (`migration`). Not here: waiting for the log, groups without consumers.
+//! The state machine takes the time and the topics as input and returns records (`Changes`). Its state is the latest
+//! value of each key, and only [`Group::apply`] changes it, so a new leader loads the same state from the log.
+//! [`Group::revert`] undoes a step whose records were rejected. Sessions and other deadlines are not persisted, and
+//! restart with each leader.
+//!
+//! `classic_member` serves members that use the classic protocol, and `migration` converts a live group between the
+//! protocols.
 
 mod assign;
 mod classic_member;

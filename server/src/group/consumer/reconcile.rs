@@ -1,5 +1,5 @@
-//! A member's way from what it has to what it shall have: it first gives back what is not its own any more, and gets nothing
-//! that another has not given back. Not here: what it shall have.
+//! Moves a member from its current assignment to its target. It first revokes the partitions that it must give up, and
+//! receives a partition only after the previous owner has released it.
 
 use std::sync::Arc;
 
@@ -11,21 +11,21 @@ use crate::group::{
     record::{ConsumerGroupRecord, CurrentAssignment, MemberState, Owned, Partitions},
 };
 
-/// One member between two epochs.
+/// The input for reconciling one member.
 struct Way<'a, Reads, Free> {
     current: &'a CurrentAssignment,
     target: &'a Partitions,
     target_epoch: i32,
-    /// What it says that it has; `None`: it says nothing.
+    /// The partitions that the member reports owning, if it reported any.
     owned: Option<&'a Partitions>,
-    /// Whether it reads a topic.
+    /// Whether the member subscribes to a topic.
     reads: Reads,
-    /// Whether no other member has a partition, or has not given it back yet.
+    /// Whether no other member owns a partition or is still revoking it.
     is_free: Free,
 }
 
 impl Group {
-    /// Takes a member as far as it can go now. True: what it has is other than before.
+    /// Advances a member as far as possible. Returns true if its assignment changed.
     pub(super) fn reconcile(
         &mut self,
         id: &Arc<str>,
@@ -45,7 +45,7 @@ impl Group {
             reads: |topic_id: Uuid| {
                 self.members.get(id).is_some_and(|member| self.reads(member, topic_id, step.topics))
             },
-            // what the member itself has just given back may be its own again
+            // A partition that this member has just revoked may be assigned to it again.
             is_free: |partition: (Uuid, i32)| self.owners.get(&partition).is_none_or(|owner| owner == id),
         };
         let Some(next) = way.next(reads_other_topics)?.filter(|next| next != current) else { return Ok(false) };
@@ -65,7 +65,7 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Way<'_, Reads, Free
             MemberState::UnreleasedPartitions => Some(self.advance(current.epoch)),
             MemberState::Stable | MemberState::UnrevokedPartitions if reads_other_topics => self.give_up_topics(),
             MemberState::Stable | MemberState::UnrevokedPartitions => None,
-            // a newer broker knows what it was in the middle of: it begins again with nothing
+            // A newer broker wrote this state, so the member must restart without partitions.
             MemberState::Unknown if self.owned.is_some_and(Partitions::is_empty) => {
                 Some(self.advance(self.target_epoch))
             }
@@ -73,7 +73,7 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Way<'_, Reads, Free
         })
     }
 
-    /// Whether the member has not given back all of these. One that says nothing may have them.
+    /// Whether the member still owns any of these partitions. Without a report, assume that it does.
     fn still_has(&self, revoking: &Owned) -> bool {
         let has = |(topic_id, partitions): (&Uuid, &std::collections::BTreeSet<i32>)| {
             let revoking = revoking.get(topic_id);
@@ -82,7 +82,8 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Way<'_, Reads, Free
         self.owned.is_none_or(|owned| owned.iter().any(has))
     }
 
-    /// Towards the target: gives back first; what is free comes with the new epoch, the rest once it is free.
+    /// Takes one step towards the target. Revocations come first. Free partitions are assigned with the new epoch, and
+    /// the others once they are released.
     fn advance(&self, epoch: i32) -> CurrentAssignment {
         let (mut assigned, mut revoking, mut is_waiting) = (Owned::new(), Owned::new(), false);
         let is_target = |topic_id: &Uuid, partition: &i32| {
@@ -116,7 +117,7 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Way<'_, Reads, Free
         CurrentAssignment { epoch: self.target_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
     }
 
-    /// The target is the same, but the member does not read some of its topics any more: it gives those back at once.
+    /// Revokes the partitions of unsubscribed topics without waiting for a new target.
     fn give_up_topics(&self) -> Option<CurrentAssignment> {
         let (assigned, given_up): (Owned, Owned) =
             self.current.assigned.clone().into_iter().partition(|(topic_id, _)| (self.reads)(*topic_id));

@@ -1,4 +1,4 @@
-//! How many members of a group say what. Kept with each change, so that no question about all members walks over them.
+//! Counts the members' subscriptions and preferences incrementally, so that no query has to iterate over all members.
 
 use std::collections::{BTreeMap, HashMap, hash_map::Entry};
 
@@ -7,15 +7,15 @@ use crate::group::record::ConsumerMember;
 /// Counts of members.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// By topic that they read by name.
+    /// The subscribers per topic name.
     pub topics: HashMap<String, usize>,
-    /// By regular expression.
+    /// The subscribers per regular expression.
     pub regexes: HashMap<String, usize>,
-    /// By the assignor that they like best.
+    /// The members per preferred assignor.
     assignors: BTreeMap<String, usize>,
-    /// Those that speak the classic protocol.
+    /// The members that use the classic protocol.
     pub classic: usize,
-    /// By what they can do there.
+    /// The classic members per supported protocol name.
     classic_protocols: HashMap<String, usize>,
 }
 
@@ -49,7 +49,7 @@ impl Tally {
         }
     }
 
-    /// What most members like best; of equals the first by name.
+    /// The assignor that most members prefer. Ties are broken by name.
     pub fn preferred_assignor(&self) -> Option<&str> {
         let best = self.assignors.iter().max_by(|(a, a_votes), (b, b_votes)| a_votes.cmp(b_votes).then(b.cmp(a)));
         best.map(|(name, _)| name.as_str())

@@ -1,5 +1,5 @@
-//! The target assignment: made anew where the group's epoch has risen, at most once per assignment interval, by the assignor
-//! that most members like best. Not here: how partitions are shared out (`assign`), when members get them (`reconcile`).
+//! Recomputes the target assignment after the group epoch has increased, at most once per assignment interval and with
+//! the assignor that most members prefer. `assign` has the assignors.
 
 use std::{
     collections::{BTreeMap, BTreeSet, hash_map::DefaultHasher},
@@ -21,11 +21,11 @@ use crate::group::{
 };
 
 impl Group {
-    /// A hash of all topics that the group reads, as far as an assignment depends on them; 0: there are none.
+    /// A hash of the subscribed topics' metadata that affects the assignment, or 0 if there are no such topics.
     pub(super) fn topics_hash(&self, topics: &Topics) -> i64 {
         let of_regexes = self.regexes.values().flat_map(|regex| &regex.topics);
         let names: BTreeSet<&String> = self.tally.topics.keys().chain(of_regexes).collect();
-        // its keys are fixed; should it ever hash otherwise, groups rebalance once
+        // This hasher has fixed keys. If its algorithm ever changes, groups rebalance once.
         let mut hasher = DefaultHasher::new();
         let mut is_empty = true;
         for (name, topic) in names.into_iter().filter_map(|name| Some((name, topics.get(name)?))) {
@@ -35,12 +35,12 @@ impl Group {
         if is_empty { 0 } else { hasher.finish() as i64 }
     }
 
-    /// Shares out the partitions anew, if the epoch has risen and it is time.
+    /// Computes a new target if the epoch has increased and the assignment interval has passed.
     pub(super) fn assign_if_due(&mut self, step: &mut Step<'_>) -> Result<(), GroupError> {
         let epoch = self.epoch();
         let interval_ms = i64::from(step.times.assignment_interval_ms);
         let assigned_ms = self.target_epoch.map_or(0, |target| target.assigned_ms);
-        // a clock that was set back does not hold it up
+        // A clock that was set back must not delay the assignment.
         let is_early = (0..interval_ms).contains(&step.now.wall_ms.saturating_sub(assigned_ms));
         if self.assignment_epoch() >= epoch || is_early {
             return Ok(());
@@ -74,14 +74,14 @@ impl Group {
         self.members.keys().cloned().zip(targets).collect()
     }
 
-    /// What members read, each subscription once, and which is each member's.
+    /// The distinct subscriptions, and the index of each member's subscription.
     fn subscriptions(&self, topics: &Topics) -> (Subscriptions, Vec<usize>) {
         let count = self.members.len();
         let is_one = self.tally.regexes.is_empty() && self.tally.topics.values().all(|readers| *readers == count);
         let mut known: BTreeMap<(&BTreeSet<String>, Option<&str>), usize> = BTreeMap::new();
         let mut subscriptions = Subscriptions::default();
         let of_members = self.members.values().map(|member| {
-            // members of one application say the same, and it may be long
+            // Skip hashing a possibly long subscription if all members share it.
             if is_one && !subscriptions.lists.is_empty() {
                 return 0;
             }
@@ -94,7 +94,7 @@ impl Group {
         (subscriptions, of_members)
     }
 
-    /// Names of the topics that a member reads, by name or by regular expression; one may come twice.
+    /// The topics that a member subscribes to by name or regular expression, possibly with duplicates.
     fn topics_of<'g>(&'g self, member: &'g ConsumerMember) -> impl Iterator<Item = &'g String> {
         let by_regex = member.regex().and_then(|regex| self.regexes.get(regex));
         member.topics.iter().chain(by_regex.into_iter().flat_map(|regex| &regex.topics))

@@ -1,4 +1,4 @@
-//! Consumer groups without a log: rules one by one, assignors by their promises, all of it under random orders.
+//! Tests of consumer groups without a log: individual rules, assignor properties and randomised runs.
 
 mod assignors;
 mod damage;

@@ -1,4 +1,4 @@
-//! Topics, as far as an assignment depends on them: names, ids, numbers of partitions. Not here: where partitions are.
+//! The topic metadata that assignments depend on: names, ids and partition counts.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,7 +9,7 @@ use crate::metadata::Image;
 /// A topic that can be assigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownTopic {
-    /// Its id.
+    /// The id.
     pub id: Uuid,
     /// How many partitions it has.
     pub partitions: i32,
@@ -24,7 +24,7 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// The topics of a newer image; none if an assignment would be the same.
+    /// The topics of a newer image, or `None` if nothing relevant to assignments has changed.
     pub fn renewed(&self, image: &Image) -> Option<Self> {
         let known = |topic: &crate::metadata::Topic| {
             let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
@@ -42,12 +42,12 @@ impl Topics {
         Some(Self { version: self.version + 1, by_name, names })
     }
 
-    /// Rises with each change; 0: nothing is known yet.
+    /// A counter that increases with each change. It is 0 before any metadata is known.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// A topic.
+    /// Looks up a topic by name.
     pub fn get(&self, name: &str) -> Option<KnownTopic> {
         self.by_name.get(name).copied()
     }
@@ -57,7 +57,7 @@ impl Topics {
         self.names.get(&id).map(String::as_str)
     }
 
-    /// Names in their order.
+    /// The topic names in sorted order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.by_name.keys().map(String::as_str)
     }

@@ -1,4 +1,4 @@
-//! A group as others see it: its state, its members, whether it can go, whose offsets are its own. Not here: what changes it.
+//! Queries on a consumer group, and the validation of deletions, offset commits and offset fetches.
 
 use uuid::Uuid;
 
@@ -20,7 +20,7 @@ use crate::group::{
 const TYPE: &str = "consumer";
 
 impl Group {
-    /// Where it stands.
+    /// The current state of the group.
     pub fn state(&self) -> ConsumerGroupState {
         let epoch = self.assignment_epoch();
         match () {
@@ -37,7 +37,7 @@ impl Group {
         self.members.is_empty()
     }
 
-    /// Whether nothing of it is written: all was deleted.
+    /// Whether all records of the group have been deleted.
     pub fn is_nothing(&self) -> bool {
         self.epoch.is_none()
             && self.target_epoch.is_none()
@@ -46,15 +46,15 @@ impl Group {
             && (self.targets.is_empty() && self.regexes.is_empty())
     }
 
-    /// Whether nothing is lost with it.
+    /// Whether the group can be dropped without losing members.
     pub fn is_unused(&self) -> bool {
         self.is_empty()
     }
 
-    /// Whether it can be deleted.
+    /// Checks that the group can be deleted.
     ///
     /// # Errors
-    /// It has members, or is deleted already.
+    /// Fails if it has members or is already deleted.
     pub fn check_delete(&self) -> Result<(), GroupError> {
         match self.state() {
             ConsumerGroupState::Empty => Ok(()),
@@ -63,20 +63,20 @@ impl Group {
         }
     }
 
-    /// Whether some of its offsets can be deleted.
+    /// Checks that offsets of the group can be deleted.
     ///
     /// # Errors
-    /// It is deleted already.
+    /// Fails if the group is already deleted.
     pub fn check_delete_offsets(&self) -> Result<(), GroupError> {
         if self.is_dead { Err(GroupError::GroupIdNotFound) } else { Ok(()) }
     }
 
-    /// Marks it as deleted, until that is committed; `false` takes it back.
+    /// Marks the group as dead while its deletion is uncommitted. `false` reverts that.
     pub fn set_dead(&mut self, dead: bool) {
         self.is_dead = dead;
     }
 
-    /// As ConsumerGroupDescribe shows it.
+    /// The description that ConsumerGroupDescribe returns.
     pub fn described(&self, config: &GroupConfig, topics: &Topics) -> ConsumerGroupDescription {
         let preferred = self.tally.preferred_assignor().and_then(Assignor::of_name);
         let assignor = preferred.or(config.consumer.assignors.first().copied()).unwrap_or(Assignor::Uniform);
@@ -111,7 +111,7 @@ impl Group {
         }
     }
 
-    /// As ListGroups shows it.
+    /// The description that ListGroups returns.
     pub fn listed(&self) -> ListedGroup {
         ListedGroup {
             group_id: self.id.clone(),
@@ -126,12 +126,12 @@ impl Group {
         self.tally.topics.contains_key(topic) || self.regexes.values().any(|regex| regex.topics.contains(topic))
     }
 
-    /// Whether a member, or a consumer that is none, may commit these offsets. One that is behind may for partitions that it had
-    /// already in the epoch that it knows; a transaction's producer need not say who consumed. Offsets whose metadata are too
-    /// long are not judged: they are refused for that, each alone.
+    /// Validates an offset commit from a member or a standalone consumer. A member with a stale epoch may commit
+    /// partitions that it already owned in that epoch. A transactional commit need not name a member. Offsets with
+    /// oversized metadata are skipped here and rejected individually.
     ///
     /// # Errors
-    /// It may not.
+    /// Returns the reason why the commit is not allowed.
     pub fn check_commit(&self, commit: &CommitOffsets, metadata_max: usize) -> Result<(), GroupError> {
         let epoch = commit.generation_id;
         if self.is_dead {
@@ -164,10 +164,10 @@ impl Group {
         if may { Ok(()) } else { Err(stale(member)) }
     }
 
-    /// Whether a member, or somebody who is none, may ask for offsets.
+    /// Validates an offset fetch from a member or another client.
     ///
     /// # Errors
-    /// It may not.
+    /// Returns the reason why the fetch is not allowed.
     pub fn check_fetch(&self, member_id: Option<&str>, member_epoch: i32) -> Result<(), GroupError> {
         let Some(member_id) = member_id else {
             return if member_epoch < 0 { Ok(()) } else { Err(GroupError::UnknownMemberId) };
@@ -181,7 +181,7 @@ fn stale(member: &ConsumerMember) -> GroupError {
     if member.classic.is_some() { GroupError::IllegalGeneration } else { GroupError::StaleMemberEpoch }
 }
 
-/// Topics that are not there any more are left out.
+/// Adds the topic names, omitting deleted topics.
 fn named(partitions: &Partitions, topics: &Topics) -> Vec<NamedPartitions> {
     let named = |(topic_id, partitions): (&Uuid, &std::collections::BTreeSet<i32>)| {
         let name = topics.name_of(*topic_id)?.to_owned();

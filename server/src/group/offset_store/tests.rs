@@ -1,4 +1,4 @@
-//! One group's offsets, by hand and against a plain reading of the log.
+//! Tests one group's offsets with examples and against a simple model of the log.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn what_is_on_its_way_is_not_seen_and_not_forgotten() {
     assert_eq!(offsets.fetch("t", Uuid::nil(), 1, false).offset, -1);
     assert!(offsets.has("t", 1) && offsets.fetch_all(false).is_empty());
     assert_eq!(offsets.keys(), [("t".to_owned(), 1)], "a tombstone has to be written for it");
-    // the tombstone's turn comes behind the commit's in the log
+    // The tombstone follows the commit in the log.
     offsets.settle(None, "t", 1, value(5, 0, None, Uuid::nil()));
     assert_eq!(offsets.fetch_all(false)[0].1[0].offset, 5);
     offsets.load("t", 1, None);
@@ -52,7 +52,7 @@ fn offsets_expire_by_retention_or_by_what_the_client_said() {
 /// A record of the log. Of two producers, on two partitions.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Record {
-    /// In nobody's transaction, or in a producer's.
+    /// An offset, optionally in a producer's transaction.
     Offset(Option<i64>, i32),
     Tombstone(i32),
     Marker(i64, bool),
@@ -66,8 +66,8 @@ fn record() -> impl Strategy<Value = Record> {
     ]
 }
 
-/// What stands in the log of a partition, each offset being its record's place: the newest that is committed and has no tombstone
-/// behind it; and whether one such is in a transaction without a marker.
+/// The model: returns the newest committed offset that no tombstone follows, and whether an open transaction has one.
+/// Each offset equals its record's position.
 fn read(log: &[Record], key: i32) -> (i64, bool) {
     let buried = log.iter().rposition(|record| *record == Record::Tombstone(key));
     let (mut newest, mut open) = (-1, false);
@@ -96,7 +96,7 @@ fn take(offsets: &mut GroupOffsets, record: Record, place: usize, settles: bool)
     }
 }
 
-/// Without what compaction may take: offsets that were aborted, and those with a newer one or a tombstone behind them.
+/// The log after compaction has removed aborted and superseded offsets.
 fn compacted(log: &[Record]) -> Vec<(usize, Record)> {
     let is_needed = |(place, record): &(usize, Record)| match record {
         Record::Offset(producer, key) => {
@@ -113,8 +113,8 @@ fn compacted(log: &[Record]) -> Vec<(usize, Record)> {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
-    /// Records are written, and taken in some time later; what is seen is what stands in the part that was taken in, and it is
-    /// unstable if anything else is on its way. A broker that loads the log, compacted or not, sees the same.
+    /// Records are applied some time after they are written. A fetch sees the applied prefix, and is unstable while a
+    /// change is pending. Loading the log gives the same state, with or without compaction.
     #[test]
     fn the_order_of_the_log_decides(steps in prop::collection::vec((record(), 0_usize..4), 1..60)) {
         let (mut offsets, mut log, mut settled) = (GroupOffsets::default(), Vec::new(), 0);

@@ -1,5 +1,5 @@
-//! A group under the consumer protocol, as records: Kafka writes each of its parts under a key of its own
-//! (`ConsumerGroup…Key` 3–8 and 16), and so do we. Not here: what a member says of itself, and what it has.
+//! The records of a consumer-protocol group. As in Kafka, each part has its own key (`ConsumerGroup…Key`, versions 3–8
+//! and 16). `consumer_member` and `current_assignment` encode the per-member values.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,23 +20,23 @@ const REGEX: i16 = 16;
 /// Which part of a group a record is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConsumerGroupKey {
-    /// Its epoch.
+    /// The group epoch.
     Group,
-    /// What Kafka before 4.1 knew of its topics: read only to be deleted.
+    /// Topic metadata that Kafka wrote before 4.1. It is read only so that it can be deleted.
     PartitionMetadata,
-    /// What a member says of itself.
+    /// A member's metadata.
     Member(String),
     /// Which epoch the target assignment is for.
     TargetEpoch,
-    /// What a member shall have.
+    /// A member's target assignment.
     Target(String),
-    /// What a member has.
+    /// A member's current assignment.
     Current(String),
     /// The topics that an expression matches.
     Regex(String),
 }
 
-/// One part of a group with its new value; none: it is deleted.
+/// One part of a group with its new value. `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConsumerGroupRecord {
     /// See [`ConsumerGroupKey::Group`].
@@ -55,12 +55,12 @@ pub enum ConsumerGroupRecord {
     Regex(String, Option<ResolvedRegex>),
 }
 
-/// A group's epoch: it rises with every reason to assign anew.
+/// The group epoch, which increases whenever a new assignment is needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupEpoch {
-    /// From 1 on.
+    /// The epoch, starting at 1.
     pub epoch: i32,
-    /// Of the topics that were subscribed to, as they were then.
+    /// The hash of the subscribed topics' metadata in this epoch.
     pub topics_hash: i64,
 }
 
@@ -76,16 +76,16 @@ pub struct TargetEpoch {
 /// The topics that a regular expression matched.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedRegex {
-    /// By name.
+    /// The topic names.
     pub topics: BTreeSet<String>,
-    /// Of the metadata that was looked at: brokers count differently.
+    /// The version of the metadata that was matched. It is not comparable between brokers.
     pub version: i64,
-    /// When, in milliseconds since 1970.
+    /// The time of the match, in milliseconds since 1970.
     pub resolved_ms: i64,
 }
 
 impl ConsumerGroupKey {
-    /// Reads what follows a key's version; `None`: it is of another kind.
+    /// Decodes a key after its version. Returns `None` for other kinds of keys.
     pub(super) fn decode(version: i16, reader: &mut Reader<'_>) -> Result<Option<(String, Self)>, RecordError> {
         if !matches!(version, GROUP..=CURRENT | REGEX) {
             return Ok(None);
@@ -105,10 +105,10 @@ impl ConsumerGroupKey {
 }
 
 impl ConsumerGroupRecord {
-    /// Reads the value that stands under a key.
+    /// Decodes the value for a key.
     ///
     /// # Errors
-    /// It is cut short, malformed, or of a version that is not known.
+    /// Fails if the value is truncated, malformed or of an unknown version.
     pub fn decode(key: ConsumerGroupKey, value: Option<&[u8]>) -> Result<Self, RecordError> {
         Ok(match key {
             ConsumerGroupKey::Group => Self::Group(value.map(GroupEpoch::decode).transpose()?),
@@ -127,10 +127,10 @@ impl ConsumerGroupRecord {
         })
     }
 
-    /// Key and value, as Kafka writes them.
+    /// Encodes the key and value in Kafka's format.
     ///
     /// # Errors
-    /// A text is too long. There is something to be written under [`ConsumerGroupKey::PartitionMetadata`]: nobody does any more.
+    /// Fails if a string is too long, or for a value of the obsolete [`ConsumerGroupKey::PartitionMetadata`].
     pub fn encode(&self, group: &str) -> Result<(Vec<u8>, Option<Vec<u8>>), RecordError> {
         let (version, name) = match self {
             Self::Group(_) => (GROUP, None),
@@ -160,7 +160,7 @@ impl ConsumerGroupRecord {
     }
 }
 
-/// A value of an epoch, and a long number under tag 0 that is left out where it is 0.
+/// Encodes an epoch with an `INT64` under tag 0, which is omitted if it is 0.
 fn encode_epoch(epoch: i32, tagged: i64) -> Vec<u8> {
     let mut writer = Writer::new(0, true);
     writer.i32(epoch);

@@ -1,5 +1,4 @@
-//! What a member of a group under the consumer protocol says of itself, as a record's value: Kafka's
-//! `ConsumerGroupMemberMetadataValue` v0.
+//! The metadata of a consumer-protocol member: Kafka's `ConsumerGroupMemberMetadataValue` v0.
 
 use std::collections::BTreeSet;
 
@@ -9,35 +8,35 @@ use crate::coordinator::{Reader, RecordError, Writer};
 
 const WHAT: &str = "a consumer group member's value";
 
-/// What a member says of itself.
+/// The metadata that a member has sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConsumerMember {
-    /// Its static name.
+    /// The instance id of a static member.
     pub instance_id: Option<String>,
-    /// Where it runs.
+    /// The member's rack.
     pub rack_id: Option<String>,
-    /// As its client called itself.
+    /// The client id.
     pub client_id: String,
-    /// Where it is, as Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
-    /// Topics that it reads by name.
+    /// The subscribed topics.
     pub topics: BTreeSet<String>,
-    /// Topics that it reads by a regular expression; empty or none: none.
+    /// The subscribed regular expression. An empty string means that there is none.
     pub regex: Option<String>,
-    /// So long may it take to give partitions back.
+    /// How long the member may take to revoke partitions.
     pub rebalance_timeout_ms: i32,
-    /// The assignor that it likes best.
+    /// The preferred assignor.
     pub assignor: Option<String>,
-    /// What it said in JoinGroup, where it speaks the classic protocol.
+    /// The JoinGroup fields of a member that uses the classic protocol.
     pub classic: Option<ClassicMember>,
 }
 
 /// A member of a consumer group that speaks the classic protocol.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClassicMember {
-    /// Without a heartbeat for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// Name and metadata, the one it likes best first.
+    /// The name and metadata of each protocol, in order of preference.
     pub protocols: Vec<(String, Bytes)>,
 }
 
@@ -55,7 +54,7 @@ impl ConsumerMember {
             assignor: reader.nullable_string()?,
             classic: None,
         };
-        // as Kafka reads it: a member that says nothing of the classic protocol speaks it, with no protocol at all
+        // As in Kafka, a missing tag means a classic member without protocols.
         let mut classic = Ok(Some(ClassicMember::default()));
         reader.tagged(|tag, field| {
             if tag == 0 {

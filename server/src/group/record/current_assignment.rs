@@ -1,5 +1,5 @@
-//! What a member of a group under the consumer protocol has and what it shall have, as records' values: Kafka's
-//! `ConsumerGroupCurrentMemberAssignmentValue` and `ConsumerGroupTargetAssignmentMemberValue`, both v0.
+//! The current and target assignment of a member: Kafka's `ConsumerGroupCurrentMemberAssignmentValue` and
+//! `ConsumerGroupTargetAssignmentMemberValue`, both v0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,32 +16,32 @@ pub type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 /// Partitions by topic, each with the epoch in which the member got it.
 pub type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
-/// How far a member is on its way to its target.
+/// The reconciliation state of a member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum MemberState {
-    /// It is there.
+    /// The member has reached its target.
     #[default]
     Stable,
-    /// It has to give partitions back before it goes on to the next epoch.
+    /// The member must revoke partitions before it moves to the next epoch.
     UnrevokedPartitions,
-    /// It waits for partitions that others have not given back.
+    /// The member is waiting for partitions that others have not released.
     UnreleasedPartitions,
-    /// A newer broker wrote it.
+    /// A newer broker wrote a state that this version does not know.
     Unknown,
 }
 
-/// What a member has.
+/// A member's current assignment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CurrentAssignment {
-    /// The epoch that it has been told; 0: none yet; -2: static and away.
+    /// The member epoch. It is 0 for a new member, and -2 for a static member that has left temporarily.
     pub epoch: i32,
-    /// The one before: it comes with that if the answer was lost.
+    /// The previous epoch, which the member sends if the last response was lost.
     pub previous_epoch: i32,
-    /// How far it is.
+    /// The reconciliation state.
     pub state: MemberState,
-    /// What it reads.
+    /// The assigned partitions.
     pub assigned: Owned,
-    /// What it has to give back.
+    /// The partitions that the member must revoke.
     pub revoking: Owned,
 }
 
@@ -86,7 +86,7 @@ impl CurrentAssignment {
     }
 }
 
-/// Where no epochs are written beside the partitions, the member got them in its own.
+/// Decodes owned partitions. Those without a stored epoch get the member epoch.
 fn decode_owned(reader: &mut Reader<'_>, member_epoch: i32) -> Result<Owned, RecordError> {
     let mut owned = Owned::new();
     for _ in 0..reader.count()? {

@@ -12,46 +12,46 @@ const FLEXIBLE_SINCE: i16 = 4;
 /// A generation of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMetadataValue {
-    /// Empty without members ever.
+    /// The protocol type, which is empty if the group has never had members.
     pub protocol_type: String,
-    /// Which generation.
+    /// The generation.
     pub generation: i32,
     /// The chosen protocol; none without members.
     pub protocol: Option<String>,
     /// Member id of the leader.
     pub leader: Option<String>,
-    /// Since when it is in its state, in milliseconds since 1970; -1: not known.
+    /// The time of the last state change in milliseconds since 1970, or -1 if unknown.
     pub state_since_ms: i64,
-    /// Its members.
+    /// The members.
     pub members: Vec<MemberValue>,
 }
 
 /// A member of a [`GroupMetadataValue`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberValue {
-    /// Its id.
+    /// The id.
     pub member_id: String,
-    /// Its static name.
+    /// The instance id of a static member.
     pub group_instance_id: Option<String>,
-    /// As its client called itself.
+    /// The client id.
     pub client_id: String,
-    /// Where it is.
+    /// The client's address.
     pub client_host: String,
-    /// -1: not known.
+    /// The rebalance timeout, or -1 if unknown.
     pub rebalance_timeout_ms: i32,
-    /// Without a heartbeat for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// What it said under the chosen protocol.
+    /// The member's metadata for the selected protocol.
     pub subscription: Bytes,
-    /// What the leader assigned it.
+    /// The assignment from the group leader.
     pub assignment: Bytes,
 }
 
 impl GroupMetadataValue {
-    /// Reads a value.
+    /// Decodes a value.
     ///
     /// # Errors
-    /// It is cut short, malformed, or of a version that is not known.
+    /// Fails if it is truncated, malformed or of an unknown version.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (mut reader, version) = Reader::of_value(bytes, WHAT, NEWEST, FLEXIBLE_SINCE)?;
         let protocol_type = reader.string()?;
@@ -66,10 +66,10 @@ impl GroupMetadataValue {
         Ok(Self { protocol_type, generation, protocol, leader, state_since_ms, members })
     }
 
-    /// Writes it.
+    /// Encodes the value.
     ///
     /// # Errors
-    /// A text or the members are too long.
+    /// Fails if a string or the member list is too long.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
         let mut writer = Writer::new(WRITTEN, false);
         writer.string(Some(&self.protocol_type), "the protocol type")?;

@@ -5,20 +5,20 @@ use super::consumer_group::ConsumerGroupKey;
 use crate::coordinator::{Reader, RecordError, Writer};
 
 const WHAT: &str = "a key";
-/// Versions of keys say what kind of record it is.
+/// The version of a key identifies the kind of record.
 const OFFSET_VERSIONS: std::ops::RangeInclusive<i16> = 0..=1;
 const GROUP_VERSION: i16 = 2;
 
-/// What a record is about.
+/// The key of a record in `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecordKey {
     /// A committed offset.
     Offset {
-        /// Whose.
+        /// The group.
         group: String,
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// Of which partition.
+        /// The partition.
         partition: i32,
     },
     /// A group's members.
@@ -30,7 +30,7 @@ pub enum RecordKey {
     ConsumerGroup {
         /// The group.
         group: String,
-        /// Which part.
+        /// The part.
         key: ConsumerGroupKey,
     },
     /// A kind of record that this broker does not know; a newer one wrote it.

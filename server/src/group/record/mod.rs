@@ -1,7 +1,7 @@
-//! Records of `__consumer_offsets` in Kafka's own formats: keys and values as bytes. What reads and writes them is Kafka's
-//! too, so a partition of ours can be read by its tools, and one of its logs by us.
+//! The keys and values of `__consumer_offsets`. They have Kafka's formats, so Kafka's tools can read Tidemark's records
+//! and vice versa.
 //!
-//! Nothing here allocates from a length before it is held against the bytes that remain. Not here: batches, offsets in the log.
+//! Every length is checked against the remaining bytes before anything is allocated.
 
 mod consumer_group;
 mod consumer_member;

@@ -1,5 +1,5 @@
-//! A committed offset as a record's value: Kafka's `OffsetCommitValue`, read in v0–4, written as Kafka 4.3 does: v4, or v1 where
-//! the client said how long to keep it.
+//! A committed offset: Kafka's `OffsetCommitValue`. Versions 0–4 are read. Like Kafka 4.3, this writes v4, or v1 if the
+//! client requested a retention time.
 
 use uuid::Uuid;
 
@@ -16,23 +16,23 @@ const TOPIC_ID_TAG: u32 = 0;
 pub struct OffsetCommitValue {
     /// The next offset to read.
     pub offset: i64,
-    /// Epoch of the last record read; -1: not known.
+    /// Epoch of the last record read, or -1 if unknown.
     pub leader_epoch: i32,
-    /// The client's own note.
+    /// The client's metadata.
     pub metadata: String,
-    /// When, in milliseconds since 1970.
+    /// The commit time, in milliseconds since 1970.
     pub commit_ms: i64,
-    /// Until when it is kept, if the client said so.
+    /// The expiry time, if the client requested one.
     pub expire_ms: Option<i64>,
-    /// Of which topic; nil: not known.
+    /// The topic id, or nil if unknown.
     pub topic_id: Uuid,
 }
 
 impl OffsetCommitValue {
-    /// Reads a value.
+    /// Decodes a value.
     ///
     /// # Errors
-    /// It is cut short, malformed, or of a version that is not known.
+    /// Fails if it is truncated, malformed or of an unknown version.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (mut reader, version) = Reader::of_value(bytes, WHAT, NEWEST, FLEXIBLE_SINCE)?;
         let offset = reader.i64()?;
@@ -49,10 +49,10 @@ impl OffsetCommitValue {
         Ok(Self { offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id })
     }
 
-    /// Writes it.
+    /// Encodes the value.
     ///
     /// # Errors
-    /// The metadata is too long for the version with an expiry.
+    /// Fails if the metadata is too long for version 1.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
         let version = if self.expire_ms.is_some() { WITH_EXPIRY } else { NEWEST };
         let mut writer = Writer::new(version, version == NEWEST);

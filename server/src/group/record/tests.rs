@@ -1,4 +1,4 @@
-//! Records, against bytes that Apache Kafka 4.3.1 wrote, and against bytes that nobody should have written.
+//! Tests records against bytes written by Apache Kafka 4.3.1, and against malformed input.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -113,7 +113,7 @@ fn tags_of_newer_brokers_are_skipped() {
     bytes[tagged] = 2;
     bytes.extend([9, 3, 1, 2, 3]);
     assert_eq!(OffsetCommitValue::decode(&bytes), Ok(offset(4)));
-    // a topic id that is none is no reason to lose the offset
+    // A malformed topic id must not lose the offset.
     bytes.splice(tagged.., [1, 0, 2, 7, 7]);
     assert_eq!(OffsetCommitValue::decode(&bytes), Ok(OffsetCommitValue { topic_id: Uuid::nil(), ..offset(4) }));
 }

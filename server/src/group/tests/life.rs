@@ -5,7 +5,7 @@ use crate::coordinator::partition_for;
 
 #[test]
 fn groups_are_where_kafka_looks_for_them() {
-    // as Apache Kafka 4.3.1 places them, of 50
+    // The partitions that Apache Kafka 4.3.1 chooses out of 50.
     let known = [("g", 3), ("my-group", 12), ("console-consumer-12345", 6), ("grüp", 1), ("", 0), ("𝄞", 44)];
     for (group, partition) in known {
         assert_eq!(partition_for(group, 50), partition, "{group}");

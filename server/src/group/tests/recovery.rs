@@ -1,4 +1,4 @@
-//! What stands after a crash, what is deleted for good, and what a damaged log costs.
+//! Tests crashes, the durability of deletions, and damaged logs.
 
 use super::*;
 use crate::group::record::{GroupMetadataValue, OffsetCommitValue, RecordKey};
@@ -45,7 +45,7 @@ async fn what_is_deleted_does_not_come_back() {
 async fn a_commit_before_a_deletion_goes_with_it_and_one_behind_it_stays() {
     let fixture = Fixture::new(quick()).await;
     fixture.commit(simple("a", "u", 1)).await.unwrap();
-    // all three are in the log before the first of them is settled
+    // All three are in the log before the first of them is settled.
     let (before, deleted, behind) = tokio::join!(
         fixture.commit(simple("a", "t", 2)),
         fixture.coordinator.delete_group("a"),
@@ -70,7 +70,7 @@ async fn offsets_of_a_deleted_topic_are_forgotten() {
 
 #[tokio::test]
 async fn offsets_expire_once_nobody_uses_them() {
-    // a clock that goes further at once is not believed
+    // Keep the retention short, because a larger clock jump would suspend expiry.
     let config = GroupConfig { retention_check_interval_ms: 20, offsets_retention_ms: 1_000_000, ..quick() };
     let fixture = Fixture::new(config.clone()).await;
     let joined = fixture.stable("a").await;
@@ -139,7 +139,7 @@ async fn records_that_cannot_be_read_are_left_out() {
                 (b"", None),
                 (b"\0\x01\x7f\xff", Some(&good)),
                 (&group_key, Some(b"\xff\xff\xff")),
-                // parts of a consumer group: its epoch, a member, what that has
+                // Records of a consumer group: its epoch, a member and that member's assignment.
                 (b"\0\x03\0\x01b", Some(b"\0\0\0")),
                 (b"\0\x05\0\x01b\0\x01m", Some(b"\0\0\xff\xff\xff\xff\x0f")),
                 (b"\0\x08\0\x01b\0\x01m", None),

@@ -1,8 +1,8 @@
-//! What many groups cost. Measurements: run them by name, with `--ignored --nocapture`.
+//! Measures the cost of many groups. Run these by name with `--ignored --nocapture`.
 
 use super::*;
 
-/// Of this process, in KiB; 0 where that is not told.
+/// The resident memory of this process in KiB, or 0 if unavailable.
 fn resident_kib() -> u64 {
     let disk = crate::os::disk::RealDisk;
     let mut text = vec![0; 8192];

@@ -12,7 +12,7 @@ fn what_a_start_finds_after_a_failed_sync_outlives_the_power() {
         disk.fail(fault.clone());
         let (_, _, appended) = run(&disk, 12);
         failures += usize::from(appended < 36);
-        // one start fails in the same way, another is killed at once
+        // One start fails in the same way, another is killed at once.
         let disk = disk.process_killed();
         disk.fail(Fault::Sync(nth % 4 + 1));
         drop(open(&disk).map(|recovery| recovery.start(2, SALT)));
@@ -81,7 +81,7 @@ fn a_sector_that_cannot_be_read_is_damage_and_not_the_end() {
                 bad.fail(Fault::Block(file.clone(), place));
                 let recovery = open(&bad).unwrap_or_else(|error| panic!("{about}: {error}"));
                 let found = replayed(&recovery);
-                // a record of the journal takes up to 536 bytes
+                // A record of the journal takes up to 536 bytes.
                 assert!(whole.len() - found.len() <= 4096 / 136 + 2, "{about}: {} of {}", found.len(), whole.len());
                 let told = !recovery.damage().is_empty() || recovery.torn().is_some();
                 assert!(found == whole || told, "{about}: lost without a word");

@@ -26,7 +26,7 @@ pub enum CompactionError {
     /// The pass was cancelled, or the log has been replaced.
     #[error("the pass was given up")]
     Abandoned,
-    /// The disk refused.
+    /// An I/O operation failed.
     #[error(transparent)]
     Log(#[from] LogError),
 }

@@ -79,7 +79,7 @@ fn follows_kafkas_sequence_rules() {
     assert!(matches!(states.check_data(&header(0, 14, 1, 0)), Err(SequenceError::InvalidEpoch { .. })));
     assert!(matches!(states.check_data(&header(2, 14, 1, 0)), Err(SequenceError::OutOfOrder { .. })));
     assert_eq!(states.check_data(&header(2, 0, 1, 0)), Ok(SequenceCheck::Fresh));
-    // a coordinator writes for a producer without sequences, and only its epoch counts
+    // A coordinator writes for a producer without sequences, and only its epoch counts.
     assert_eq!(states.check_data(&header(2, -1, 1, 0)), Ok(SequenceCheck::Fresh));
     assert!(matches!(states.check_data(&header(0, -1, 1, 0)), Err(SequenceError::InvalidEpoch { .. })));
 }
@@ -104,7 +104,7 @@ fn follows_kafkas_rules_for_markers() {
     assert_eq!((aborted.first_offset, aborted.last_offset, aborted.last_stable_offset), (1, 3, 4));
     let known = states.describe()[0];
     assert_eq!((known.coordinator_epoch, known.current_txn_start_offset, known.last_sequence), (8, -1, 1));
-    // under version 1 the next transaction goes on in the same epoch
+    // Under version 1 the next transaction goes on in the same epoch.
     assert_eq!(states.check_data(&within(9, 4, 2, 4)), Ok(SequenceCheck::Fresh));
     // A marker that compaction has emptied has no effect.
     let emptied = BatchHeader { records_count: 0, ..ending(9, 9, 9, 4).0 };
@@ -189,7 +189,7 @@ fn readers_are_held_back_by_what_is_open_or_not_surely_ended() {
     assert_eq!(states.first_unstable(3), Some(0));
     let aborted = states.end(&ending(1, 0, 0, 3)).unwrap();
     assert_eq!(aborted.last_stable_offset, 1, "another is open from there on");
-    // its marker is not committed
+    // Its marker is not committed.
     assert_eq!((states.first_unstable(3), states.first_unstable(4)), (Some(0), Some(1)));
     states.end(&ending(3, 0, 0, 4));
     states.end(&ending(2, 0, 0, 5));

@@ -1,5 +1,5 @@
-//! Transactions of several producers, interleaved, against a plain model: the last stable offset and the aborted transactions
-//! follow the log's end through truncations, restarts, rolls, deleted segments and damaged files.
+//! Transactions of several producers, interleaved, against a plain model: the last stable offset and the aborted
+//! transactions follow the log's end through truncations, restarts, rolls, deleted segments and damaged files.
 
 use std::collections::BTreeSet;
 

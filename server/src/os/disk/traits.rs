@@ -46,22 +46,22 @@ pub trait Disk: Send + Sync + Debug {
     /// Opens a file.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile>;
     /// Makes a directory and those above it.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Lists a directory, sorted by name.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
     /// Renames a file or a directory, replacing a file that has the new name.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file. Open handles can still read it.
     ///
@@ -71,7 +71,7 @@ pub trait Disk: Send + Sync + Debug {
     /// Removes a directory and all in it.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes the entries of a directory durable.
     ///
@@ -88,7 +88,7 @@ pub trait Disk: Send + Sync + Debug {
     /// Bytes that can still be written below `path`.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn free_space(&self, path: &Path) -> io::Result<u64>;
     /// The total size of the file system that holds `path`.
     ///
@@ -125,7 +125,7 @@ pub trait File: Send + Sync + Debug {
     /// Reads up to `buf.len()` bytes; 0 at the end.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
     /// Writes the parts consecutively into the page cache.
     ///
@@ -140,12 +140,12 @@ pub trait File: Send + Sync + Debug {
     /// Bytes in the file.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn size(&self) -> io::Result<u64>;
     /// Cuts the file or grows it with zeros.
     ///
     /// # Errors
-    /// The machine's.
+    /// Fails on an I/O error.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// The modification time in milliseconds since 1970, if available.
     ///

@@ -18,7 +18,7 @@ use crate::{
     raft::replica::{Replica, State},
 };
 
-/// Bytes read at once.
+/// The size of one read.
 const STEP_BYTES: u64 = 4 << 20;
 /// Limits the scrub to 32 MiB per second.
 const PAUSE_MIN: Duration = Duration::from_millis(125);
@@ -113,7 +113,7 @@ impl Scrubber {
             match replica.map(|replica| replica.look(|log| log.scrub(mark))) {
                 Some(Ok(Ok(Some(scrub)))) => return Some((id, scrub)),
                 Some(Ok(Err(error))) if error.lacks_descriptors() => {
-                    // the next step tries again
+                    // The next step tries again.
                     self.ahead.push_front((id, mark));
                     return None;
                 }

@@ -1,4 +1,4 @@
-//! Transactions from their first partition to their last marker, over power cuts, too slow, and too many.
+//! Tests the life cycle of transactions, including power cuts, timeouts and eviction.
 
 use super::*;
 
@@ -102,7 +102,7 @@ async fn a_flood_of_ids_makes_room_for_itself() {
     fixture.end("a", used, true).await.unwrap();
     let mut refused = 0;
     for number in 0..3000 {
-        // as time goes by they are idle
+        // Advance the clock, so that earlier ids become idle.
         fixture.clock.set(NOW + number * 1000);
         refused +=
             u32::from(fixture.init(&format!("flood-{number}"), None).await == Err(TxnError::CoordinatorNotAvailable));

@@ -1,5 +1,6 @@
-//! Producers that share a transactional id, lose answers, ask again and time out, against one partition: what is committed is what a
-//! producer was told, whole and once. The partition here is the least that a real one does.
+//! A model test in which producers share a transactional id, lose responses, retry and time out against a minimal
+//! partition. Each transaction must take effect exactly once, completely, and with the outcome that its producer
+//! received.
 
 use proptest::prelude::*;
 
@@ -10,15 +11,15 @@ const PARTITION: (&str, i32) = ("t", 0);
 
 #[derive(Debug, Clone, Copy)]
 enum Op {
-    /// A producer takes the id; with what it had before if it goes on.
+    /// A producer initialises, passing its previous id and epoch if `goes_on` is set.
     Init { producer: usize, goes_on: bool },
-    /// It writes one value in its transaction.
+    /// A producer writes one value in its transaction.
     Write { producer: usize },
-    /// It ends the transaction; the answer may be lost.
+    /// A producer ends its transaction. The response may be lost.
     End { producer: usize, commit: bool, is_lost: bool },
-    /// The coordinator aborts what takes too long.
+    /// The coordinator aborts the transaction after a timeout.
     TimeOut,
-    /// The marker reaches the partition, and the record says so; or only the first, and it is done again.
+    /// The marker reaches the partition. Unless the completion is recorded too, it is written again later.
     Finish { is_noted: bool },
 }
 
@@ -39,7 +40,7 @@ struct Producer {
     identity: Option<ProducerIdentity>,
     /// Written since its last transaction ended.
     open: Vec<u32>,
-    /// It has asked for this end, and does not know what became of it.
+    /// The producer has requested this outcome but has not received the response.
     in_doubt: Option<bool>,
 }
 
@@ -56,13 +57,13 @@ struct World {
     level: TransactionVersion,
     transaction: Option<Transaction>,
     producers: Vec<Producer>,
-    /// Who has the id now, unless a transaction of it was aborted meanwhile.
+    /// The producer that owns the id, unless its transaction was aborted meanwhile.
     owner: Option<usize>,
     partition: Partition,
     next_id: i64,
     next_value: u32,
     now_ms: i64,
-    /// Acknowledged to producers, by how it ended.
+    /// The acknowledged transactions with their outcomes.
     added: Vec<(Vec<u32>, bool)>,
 }
 
@@ -79,7 +80,7 @@ impl World {
             now_ms: 0,
             added: Vec::new(),
         };
-        // near the last epoch ids have to change
+        // Near the maximum epoch, the producer id has to change.
         let mut first = Transaction::new(world.id(), 0);
         first.producer.epoch = epoch;
         world.transaction = Some(first);
@@ -91,7 +92,7 @@ impl World {
         self.next_id
     }
 
-    /// Takes in what was decided, through its record; gives the value.
+    /// Applies a transition by encoding and decoding its record, and returns the new state.
     fn become_of(
         &mut self,
         act: impl Fn(&Transaction, Option<i64>) -> Result<Verdict, TxnError>,
@@ -141,8 +142,8 @@ impl World {
         let request =
             AddPartitions { transactional_id: "x".into(), producer: identity, partitions, version: self.level };
         let now_ms = self.now_ms;
-        // the partition asks only where the transaction is not open there; clients of the older protocol, whose epoch stays, always
-        // ask before the first write of a transaction
+        // The partition verifies only transactions that are not open there. Older clients, which keep their epoch,
+        // always add the partition before their first write.
         let is_open = !self.partition.open.is_empty()
             && (self.partition.producer_id, self.partition.epoch) == (identity.id, identity.epoch)
             && (self.level.bumps_epoch() || !producer.open.is_empty());
@@ -165,7 +166,7 @@ impl World {
         let Some(identity) = self.producers[at].identity else { return };
         let is_empty = self.producers[at].open.is_empty() && self.producers[at].in_doubt.is_none();
         if is_empty && (commit || !self.level.bumps_epoch()) {
-            // clients know that there is nothing to end
+            // Clients know that there is nothing to end.
             return;
         }
         let request = EndTransaction { transactional_id: "x".into(), producer: identity, commit, version: self.level };
@@ -184,7 +185,7 @@ impl World {
                     producer.identity = Some(next.completed(0).producer);
                 }
             }
-            // fenced: it learns nothing of its transaction
+            // A fenced producer never learns the outcome of its transaction.
             Err(_) => *producer = Producer::default(),
         }
     }
@@ -241,7 +242,7 @@ impl World {
     }
 }
 
-/// Kafka's table of what may follow what.
+/// Kafka's table of valid state transitions.
 fn follows(before: TransactionState, after: TransactionState) -> bool {
     use TransactionState::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
     match after {
@@ -266,7 +267,7 @@ proptest! {
         for op in ops {
             world.step(op);
         }
-        // whoever is still in doubt asks until it knows
+        // Producers that are still in doubt retry until they get a response.
         for producer in 0..3 {
             for _ in 0..3 {
                 if world.producers[producer].in_doubt.is_some() {

@@ -1,8 +1,8 @@
-//! A group under random requests, time and failures, held against what must always be true.
+//! Checks the invariants of a classic group under random requests, timing and failures.
 //!
-//! What must hold: each token is answered once, and in the end all are; a generation is given out with one leader, one protocol
-//! and one set of members; an assignment handed out is the one that the leader of that generation wrote and that was committed;
-//! whoever is fenced or out never commits; a stable group's written value is what its members were told.
+//! Each token is eventually answered exactly once. A generation has one leader, protocol and set of members. Members
+//! receive only the committed assignment of their generation's leader. Fenced or removed members never commit. A stable
+//! group's record matches what its members received.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -18,7 +18,7 @@ use crate::{
     os::random::Random,
 };
 
-/// What the model knows of one client: its id and generation, as it was last told.
+/// The model of one client, with the id and generation that it last received.
 #[derive(Debug, Clone, Default)]
 struct Client {
     instance_id: Option<String>,
@@ -29,7 +29,7 @@ struct Client {
     next: Next,
 }
 
-/// What a client that behaves does next.
+/// The next request of a well-behaved client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Next {
     #[default]
@@ -42,21 +42,21 @@ struct Model {
     rig: Rig,
     random: Random,
     clients: Vec<Client>,
-    /// Who waits for what: the client, and what it said it was.
+    /// The client, member id and generation of each waiting request.
     waiting: HashMap<Token, (usize, String, i32)>,
     answered: HashSet<Token>,
     /// Leader and protocol of each generation that was given out.
     generations: BTreeMap<i32, (String, Option<String>)>,
     /// What the leader wrote for each generation, by record.
     written: HashMap<StoreId, (i32, HashMap<String, Bytes>)>,
-    /// Committed assignments by generation; the first stands.
+    /// The committed assignments by generation. The first one applies.
     assigned: HashMap<i32, Vec<HashMap<String, Bytes>>>,
     /// Ids that were fenced.
     fenced: HashSet<String>,
     seen: Seen,
 }
 
-/// What came about: a model that sees nothing proves nothing.
+/// Counts the events that occurred, to prove that the test exercised them.
 #[derive(Debug, Default, Clone, Copy)]
 struct Seen {
     assignments: usize,
@@ -142,7 +142,7 @@ impl Model {
         }
     }
 
-    /// What the log says of one record.
+    /// Commits or fails one pending write.
     fn settle(&mut self) {
         if self.rig.stores.is_empty() {
             return;
@@ -244,7 +244,7 @@ impl Model {
         assert!(group.wakes_ms <= due, "a session would end unseen");
     }
 
-    /// What a well-made client does.
+    /// Sends the next request of a well-behaved client.
     fn behave(&mut self, who: usize) {
         match self.clients[who].next {
             Next::Join => self.join(who),
@@ -262,7 +262,7 @@ impl Model {
         }
     }
 
-    /// As after a restart: it knows its static name, if it has one.
+    /// Restarts a client, which keeps only its instance id.
     fn forgets(&mut self, who: usize) {
         let instance_id = self.clients[who].instance_id.clone();
         self.clients[who] = Client { instance_id, ..Client::default() };
@@ -270,7 +270,7 @@ impl Model {
 
     fn disturb(&mut self, who: usize) {
         match self.random.below(8) {
-            // a client that lost its connection asks again
+            // A client that lost its connection asks again.
             0 | 1 => self.join(who),
             2 => self.sync(who),
             3 | 4 => self.forgets(who),
@@ -300,7 +300,7 @@ impl Model {
         }
     }
 
-    /// Without another request, and with a log that works, everybody is answered and the group is empty at last.
+    /// With a working log and no new requests, all requests are answered and the group eventually empties.
     fn heal(&mut self) {
         for _ in 0..200 {
             while !self.rig.stores.is_empty() {

@@ -24,7 +24,7 @@ fn the_first_rebalance_waits_for_more_members_and_not_for_ever() {
     assert_eq!((first.generation_id, first.leader.as_str(), first.members.len()), (1, first.member_id.as_str(), 2));
     assert_eq!((second.generation_id, &second.leader, second.members.len()), (1, &first.member_id, 0));
     assert_eq!(first.protocol_name.as_deref(), Some("range"));
-    // members that come without end are not waited for longer than the rebalance timeout
+    // Even if members keep arriving, the delay ends at the rebalance timeout.
     let mut rig = Rig::new();
     let token = rig.send_join(join(""));
     for _ in 0..30 {
@@ -100,7 +100,7 @@ fn a_session_without_a_heartbeat_ends() {
     assert_eq!(rig.heartbeat(&ids[1], 1), Err(GroupError::UnknownMemberId));
     let token = rig.send_join(join(&ids[0]));
     assert_eq!(rig.joined(token).unwrap().generation_id, 2);
-    // and one that commits lives
+    // An offset commit also renews the session.
     let (mut rig, ids) = Rig::stable(1);
     for _ in 0..4 {
         rig.pass(SESSION_MS as u64 / 2);
@@ -122,7 +122,7 @@ fn who_waits_need_not_send_heartbeats() {
     let other = rig.send_join(join(&ids[1]));
     assert_eq!(rig.joined(token).unwrap().generation_id, 2);
     rig.joined(other).unwrap();
-    // a new member that never hears its id is given up after five minutes
+    // A new member that never receives its id expires after five minutes.
     let mut rig = Rig::new();
     rig.config.initial_rebalance_delay_ms = 400_000;
     let token = rig.send_join(JoinGroup { rebalance_timeout_ms: 500_000, ..join("") });
@@ -161,7 +161,7 @@ fn a_member_that_is_told_to_come_again_counts_before_it_does() {
     assert_eq!(rig.joined(token).unwrap().member_id, refused.member_id);
     let foreign = rig.send_join(known("c-of-another"));
     assert_eq!(rig.joined(foreign).unwrap_err().error, GroupError::UnknownMemberId);
-    // an id that is never used does not hold up the others for longer than a session
+    // An id that is never used does not hold up the others for longer than a session.
     let (mut rig, ids) = Rig::stable(1);
     let pending = rig.send_join(known(""));
     assert_eq!(rig.joined(pending).unwrap_err().error, GroupError::MemberIdRequired);
@@ -183,7 +183,7 @@ fn what_a_member_says_again_changes_nothing_and_what_is_new_rebalances() {
     let leader = rig.send_join(join(&ids[0]));
     assert_eq!(rig.joined(leader).unwrap().protocol_name.as_deref(), Some("rr"), "the only one in common");
     rig.joined(follower).unwrap();
-    // a leader that has not heard its generation is told all of it again
+    // A leader that missed its JoinGroup response gets the full response again.
     let token = rig.send_join(join(&ids[0]));
     let joined = rig.joined(token).unwrap();
     assert_eq!((joined.generation_id, joined.members.len(), rig.state()), (2, 2, GroupState::CompletingRebalance));
@@ -288,7 +288,7 @@ fn a_group_comes_back_as_it_was_written() {
     assert_eq!(rig.group.value(&assignments), value);
     rig.pass(SESSION_MS as u64);
     assert_eq!(rig.state(), GroupState::Empty, "nobody came: their sessions end");
-    // what cannot be is refused
+    // An inconsistent record is rejected.
     let twice =
         GroupMetadataValue { members: [value.members.clone(), value.members.clone()].concat(), ..value.clone() };
     assert!(Group::loaded("g", twice, now).is_err());
@@ -299,7 +299,7 @@ fn a_group_comes_back_as_it_was_written() {
 
 #[test]
 fn a_consumers_topics_are_known_from_its_subscription() {
-    // version 1, topics "a" and "bc", no data
+    // Version 1, topics "a" and "bc", no data.
     let subscription = Bytes::from_static(b"\0\x01\0\0\0\x02\0\x01a\0\x02bc\xff\xff\xff\xff");
     let with = |metadata: &Bytes| JoinGroup { protocols: vec![("range".to_owned(), metadata.clone())], ..join("") };
     let mut rig = Rig::new();
@@ -322,7 +322,7 @@ fn a_thousand_members_are_no_work() {
     let ids: Vec<String> = tokens.into_iter().map(|token| rig.joined(token).unwrap().member_id).collect();
     let mut out = Effects::default();
     let now = rig.at();
-    // the bound is on steps, not on time: no heartbeat looks at the other members
+    // A heartbeat must not iterate over the other members.
     for id in ids.iter().cycle().take(10_000) {
         let request = crate::group::message::Heartbeat {
             group_id: "g".to_owned(),

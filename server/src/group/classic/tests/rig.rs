@@ -1,4 +1,4 @@
-//! One group under a clock that the test moves, and a log that the test answers for.
+//! A test fixture with one group, a manual clock and a fake log.
 
 use bytes::Bytes;
 
@@ -98,21 +98,21 @@ impl Rig {
         Some(self.answers.remove(at))
     }
 
-    /// All that was written is committed.
+    /// Commits all pending writes.
     pub fn commit(&mut self) {
         for store in std::mem::take(&mut self.stores) {
             self.step(|group, step| group.stored(store.id, Ok(()), step));
         }
     }
 
-    /// All that was written has failed.
+    /// Fails all pending writes.
     pub fn fail(&mut self, error: GroupError) {
         for store in std::mem::take(&mut self.stores) {
             self.step(|group, step| group.stored(store.id, Err(error), step));
         }
     }
 
-    /// Lets time pass, and the group do what is due.
+    /// Advances the clock and runs the group's timers.
     pub fn pass(&mut self, ms: u64) {
         let until = self.now_ms + ms;
         while self.group.wakes_ms() <= until {
@@ -138,7 +138,7 @@ impl Rig {
         self.group.state
     }
 
-    /// A stable group of so many dynamic members, each with its number as its assignment; the first leads.
+    /// A stable group of dynamic members, each with its number as its assignment. The first is the leader.
     pub fn stable(members: usize) -> (Self, Vec<String>) {
         let mut rig = Self::new();
         let tokens: Vec<_> = (0..members).map(|_| rig.send_join(join(""))).collect();

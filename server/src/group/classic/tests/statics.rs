@@ -1,4 +1,4 @@
-//! Static members: they keep their place over restarts, and whoever has it not any more is fenced.
+//! Static members keep their membership across restarts, and replaced instances are fenced.
 
 use bytes::Bytes;
 
@@ -37,7 +37,7 @@ fn it_comes_back_without_a_rebalance() {
     assert_ne!(joined.member_id, old);
     let token = rig.send_sync(&joined.member_id, 1, &[]);
     assert_eq!(rig.synced(token).unwrap().assignment, "S");
-    // its former self
+    // The old member id is fenced.
     let fenced = rig.step(|group, step| group.check_commit(&old, Some("i"), 1, step));
     assert_eq!(fenced, Err(GroupError::FencedInstanceId));
     assert_eq!(rig.heartbeat(&old, 1), Err(GroupError::UnknownMemberId));
@@ -77,7 +77,7 @@ fn what_cannot_be_written_is_taken_back() {
     assert_eq!(rig.group.described(), before);
     assert_eq!(rig.heartbeat(&old, 1), Ok(()));
     assert_eq!(rig.heartbeat(&dynamic, 1), Ok(()));
-    // as is what takes too long
+    // A write that times out fails in the same way.
     let token = rig.send_join(static_join("i"));
     rig.pass(5000);
     assert_eq!(rig.joined(token).unwrap_err().error, GroupError::CoordinatorNotAvailable);
@@ -89,7 +89,7 @@ fn one_that_waits_is_fenced_by_the_next_of_its_name() {
     let (mut rig, [old, dynamic]) = stable();
     let dynamic_token = rig.send_join(JoinGroup { protocols: vec![("rr".to_owned(), Bytes::new())], ..join(&dynamic) });
     let first = rig.send_join(JoinGroup { member_id: old, ..static_join("i") });
-    // all have come: a new generation; now its syncs are fenced
+    // All members have joined the new generation. Next, check that SyncGroup is fenced.
     let joined = rig.joined(first).unwrap();
     rig.joined(dynamic_token).unwrap();
     let waiting = if joined.leader == joined.member_id { &dynamic } else { &joined.member_id };
@@ -114,7 +114,7 @@ fn its_place_is_kept_through_a_rebalance_until_its_session_ends() {
     }
     let joined = rig.joined(token).unwrap();
     assert_eq!((joined.leader.as_str(), joined.members.len()), (dynamic.as_str(), 2), "it lives, and is assigned to");
-    // nobody comes: the group waits, and at last is empty
+    // If no member rejoins, the group waits and finally becomes empty.
     let (mut rig, [fixed, dynamic]) = stable();
     rig.leave(&dynamic, None);
     rig.pass(SESSION_MS as u64 - 1);

@@ -1,4 +1,4 @@
-//! What an assignor is given, and which there are.
+//! The available assignors and their input.
 
 use std::sync::Arc;
 
@@ -19,25 +19,26 @@ pub enum Assignor {
 /// A member, as an assignor sees it.
 #[derive(Debug, Clone, Copy)]
 pub struct AssignorMember<'a> {
-    /// Its id.
+    /// The id.
     pub id: &'a Arc<str>,
-    /// Its static name.
+    /// The instance id of a static member.
     pub instance_id: Option<&'a str>,
-    /// Which of the subscriptions is its own.
+    /// The index of the member's subscription.
     pub subscription: usize,
-    /// What it was to have until now.
+    /// The member's previous target assignment.
     pub target: &'a Partitions,
 }
 
-/// Topics that members read, with their numbers of partitions, in the order of their ids. Usually there is one list.
+/// The distinct subscriptions of a group, usually just one. Each lists topics with their partition counts, sorted by
+/// id.
 #[derive(Debug, Default)]
 pub struct Subscriptions {
-    /// By number.
+    /// The subscriptions by index.
     pub lists: Vec<Vec<(Uuid, i32)>>,
 }
 
 impl Subscriptions {
-    /// Adds a list, and gives its number. A topic may be in it twice.
+    /// Adds a subscription, which may contain duplicates, and returns its index.
     pub fn add(&mut self, mut topics: Vec<(Uuid, i32)>) -> usize {
         topics.sort_unstable();
         topics.dedup();
@@ -50,7 +51,7 @@ impl Subscriptions {
 }
 
 impl Assignor {
-    /// By Kafka's name.
+    /// Looks up an assignor by its Kafka name.
     pub fn of_name(name: &str) -> Option<Self> {
         [Self::Uniform, Self::Range].into_iter().find(|assignor| assignor.name() == name)
     }
@@ -63,7 +64,8 @@ impl Assignor {
         }
     }
 
-    /// What each member shall have, in their order. Every partition of a topic that is read has one reader.
+    /// Computes the target of each member, in the order of `members`. Every subscribed partition goes to exactly one
+    /// member.
     pub fn assign(self, members: &[AssignorMember<'_>], subscriptions: &Subscriptions) -> Vec<Partitions> {
         match (self, subscriptions.lists.as_slice()) {
             (Self::Range, _) => range::assign(members, subscriptions),

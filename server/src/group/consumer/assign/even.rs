@@ -1,11 +1,12 @@
-//! The even assignor where all members read the same topics: one walk over what they have, one over what is left.
+//! The uniform assignor for members with identical subscriptions. One pass keeps existing assignments, and a second
+//! distributes the rest.
 
 use uuid::Uuid;
 
 use super::assignor::AssignorMember;
 use crate::group::record::Partitions;
 
-/// Numbers of partitions differ by one at most; a member keeps all that it had and may have.
+/// Assigns partitions so that the counts differ by at most one. Each member keeps its partitions up to its quota.
 pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> Vec<Partitions> {
     let mut is_free: Vec<Vec<bool>> = topics.iter().map(|(_, count)| vec![true; *count as usize]).collect();
     let total: usize = is_free.iter().map(Vec::len).sum();
@@ -16,7 +17,8 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
         let mut has_extra = extras > 0;
         let mut room = least + usize::from(has_extra);
         targets.push(kept(member.target, topics, &mut is_free, &mut room));
-        // one that has no use for the extra partition leaves it to a later one, as long as there are enough of those
+        // A member that does not already hold an extra partition leaves it to a later member, if enough of those
+        // remain.
         if has_extra && room > 0 && members.len() - index > extras {
             (has_extra, room) = (false, room - 1);
         }
@@ -35,7 +37,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
     targets
 }
 
-/// What a member had, of what there is, as long as it has room.
+/// The member's previous partitions that still exist, up to its quota.
 fn kept(before: &Partitions, topics: &[(Uuid, i32)], is_free: &mut [Vec<bool>], room: &mut usize) -> Partitions {
     let mut kept = Partitions::new();
     for (topic_id, partitions) in before {

@@ -1,5 +1,7 @@
-//! The even assignor where members read different topics: what they have stays, what is free goes to whoever has least, and
-//! then partitions move from those that have most, topic by topic, until nothing is gained.
+//! The uniform assignor for members with different subscriptions.
+//!
+//! Members keep their partitions, and free ones go to the least loaded subscriber. Partitions then move away from the
+//! most loaded members, topic by topic, until the balance stops improving.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -8,10 +10,10 @@ use uuid::Uuid;
 use super::assignor::{AssignorMember, Subscriptions};
 use crate::group::record::Partitions;
 
-/// Where subscriptions overlap, each round halves what is uneven, more or less; the first does nearly all.
+/// The limit on balancing rounds. The first does most of the work, and each further one roughly halves the imbalance.
 const ROUNDS_MAX: usize = 16;
 
-/// A topic, who reads it, and who has its partitions: members by their place.
+/// A topic with its subscribers and partition owners, given as member indexes.
 struct Topic {
     id: Uuid,
     readers: Vec<usize>,
@@ -22,7 +24,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptio
     let mut topics = read_topics(members, subscriptions);
     let mut loads = vec![0; members.len()];
     keep(members, &mut topics, &mut loads);
-    // the fewer can take a topic's partitions, the earlier is it their turn
+    // Assign the topics with the fewest subscribers per partition first.
     topics.sort_by(|a, b| {
         let by_share = (b.owners.len() * a.readers.len()).cmp(&(a.owners.len() * b.readers.len()));
         by_share.then(a.readers.len().cmp(&b.readers.len())).then(a.id.cmp(&b.id))
@@ -62,13 +64,13 @@ fn read_topics(members: &[AssignorMember<'_>], subscriptions: &Subscriptions) ->
     topics
 }
 
-/// What members had of topics that they still read.
+/// Lets members keep their partitions of topics that they still subscribe to.
 fn keep(members: &[AssignorMember<'_>], topics: &mut [Topic], loads: &mut [usize]) {
     let places: HashMap<Uuid, usize> = topics.iter().enumerate().map(|(place, topic)| (topic.id, place)).collect();
     for (index, (member, load)) in members.iter().zip(loads).enumerate() {
         for (topic_id, partitions) in member.target {
             let topic = places.get(topic_id).and_then(|place| topics.get_mut(*place));
-            // members stand among the readers in their order
+            // The subscribers are sorted by member index.
             let Some(topic) = topic.filter(|topic| topic.readers.binary_search(&index).is_ok()) else { continue };
             for partition in partitions {
                 let owner = usize::try_from(*partition).ok().and_then(|place| topic.owners.get_mut(place));
@@ -87,7 +89,7 @@ impl Topic {
         self.readers.iter().filter_map(|reader| Some((*loads.get(*reader)?, *reader))).collect()
     }
 
-    /// Free partitions go to whoever has least.
+    /// Gives each free partition to the least loaded subscriber.
     fn fill(&mut self, loads: &mut [usize]) {
         if self.owners.iter().all(Option::is_some) {
             return;
@@ -101,7 +103,7 @@ impl Topic {
         write_back(&takers, loads);
     }
 
-    /// Moves partitions while someone who has one has two more than another reader. How many moved.
+    /// Moves partitions while an owner has at least two more than another subscriber. Returns the number of moves.
     fn balance(&mut self, loads: &mut [usize]) -> usize {
         let mut takers = self.by_load(loads);
         let (least, most) = (takers.first().map(|(load, _)| *load), takers.last().map(|(load, _)| *load));

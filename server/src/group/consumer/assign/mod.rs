@@ -1,9 +1,10 @@
-//! How partitions are shared out among the members of a group. Kafka's two server-side assignors, by their names:
+//! Kafka's two server-side partition assignors.
 //!
-//! - `uniform`: as even as can be, and as little moved as that allows;
-//! - `range`: of each topic every reader gets a stretch, so that topics of the same size are read in the same pairs.
+//! - `uniform` balances the partitions as evenly as possible, with as few moves as that allows.
+//! - `range` gives each subscriber a contiguous range of each topic, which keeps equally sized topics co-partitioned.
 //!
-//! Pure functions of members, subscriptions and what was assigned before. Neither looks at racks, as in Kafka 4.3. Not here: when.
+//! Both are pure functions of the members, their subscriptions and the previous assignment. As in Kafka 4.3, neither is
+//! rack-aware.
 
 mod assignor;
 mod even;

@@ -1,5 +1,5 @@
-//! The range assignor: of each topic every reader gets a stretch of partitions, in the order of the members. Static ones come
-//! first, by their names, so that they get the same after a restart.
+//! The range assignor gives each subscriber a contiguous range of each topic. Static members come first, sorted by
+//! instance id, so that they get the same range after a restart.
 
 use std::collections::HashMap;
 
@@ -8,18 +8,18 @@ use uuid::Uuid;
 use super::assignor::{AssignorMember, Subscriptions};
 use crate::group::record::Partitions;
 
-/// How a topic is cut.
+/// Splits one topic into ranges.
 #[derive(Default)]
 struct Cut {
     partitions: i32,
     readers: i32,
-    /// Readers that were served, and where the next one begins.
+    /// The number of subscribers served so far, and the next free partition.
     served: i32,
     next: i32,
 }
 
 impl Cut {
-    /// The next reader's stretch: the first ones get one more, if it does not come out even.
+    /// The next subscriber's range. The first subscribers get one extra partition if the count does not divide evenly.
     fn take(&mut self) -> std::ops::Range<i32> {
         let extra = i32::from(self.served < self.partitions % self.readers);
         let start = self.next;

@@ -1,4 +1,4 @@
-//! The assignors' promises: every partition once, to one who reads it, evenly, and as few moves as that allows.
+//! The assignors must give every partition to exactly one subscriber, evenly and with as few moves as possible.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::group::{
     record::Partitions,
 };
 
-/// Members with what they read and what they had; topics are numbers.
+/// Members with their subscriptions and previous targets. Topics are identified by number.
 #[derive(Debug, Clone)]
 struct Case {
     /// Partitions by topic.
@@ -40,7 +40,7 @@ impl Case {
         assignor.assign(&members, &subscriptions)
     }
 
-    /// Each partition that anybody reads has one reader, who reads its topic.
+    /// Checks that each subscribed partition has exactly one owner, which subscribes to its topic.
     fn check(&self, assigned: &[Partitions]) {
         let mut owners: BTreeMap<(Uuid, i32), usize> = BTreeMap::new();
         for (member, partitions) in assigned.iter().enumerate() {
@@ -82,7 +82,7 @@ proptest! {
     #[test]
     fn uniform_is_even_and_moves_little(mut case in any_case(), leaves: prop::sample::Index, grows: prop::sample::Index) {
         case.targets = case.assign(Assignor::Uniform);
-        // a member leaves, and a topic gets a partition
+        // A member leaves, and a topic gets a partition.
         let leaves = leaves.index(case.members.len());
         let (lost, gone) = (case.members.remove(leaves), case.targets.remove(leaves));
         let grows = grows.index(case.topics.len());
@@ -131,7 +131,7 @@ fn a_thousand_members_with_many_partitions_take_no_time() {
         case.members.pop();
         case.targets.pop();
         case.check(&case.assign(assignor));
-        // quadratic, it would be minutes
+        // A quadratic algorithm would take minutes.
         assert!(began.elapsed() < Duration::from_secs(20), "{assignor:?}: {:?}", began.elapsed());
     }
 }

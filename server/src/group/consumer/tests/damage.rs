@@ -1,4 +1,4 @@
-//! Lost records: a group that is loaded from what is left works, and nothing is held for ever.
+//! A group that is loaded after records were lost still works, and no partition stays blocked.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::{
     os::random::Random,
 };
 
-/// The next coordinator has what is left of the log.
+/// Reloads the group from the remaining records, as a new coordinator would.
 fn load(rig: &mut Rig) {
     rig.group = rig.read_back();
     rig.step(|group, step| {
@@ -48,7 +48,7 @@ fn whatever_is_lost_the_next_members_read_all() {
             rig.log.remove(&key);
         }
         load(&mut rig);
-        // a, b and c are gone; their sessions end
+        // a, b and c are gone; their sessions end.
         let mut members = ["x", "y"].map(|name| (name, 0, Partitions::new()));
         for _ in 0..15 {
             rig.pass(5000);

@@ -17,7 +17,7 @@ fn one_gives_back_before_another_gets_it() {
     let second = rig.join("b", &["t"]);
     assert_eq!((second.member_epoch, second.assignment), (3, Some(Partitions::new())), "all are taken yet");
     assert_eq!(rig.group.state(), ConsumerGroupState::Reconciling);
-    // a hears of it, and stays in its epoch until it has given back
+    // Member a receives the revocation, and stays in its epoch until it has completed it.
     let told = rig.beat("a", 2, None).unwrap();
     assert_eq!((told.member_epoch, told.assignment), (2, Some(of("t", &[0, 1]))));
     assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "nothing is free");
@@ -78,7 +78,7 @@ fn wrong_epochs_are_fenced_and_lost_answers_are_not() {
     rig.beat("a", 2, None).unwrap();
     let answer = rig.beat("a", 2, Some(&of("t", &[0]))).unwrap();
     assert_eq!(answer.member_epoch, 3);
-    // the answer is lost: it comes with the epoch before, and with no more than it has
+    // The response is lost, so the member sends its previous epoch with a subset of its assignment.
     assert_eq!(rig.beat("a", 2, Some(&of("t", &[0]))).unwrap().member_epoch, 3);
     for (epoch, owned) in [(2, None), (2, Some(of("t", &[0, 1]))), (1, Some(of("t", &[0]))), (4, None)] {
         assert_eq!(rig.beat("a", epoch, owned.as_ref()), Err(GroupError::FencedMemberEpoch), "{epoch} {owned:?}");
@@ -105,7 +105,7 @@ fn static_members_keep_their_place() {
     assert_eq!(rig.heartbeat(of_instance(beat("a", 2))), Err(GroupError::FencedInstanceId));
     assert_eq!(rig.beat("a", 2, None), Err(GroupError::UnknownMemberId));
     assert_eq!(rig.beat("b", 3, None).unwrap().assignment, Some(of("t", &[1])));
-    // it does not come back: its place is free when its session ends
+    // The member does not return, and is removed when its session expires.
     rig.heartbeat(of_instance(beat("a2", LEAVES_FOR_NOW))).unwrap();
     for _ in 0..4 {
         rig.pass(10_000);
@@ -155,7 +155,7 @@ fn topics_come_grow_and_go() {
     let told = rig.beat("a", 2, None).unwrap();
     assert_eq!((told.member_epoch, told.assignment), (3, Some(both)));
     rig.delete("t");
-    // what is gone has to be given back like anything else
+    // Partitions of a deleted topic must be revoked like any others.
     assert_eq!(rig.beat("a", 3, None).unwrap().assignment, Some(of("later", &[0])));
     assert_eq!(rig.beat("a", 3, Some(&of("later", &[0]))).unwrap().member_epoch, 4);
 }
@@ -204,7 +204,7 @@ fn who_unsubscribes_gives_back_at_once() {
     let mut rig = Rig::new(&[("t", 1), ("u", 1)]);
     rig.config.consumer.times.assignment_interval_ms = 1000;
     rig.join("a", &["t", "u"]);
-    // it is too early for another target
+    // It is too early for another target.
     let request = ConsumerHeartbeat { topics: Some(vec!["u".to_owned()]), ..beat("a", 2) };
     assert_eq!(rig.heartbeat(request).unwrap().assignment, Some(of("u", &[0])));
     assert_eq!(rig.group.current("a").state, MemberState::UnrevokedPartitions);

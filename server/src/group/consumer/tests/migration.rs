@@ -12,7 +12,7 @@ use crate::group::{
     record::Partitions,
 };
 
-/// What a consumer says: version 1, its topics, no data, what it has.
+/// Encodes a version 1 subscription with one topic, no user data and the owned partitions.
 fn subscription(topic: &str, owned: &[i32]) -> Bytes {
     let text = |text: &str| [&(text.len() as i16).to_be_bytes()[..], text.as_bytes()].concat();
     let number = |number: usize| (number as i32).to_be_bytes().to_vec();
@@ -28,7 +28,7 @@ fn subscription(topic: &str, owned: &[i32]) -> Bytes {
 
 fn assignment(topic: &str, partitions: &[i32]) -> Bytes {
     let said = subscription(topic, partitions);
-    // the same, without what it reads
+    // An assignment has the same layout without the subscribed topics.
     let names = 2 + 4 + 2 + topic.len() + 4;
     [&said[..2], &said[names..], &[0xff; 4]].concat().into()
 }
@@ -100,7 +100,7 @@ fn a_classic_member_reads_beside_another() {
     assert_eq!(rig.classic_join(classic_join("new", &[])).unwrap().generation_id, 3);
     assert_eq!(rig.classic_sync("new", 3).unwrap().assignment, assignment("t", &[1]));
     assert_eq!(rig.classic_beat("new", 3), Ok(()));
-    // one more: the classic member has to give nothing back, but to come along
+    // Another member joins. The classic member revokes nothing but must still rejoin.
     rig.grow("t", 3);
     rig.join("b", &["t"]);
     assert_eq!(rig.classic_beat("new", 3), Err(GroupError::RebalanceInProgress));
@@ -172,14 +172,14 @@ fn a_classic_group_becomes_a_consumer_group_and_keeps_reading() {
     let joined = rig.join("a", &["t"]);
     assert_eq!((joined.member_epoch, joined.assignment), (3, Some(Partitions::new())));
     assert_eq!(rig.classic_beat("c", 2), Err(GroupError::RebalanceInProgress));
-    // it gives back one of its two, joins again, and goes on with the other
+    // The member revokes one of its two partitions, rejoins and keeps the other.
     let joined = rig.classic_join(classic_join("c", &[0, 1])).unwrap();
     assert_eq!(joined.generation_id, 2);
     assert_eq!(rig.classic_sync("c", 2).unwrap().assignment, assignment("t", &[0]));
     assert_eq!(rig.classic_beat("c", 2), Err(GroupError::RebalanceInProgress));
     assert_eq!(rig.classic_join(classic_join("c", &[0])).unwrap().generation_id, 3);
     assert_eq!(rig.beat("a", 3, None).unwrap().assignment, Some(of("t", &[1])));
-    // who leaves by LeaveGroup may speak either protocol
+    // LeaveGroup can remove members of either protocol.
     let leaving = |id: &str| LeavingMember { member_id: id.to_owned(), group_instance_id: None, reason: None };
     let left = rig.step(|group, step| Ok(group.classic_leave(vec![leaving("c"), leaving("x")], step))).unwrap();
     assert_eq!(left.iter().map(|left| left.error).collect::<Vec<_>>(), [None, Some(GroupError::UnknownMemberId)]);
@@ -207,7 +207,7 @@ fn groups_that_cannot_be_understood_stay_classic() {
         written.into_iter().map(|member| (member, protocols.clone())).collect::<Vec<_>>()
     };
     let readable = b"\0\0\0\0\0\x01\0\x01t\xff\xff\xff\xff";
-    // no subscription, and an assignor that has data of its own
+    // An invalid subscription and an assignment with user data both prevent the conversion.
     let cases = [(&b"?"[..], &b""[..], false), (readable, b"\0\0\0\0\0\0\0\0\0\x01x", false), (readable, b"", true)];
     for (subscription, assignment, is_readable) in cases {
         let classic = classic::Group::of_members("g", "consumer", 2, members(subscription, assignment), rig.at());

@@ -1,7 +1,8 @@
-//! A group under random clients, time, lost answers, refused records and new leaders, held against what must always be true.
+//! Checks the invariants of a consumer group under random clients, timing, lost responses, rejected writes and leader
+//! changes.
 //!
-//! What must hold: no partition has two readers, whatever is lost; a member's epoch never falls; the log says what is; and once
-//! nothing is lost any more, every partition has a reader and nobody has to wait.
+//! No partition ever has two consumers, a member's epoch never decreases, and the log matches the state. Once the
+//! faults stop, every partition gets a consumer and no member keeps waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,20 +18,20 @@ use crate::{
 
 const TOPICS: [&str; 3] = ["t", "u", "v"];
 
-/// A client that behaves: it gives back what it is told to, and joins again when it is fenced. Where an answer is lost, it begins
-/// with nothing new and says everything again. (Kafka's own begins all the same with what the answer before gave it, and may
-/// read beside another until its next heartbeat; with Kafka's coordinator, too.)
+/// A well-behaved client, which revokes partitions on request and rejoins when it is fenced. After a lost response, it
+/// starts no new partition and resends all fields. Kafka's own client does start the partitions from the earlier
+/// response, so it can overlap with another consumer until its next heartbeat, even with Kafka's coordinator.
 #[derive(Debug, Clone, Default)]
 struct Client {
     id: String,
     instance_id: Option<String>,
     topics: Vec<&'static str>,
     regex: Option<&'static str>,
-    /// 0: it is not in the group, as far as it knows.
+    /// The member epoch, or 0 if the client considers itself outside the group.
     epoch: i32,
-    /// What it reads.
+    /// The partitions that the client is consuming.
     owned: Partitions,
-    /// What it was told to read.
+    /// The last assignment that the client received.
     told: Partitions,
     /// Its last answer was lost.
     is_unsure: bool,
@@ -47,7 +48,7 @@ struct Model {
     seen: Seen,
 }
 
-/// What came about: a model that sees nothing proves nothing.
+/// Counts the events that occurred, to prove that the test exercised them.
 #[derive(Debug, Default, Clone, Copy)]
 struct Seen {
     revoked: usize,
@@ -115,15 +116,15 @@ impl Model {
                 self.seen.fenced += 1;
                 (client.epoch, client.owned, client.told) = (0, Partitions::new(), Partitions::new());
             }
-            // its former self has not left
+            // The previous instance has not left yet.
             Err(GroupError::UnreleasedInstanceId) => {}
-            // the group went with its last member
+            // The group was removed with its last member.
             Err(GroupError::GroupIdNotFound) => client.epoch = 0,
             Err(other) => panic!("{other:?} to {client:?}"),
         }
     }
 
-    /// A client gives back what it has to, and begins with what is new.
+    /// Makes a client apply its latest assignment.
     fn settle(&mut self, who: usize) {
         let client = &mut self.clients[who];
         if !client.is_gone {
@@ -148,13 +149,13 @@ impl Model {
         if client.epoch > 0 && !client.is_gone {
             let epoch = if is_static { LEAVES_FOR_NOW } else { LEAVES };
             let request = ConsumerHeartbeat { instance_id: client.instance_id.clone(), ..beat(&client.id, epoch) };
-            // what it was told last may have been lost, and so may it be
+            // This can fail if the last response was lost or the member has been removed.
             let _ = self.rig.heartbeat(request);
         }
         self.begin_anew(who);
     }
 
-    /// A client that died, or left: the next one has another id.
+    /// Replaces a client that died or left with one that has a new id.
     fn begin_anew(&mut self, who: usize) {
         let client = &mut self.clients[who];
         (client.epoch, client.owned, client.told) = (0, Partitions::new(), Partitions::new());
@@ -169,7 +170,7 @@ impl Model {
         if self.random.below(4) == 0 {
             self.partitions.remove(topic);
             self.rig.delete(topic);
-            // who reads it learns that it is gone
+            // The topic's consumers notice the deletion.
             self.clients.iter_mut().for_each(|client| drop(client.owned.remove(&topic_id(topic))));
         } else {
             let count = self.partitions.entry(topic).or_default();
@@ -178,7 +179,7 @@ impl Model {
         }
     }
 
-    /// Another broker leads: it knows what is in the log.
+    /// Simulates a new leader, which loads the group from the log.
     fn new_leader(&mut self) {
         self.rig.group = self.rig.read_back();
         self.seen.leaders += 1;
@@ -197,7 +198,7 @@ impl Model {
             23..=33 => self.settle(who),
             34 => self.leave(who),
             35..=36 => {
-                // it dies, or is cut off; then it reads nothing until it is heard again
+                // The client dies or is disconnected, and consumes nothing until it is back.
                 let client = &mut self.clients[who];
                 (client.is_gone, client.is_unsure) = (!client.is_gone, true);
                 (client.owned, client.told) = (Partitions::new(), Partitions::new());
@@ -205,7 +206,7 @@ impl Model {
             37 => self.change_topics(),
             38 => self.new_leader(),
             _ => {
-                // everybody else lives
+                // All other clients keep sending heartbeats.
                 let ms = [500, 3000, 40_000][self.random.below(3) as usize];
                 self.rig.pass(ms);
                 (0..5).for_each(|who| self.beat(who, true));
@@ -214,7 +215,7 @@ impl Model {
         self.check();
     }
 
-    /// Nothing is lost any more.
+    /// Runs without faults until the group is stable.
     fn heal(&mut self) {
         for _ in 0..40 {
             self.rig.pass(5000);
@@ -239,7 +240,7 @@ impl Model {
     }
 }
 
-/// One by one.
+/// Iterates over the individual partitions.
 pub fn flat(partitions: &Partitions) -> impl Iterator<Item = (uuid::Uuid, i32)> {
     partitions.iter().flat_map(|(topic, all)| all.iter().map(|partition| (*topic, *partition)))
 }

@@ -1,4 +1,4 @@
-//! Records of consumer groups, against bytes that Apache Kafka 4.3.1 wrote, and against bytes that nobody should have written.
+//! Tests consumer group records against bytes written by Apache Kafka 4.3.1, and against malformed input.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,7 +20,7 @@ fn names(names: &[&str]) -> BTreeSet<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// One that speaks the classic protocol, and one that does not.
+/// A sample member of either protocol.
 fn member(is_classic: bool) -> ConsumerMember {
     let only = |text: &str, so: bool| so.then(|| text.to_owned());
     let protocols = vec![("range".to_owned(), Bytes::from_static(&[1, 2]))];
@@ -115,7 +115,7 @@ fn bytes_are_kafkas() {
 
 #[test]
 fn an_assignment_without_epochs_is_of_the_members_own() {
-    // as brokers before 4.2 wrote it; and the second time null under the tag, which Kafka can write too
+    // The first is the format from before 4.2. The second has null under the tag, which Kafka can also write.
     let old = [
         "0000000000070000000600020000000000000001000000000000000202000000030002000000000000000100000000000000020200\
          0000030000",

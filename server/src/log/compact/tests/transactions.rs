@@ -54,7 +54,7 @@ impl Story {
         let sequence = self.sequences.entry(producer).or_default();
         let mut builder = BatchBuilder::new();
         if producer > 0 {
-            // a coordinator's batches have no sequence
+            // A coordinator's batches have no sequence.
             let sequence = if producer == 1 { -1 } else { *sequence };
             builder = builder.producer(producer, 0, sequence).transactional();
         }

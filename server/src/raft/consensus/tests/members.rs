@@ -275,7 +275,7 @@ pub async fn move_start(cluster: &Cluster, to: i64) {
     tokio::time::timeout(SOON, durable).await.unwrap().unwrap();
     for broker in cluster.running.values() {
         until("log start", || broker.replica.look(|log| log.log_start_offset()).unwrap() == to).await;
-        // a segment holds about twenty batches
+        // A segment holds about twenty batches.
         until("old segments", || broker.replica.look(|log| log.first_offset()).unwrap() > to - 100).await;
     }
 }
@@ -487,7 +487,7 @@ async fn members_come_and_go() {
     for gone in (1..=3).filter(|broker| *broker != leader) {
         cluster.kill(gone, SimDisk::process_killed).await;
     }
-    // the leader itself leaves
+    // The leader itself leaves.
     let broker = &cluster.running[&leader];
     broker.groups.change(&broker.replica, &[node(4), node(5), node(6)]).await.unwrap();
     until("the leader that left follows", || !broker.replica.role().leads()).await;

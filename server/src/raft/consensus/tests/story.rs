@@ -25,7 +25,7 @@ type Acked = BTreeMap<i64, i64>;
 
 fn batch_of(writer: i64, number: i64) -> Bytes {
     let mut builder = BatchBuilder::new();
-    // every other writer is idempotent
+    // Every other writer is idempotent.
     if writer % 2 == 0 {
         builder = builder.producer(100 + writer, 0, i32::try_from(number).unwrap());
     }
@@ -33,7 +33,8 @@ fn batch_of(writer: i64, number: i64) -> Bytes {
     builder.build().unwrap()
 }
 
-/// Writes one batch after the other. An idempotent writer sends each until it is acknowledged; the other sends each once.
+/// Writes one batch after the other. An idempotent writer sends each until it is acknowledged; the other sends each
+/// once.
 async fn write(net: Arc<Net>, writer: i64, over: Arc<AtomicBool>) -> (Acked, i64) {
     let (mut acked, mut number) = (Acked::new(), 0);
     while !over.load(Ordering::SeqCst) {

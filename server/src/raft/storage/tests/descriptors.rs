@@ -14,7 +14,7 @@ fn a_segment_that_cannot_be_opened_refuses_one_request() {
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
-    // an idle log keeps no file open
+    // An idle log keeps no file open.
     (0..2).for_each(|_| storage.checkpoint().unwrap());
     for end in [".log", ".index", ".snapshot"] {
         disk.fail(Fault::Open(end, EMFILE));
@@ -91,7 +91,7 @@ fn a_checkpoint_without_descriptors_takes_nothing_for_synced() {
         (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
         disk.fail(Fault::Open(end, EMFILE));
         match storage.checkpoint() {
-            // the whole file system is synced instead
+            // The whole file system is synced instead.
             Ok(()) => assert_eq!(end, "t-0"),
             Err(error) => assert!(error.lacks_descriptors() && end != "t-0", "{end}: {error}"),
         }

@@ -241,7 +241,7 @@ impl Story {
                     Some(replica) => {
                         known.made = Reach::all(true);
                         known.gone = Reach::default();
-                        // until the next checkpoint a start does not know that write caching was switched off
+                        // Until the next checkpoint a start does not know that write caching was switched off.
                         known.cached = replica.durability() == Durability::WriteCaching;
                         replica.look(|log| check_log(log, known, killed, &about)).unwrap();
                     }

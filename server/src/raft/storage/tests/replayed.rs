@@ -27,7 +27,7 @@ fn a_topic_with_small_segments_has_the_same_ones_after_a_crash() {
         append(&replica, round).unwrap();
         match round {
             15 => storage.checkpoint().unwrap(),
-            // settings may change between two starts, and back
+            // Settings may change between two starts, and back.
             20 => replica.configure(LogConfig { segment_bytes: 400, ..log_config() }, i64::MAX, i64::MAX),
             35 => replica.configure(log_config(), i64::MAX, i64::MAX),
             // Delete all records, so that the next one opens a segment although the last was not full.
