@@ -100,7 +100,7 @@ fn a_wrong_value_in_a_file_is_named_with_its_line_and_what_is_allowed() {
     refused("tidemark.partitions.max=-1", "from 0 to");
     refused("group.consumer.migration.policy=perhaps", "bidirectional");
     refused("group.consumer.assignors=fair", "uniform and range");
-    refused("listeners=SSL://localhost:1", "PLAINTEXT");
+    refused("listeners=OTHER://localhost:1", "PLAINTEXT");
     refused("listeners=0.0.0.0:0", "--allow-plaintext");
     refused(r"log.dirs=C:\users", r"write a backslash that is meant as \\");
 }

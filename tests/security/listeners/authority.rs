@@ -1,0 +1,45 @@
+//! A certificate authority that also issues certificates which `tidemark cert` never would.
+
+use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair};
+
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    /// The authority's own certificate.
+    pub pem: String,
+}
+
+impl Authority {
+    pub fn new(name: &str) -> Self {
+        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Self { pem: params.self_signed(&key).unwrap().pem(), issuer: Issuer::new(params, key) }
+    }
+
+    /// Returns a keystore whose certificate has `name` as its common name and as its DNS name.
+    pub fn issue(&self, name: &str) -> String {
+        self.issue_with(name, |_| {})
+    }
+
+    pub fn issue_with(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
+        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+        edit(&mut params);
+        key.serialize_pem() + &params.signed_by(&key, &self.issuer).unwrap().pem()
+    }
+}
+
+pub fn self_signed(name: &str) -> String {
+    let key = KeyPair::generate().unwrap();
+    key.serialize_pem() + &params(name).self_signed(&key).unwrap().pem()
+}
+
+/// Splits a keystore into its key and its certificate.
+pub fn split(keystore: &str) -> (&str, &str) {
+    keystore.split_at(keystore.find("-----BEGIN CERTIFICATE").unwrap())
+}
+
+fn params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params
+}

@@ -1,0 +1,184 @@
+//! Mutual TLS between brokers, the switch to it by rolling restart, and the listeners of a cluster.
+
+use std::{
+    net::{SocketAddr, TcpListener},
+    process::Command,
+};
+
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use harness::{eventually, http::Http, wait::PATIENCE};
+use rustix::process::Signal;
+use rustls::version::{TLS12, TLS13};
+use tidemark_server::os::checksum::crc32c;
+use uuid::Uuid;
+
+use super::{
+    authority::Authority,
+    client::Client,
+    server::{BINARY, Directory, Server},
+};
+
+const STORES: &str =
+    "listener.name.raft.ssl.keystore.location=peer.pem\nlistener.name.raft.ssl.truststore.location=peer-ca.pem";
+const LISTENER_NOT_FOUND: i16 = 72;
+const CLUSTER: &str = "dGlkZW1hcmstY2x1c3RlcQ";
+const OTHER_CLUSTER: &str = "AAAAAAAAAAAAAAAAAAAABw";
+
+fn peer_name(id: usize, cluster_id: &str) -> String {
+    let cluster = Uuid::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(cluster_id).unwrap()).unwrap();
+    format!("node-{id}.{}.tidemark.internal", cluster.simple())
+}
+
+fn certify(dir: &Directory, brokers: &Authority, id: usize, cluster_id: &str) {
+    dir.write("peer.pem", brokers.issue(&peer_name(id, cluster_id)));
+    dir.write("peer-ca.pem", &brokers.pem);
+}
+
+/// Each test has its own loopback address, so that no other socket takes a port while a broker restarts.
+fn free_addresses<const N: usize>(host: &str) -> [SocketAddr; N] {
+    [(); N].map(|()| TcpListener::bind((host, 0)).unwrap()).map(|listener| listener.local_addr().unwrap())
+}
+
+fn cluster_id(server: &Server) -> String {
+    server.connect("kafka").metadata().unwrap().cluster_id.unwrap().to_string()
+}
+
+/// Sends the first message of broker 2 to broker 1, for calls or for a tunnel, and returns whether it is accepted.
+fn is_admitted(mut client: Client, is_tunnel: bool) -> bool {
+    let fields = if is_tunnel { vec![0x80, 0, 0, 0, 2] } else { [&[0, 0, 0, 0, 2, 0, 0, 0, 1][..], &[5; 32]].concat() };
+    let mut message =
+        [b"TMRK\x01\x01\0", &[(fields.len() + CLUSTER.len()) as u8][..], &fields, CLUSTER.as_bytes()].concat();
+    message.extend(crc32c(&message).to_be_bytes());
+    client.write(&message);
+    client.read(9).is_some_and(|response| response[8] == 0)
+}
+
+#[test]
+fn the_port_for_brokers_admits_only_the_broker_that_the_certificate_names() {
+    let (dir, brokers, [port]) = (Directory::new(), Authority::new("brokers"), free_addresses("127.0.19.1"));
+    certify(&dir, &brokers, 1, CLUSTER);
+    let server = dir.start(&[STORES, &format!("controller.quorum.voters=1@{port}")]);
+    assert_eq!(cluster_id(&server), CLUSTER);
+    let connect =
+        |keystore: Option<&str>, version| Client::tls_with(port, &peer_name(1, CLUSTER), &brokers, keystore, version);
+    let valid = brokers.issue(&peer_name(2, CLUSTER));
+    for is_tunnel in [false, true] {
+        assert!(is_admitted(connect(Some(&valid), &TLS13), is_tunnel));
+        for (defect, client) in [
+            ("plain text", Client::plain(port)),
+            ("no certificate", connect(None, &TLS13)),
+            ("TLS 1.2", connect(Some(&valid), &TLS12)),
+            ("the clients' authority", connect(Some(&dir.authority.issue(&peer_name(2, CLUSTER))), &TLS13)),
+            ("another broker", connect(Some(&brokers.issue(&peer_name(3, CLUSTER))), &TLS13)),
+            ("another cluster", connect(Some(&brokers.issue(&peer_name(2, OTHER_CLUSTER))), &TLS13)),
+        ] {
+            assert!(!is_admitted(client, is_tunnel), "{defect}");
+        }
+    }
+    server.await_log(&["login failed", "another broker or cluster"]);
+    certify(&dir, &brokers, 3, CLUSTER);
+    server.await_log(&["cannot reload", "does not have the name node-1."]);
+}
+
+#[test]
+fn a_broker_refuses_to_start_with_the_certificate_of_another_broker_or_cluster() {
+    let (dir, brokers, [port]) = (Directory::new(), Authority::new("brokers"), free_addresses("127.0.19.2"));
+    certify(&dir, &brokers, 1, CLUSTER);
+    assert_eq!(cluster_id(&dir.start(&[STORES])), CLUSTER, "a single broker takes the id, too");
+    for (id, cluster, reason) in
+        [(2, CLUSTER, "for broker 2, but node.id is 1"), (1, OTHER_CLUSTER, "cert init --bootstrap")]
+    {
+        certify(&dir, &brokers, id, cluster);
+        let output = dir.refusal(&[STORES, &format!("controller.quorum.voters=1@{port}")]);
+        assert!(output.contains(reason), "{output}");
+    }
+}
+
+/// Waits until every broker reports all replicas of the four partitions as in sync.
+fn await_in_sync(servers: &[Server]) {
+    for server in servers {
+        eventually("all replicas are in sync", PATIENCE, || {
+            let topics = server.connect("kafka").metadata()?.topics;
+            let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+            (partitions
+                .filter(|partition| {
+                    partition.error_code == 0 && partition.isr_nodes.len() == partition.replica_nodes.len()
+                })
+                .count()
+                == 4)
+                .then_some(())
+        });
+    }
+}
+
+/// Writes a record through a broker's HTTP bridge and returns its offset.
+fn append(server: &Server, topic: &str, partition: usize) -> u64 {
+    eventually("the record is written", PATIENCE, || {
+        let mut http = Http::connect(server.address("http"));
+        http.send(
+            "POST",
+            &format!("/v1/streams/{topic}/records?partition={partition}"),
+            &[("Content-Type", "application/json")],
+            b"{}",
+        );
+        let response = http.receive();
+        assert!(response.status < 300 || response.status >= 500, "{}", response.json());
+        response.json()["offset"].as_u64()
+    })
+}
+
+#[test]
+fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
+    let (dirs, ports) = ([(); 3].map(|()| Directory::new()), free_addresses::<9>("127.0.19.3"));
+    let start = |index: usize, mode: &str| {
+        let tls_listener = if mode == "off" { String::new() } else { format!(",SSL://{}", ports[6 + index]) };
+        dirs[index].start(&[
+            &format!("node.id={}", index + 1),
+            &format!("controller.quorum.voters=1@{},2@{},3@{}", ports[0], ports[1], ports[2]),
+            &format!("listeners=PLAINTEXT://{}{tls_listener}", ports[3 + index]),
+            &format!("tidemark.raft.tls={mode}"),
+            "tidemark.http.listener=http://127.0.0.1:0",
+            STORES,
+        ])
+    };
+    let mut servers = [0, 1, 2].map(|index| start(index, "off"));
+    eventually("all brokers are up", PATIENCE, || {
+        (servers[0].connect("kafka").metadata()?.brokers.len() == 3).then_some(())
+    });
+    for topic in ["replicated --partitions 1 --replication-factor 3", "spread --partitions 3 --replication-factor 1"] {
+        let output = Command::new(BINARY)
+            .args(format!("topic create {topic} --bootstrap {}", ports[3]).split(' '))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    await_in_sync(&servers);
+    let (brokers, cluster_id) = (Authority::new("brokers"), cluster_id(&servers[0]));
+    (0..3).for_each(|index| certify(&dirs[index], &brokers, index + 1, &cluster_id));
+
+    let mut last_offset = append(&servers[0], "replicated", 0);
+    for (step, mode) in ["accept", "accept", "accept", "required", "required", "required"].into_iter().enumerate() {
+        let index = step % 3;
+        servers[index].process.signal(Signal::TERM);
+        assert!(servers[index].process.wait(PATIENCE).success());
+        // With one broker down, the write needs a connection between the two others, whose modes may differ.
+        let offset = append(&servers[(index + 1) % 3], "replicated", 0);
+        assert!(offset > last_offset);
+        last_offset = offset;
+        servers[index] = start(index, mode);
+        await_in_sync(&servers);
+
+        let expected: Vec<i32> = ports[6..].iter().take(step + 1).map(|address| address.port().into()).collect();
+        eventually("only brokers with the TLS listener are advertised on it", PATIENCE, || {
+            let metadata = Client::tls(ports[6], &dirs[0].authority, None).metadata()?;
+            let spread = metadata.topics.iter().find(|topic| topic.partitions.len() == 3)?;
+            let unreachable =
+                spread.partitions.iter().filter(|partition| partition.error_code == LISTENER_NOT_FOUND).count();
+            let advertised: Vec<i32> = metadata.brokers.iter().map(|broker| broker.port).collect();
+            (advertised == expected && unreachable == 3 - expected.len()).then_some(())
+        });
+    }
+    for partition in 0..3 {
+        assert_eq!(append(&servers[0], "spread", partition), 0, "the bridge reaches the other brokers through tunnels");
+    }
+}

@@ -1,0 +1,10 @@
+//! The broker's side of TLS and SASL, tested with a raw client that can break every rule.
+
+mod authority;
+mod between_brokers;
+mod client;
+mod oauthbearer;
+mod sasl;
+mod server;
+mod settings;
+mod tls;
