@@ -86,7 +86,10 @@ pub use consumer::{Consumer, ConsumerConfig, OffsetReset};
 pub use error::{ClientError, ConsumeError, ProduceError, ReadError};
 pub use kafka_error::KafkaError;
 pub use mirror_link::{MirrorAppendPartition, MirrorAppendedPartition, MirrorLink};
-pub use producer::{Acks, Delivery, Producer, ProducerConfig, ProducerRecord, RecordPosition};
+pub use producer::{
+    Acks, BatchOutcome, BatchProducer, Delivery, PartitionBatches, Producer, ProducerConfig, ProducerRecord,
+    RecordPosition,
+};
 pub use reader::{
     Batch, FetchLimits, Fetched, Isolation, Reader, ReaderConfig, Start, Stored, StoredLimits, StoredPlace,
 };

@@ -10,9 +10,11 @@
 
 mod accumulator;
 mod batch;
+mod batch_producer;
 mod config;
 mod delivery;
 mod partitioner;
+mod pipeline;
 #[allow(clippy::module_inception)]
 mod producer;
 mod queue;
@@ -23,6 +25,7 @@ mod tests;
 mod transaction;
 mod verdict;
 
+pub use batch_producer::{BatchOutcome, BatchProducer, PartitionBatches};
 pub use config::{Acks, ProducerConfig};
 pub use delivery::{Delivery, RecordPosition};
 pub(crate) use partitioner::by_key as partition_by_key;

@@ -345,7 +345,7 @@ fn has_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientError>
 }
 
 /// A producer id from any broker.
-async fn identify(cluster: &Cluster) -> Result<Identity, ClientError> {
+pub(super) async fn identify(cluster: &Cluster) -> Result<Identity, ClientError> {
     let request =
         |_| InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(i32::MAX);
     let answer = cluster.any().await?.call(request).await?;

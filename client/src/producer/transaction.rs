@@ -64,7 +64,7 @@ impl Transactional {
     }
 
     /// Takes the name, and gets a new epoch; `old`: only if nobody has taken it since.
-    async fn identify(&self, old: Option<Identity>) -> Result<Identity, ClientError> {
+    pub(super) async fn identify(&self, old: Option<Identity>) -> Result<Identity, ClientError> {
         let old = old.unwrap_or(Identity { id: -1, epoch: -1 });
         let build = |_| {
             InitProducerIdRequest::default()
@@ -111,7 +111,7 @@ impl Transactional {
         self.coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ())).await
     }
 
-    async fn end(&self, identity: Identity, committed: bool) -> Result<(), ClientError> {
+    pub(super) async fn end(&self, identity: Identity, committed: bool) -> Result<(), ClientError> {
         let build = |_| {
             EndTxnRequest::default()
                 .with_transactional_id(self.id())

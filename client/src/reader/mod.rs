@@ -5,6 +5,7 @@
 
 mod fetch;
 mod fetched;
+mod leader;
 mod limits;
 mod partitions;
 #[allow(clippy::module_inception)]
