@@ -1,7 +1,8 @@
 //! Recognises repeated records in the client, for brokers without IdempotentAppend.
 //!
-//! The table of a partition is read from the log on first use, and afterwards only learns of this writer's records.
-//! Loads and writes run in tasks of their own, so that a caller's timeout never leaves the table behind the log.
+//! Before each decision the table of a partition catches up with the log. It therefore knows every finished write, but
+//! not one that another writer is sending at the same moment. Reads and writes run in tasks of their own, so that a
+//! caller's timeout does not release the table while a write is in flight.
 
 use std::{
     collections::HashMap,
@@ -35,11 +36,18 @@ pub(super) struct Fallback {
 
 #[derive(Debug)]
 struct PartitionState {
-    /// `None` until it is loaded. The lock is held during a write.
-    table: Arc<tokio::sync::Mutex<Option<Table>>>,
+    /// The lock is held during a write.
+    table: Arc<tokio::sync::Mutex<LogTable>>,
     /// The id of the first record of the running write.
     writing: Mutex<Option<u128>>,
     producer: Producer,
+}
+
+#[derive(Debug, Default)]
+struct LogTable {
+    table: Table,
+    /// The offset up to which the log has been read.
+    next_offset: Option<i64>,
 }
 
 impl Fallback {
@@ -63,12 +71,8 @@ impl Fallback {
         let (name, records) = (topic.to_owned(), records.to_vec());
         let task = tasks::spawn(async move {
             *lock(&state.writing) = first_id;
-            let verdicts =
-                write(&state.producer, guard.get_or_insert_default(), (&name, partition), records, gaps).await;
+            let verdicts = write(&state.producer, &mut guard.table, (&name, partition), records, gaps).await;
             *lock(&state.writing) = None;
-            if verdicts.as_ref().is_err_and(ProduceError::maybe_written) {
-                *guard = None;
-            }
             verdicts
         });
         task.await.map_err(|_| timed_out(topic))?.map_err(|error| match error {
@@ -88,7 +92,7 @@ impl Fallback {
     ) -> Result<Option<Sequence>, ClientError> {
         let state = self.state(topic, partition).await?;
         let guard = self.lock_table(&state, topic, partition).await?;
-        Ok(guard.as_ref().and_then(|table| table.last_sequence(id, clock::wall_ms())))
+        Ok(guard.table.last_sequence(id, clock::wall_ms()))
     }
 
     async fn state(&self, topic: &str, partition: i32) -> Result<Arc<PartitionState>, ClientError> {
@@ -117,20 +121,17 @@ impl Fallback {
         Ok(state)
     }
 
-    /// Locks the table, and loads it if necessary.
+    /// Locks the table, and brings it up to date.
     async fn lock_table(
         &self,
         state: &PartitionState,
         topic: &str,
         partition: i32,
-    ) -> Result<OwnedMutexGuard<Option<Table>>, ClientError> {
+    ) -> Result<OwnedMutexGuard<LogTable>, ClientError> {
         let mut guard = Arc::clone(&state.table).lock_owned().await;
-        if guard.is_some() {
-            return Ok(guard);
-        }
         let (client, name) = (self.client.clone(), topic.to_owned());
         let task = tasks::spawn(async move {
-            *guard = Some(load(&client, &name, partition).await?);
+            catch_up(&mut guard, &client, &name, partition).await?;
             Ok(guard)
         });
         task.await.map_err(|_| timed_out(topic))?
@@ -155,16 +156,15 @@ async fn write(
             stamp.encode(&mut encoded);
             let record = ProducerRecord { topic: topic.to_owned(), ..record }.partition(partition);
             match producer.queue(record.header(STAMP_HEADER, encoded)).await {
-                Ok(delivery) => deliveries.push((stamp, delivery, verdict)),
+                Ok(delivery) => deliveries.push((delivery, verdict)),
                 Err(error) => failure = Some(error),
             }
         }
     }
     producer.flush().await;
-    for (stamp, delivery, verdict) in deliveries {
+    for (delivery, verdict) in deliveries {
         match delivery.await.map(|written| (written.offset, written.timestamp_ms)) {
             Ok((Some(offset), timestamp_ms)) => {
-                table.insert(&stamp, Position { offset, timestamp_ms });
                 *verdict = Some(Verdict::Written(Position { offset, timestamp_ms }));
             }
             // The broker has the record but did not return its offset. The retry reads it from the log.
@@ -176,29 +176,36 @@ async fn write(
     failure.map_or_else(|| Ok(verdicts.into_iter().flatten().collect()), Err)
 }
 
-/// Reads the records of the last 24 hours. Kafka can only search by the records' own timestamps, which may be older than
-/// the write, so [`RECORDS_MAX`] records before them are read as well.
-async fn load(client: &Client, topic: &str, partition: i32) -> Result<Table, ClientError> {
+/// The first call reads the records of the last 24 hours. Kafka can only search by the records' own timestamps, which
+/// may be older than the write, so [`RECORDS_MAX`] records before them are read as well.
+async fn catch_up(log: &mut LogTable, client: &Client, topic: &str, partition: i32) -> Result<(), ClientError> {
     let now_ms = clock::wall_ms();
     let end = client.list_offset(topic, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
-    let recent = client.list_offset(topic, partition, OffsetSpec::Timestamp((now_ms - WINDOW_MS).max(0))).await?.offset;
-    let mut offset = recent.unwrap_or(end).saturating_sub(RECORDS_MAX as i64).max(0);
-    let mut table = Table::default();
+    let mut offset = match log.next_offset.filter(|offset| *offset <= end) {
+        Some(offset) => offset,
+        None => {
+            *log = LogTable::default();
+            let recent =
+                client.list_offset(topic, partition, OffsetSpec::Timestamp((now_ms - WINDOW_MS).max(0))).await?;
+            recent.offset.unwrap_or(end).saturating_sub(RECORDS_MAX as i64).max(0)
+        }
+    };
     while offset < end {
         match client.fetch_once(topic, partition, offset, &FetchLimits::default()).await {
             Ok(fetched) if fetched.is_empty() && fetched.high_watermark < end => return Err(timed_out(topic)),
             // Compaction has removed the rest.
             Ok(fetched) if fetched.is_empty() => break,
             Ok(fetched) => {
-                fetched.batches().iter().for_each(|batch| table.insert_batch(&batch.header, &batch.bytes, now_ms));
+                fetched.batches().iter().for_each(|batch| log.table.insert_batch(&batch.header, &batch.bytes, now_ms));
                 offset = fetched.next_offset;
+                log.next_offset = Some(offset);
             }
             Err(ReadError::OffsetOutOfRange { earliest, .. }) if earliest > offset => offset = earliest,
             Err(ReadError::Client(error)) => return Err(error),
             Err(error) => return Err(ClientError::Invalid(error.to_string())),
         }
     }
-    Ok(table)
+    Ok(())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

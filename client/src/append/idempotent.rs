@@ -41,7 +41,7 @@ type Link = (Connection, Option<i16>);
 /// Appends records unless their partition already has them.
 ///
 /// A Tidemark leader makes the decision itself, so any number of writers may be used. With other brokers the writer
-/// decides, and all stamped records of a topic must go through the same writer.
+/// decides, after reading the log; it cannot see a record that another writer is sending at the same moment.
 #[derive(Debug)]
 pub struct IdempotentWriter {
     client: Client,

@@ -23,6 +23,8 @@ fields! {
 
     /// The outcome of a conditional append.
     ConditionalAppendResponse {
+        /// How long the client must wait before its next request, because it has exceeded a quota.
+        throttle_time_ms: i32,
         /// Kafka's error code. OFFSET_OUT_OF_RANGE (1): the partition ends elsewhere. REQUEST_TIMED_OUT (7): the batch
         /// may be in the log. After any other error it is not.
         error_code: i16,
@@ -46,6 +48,8 @@ fields! {
 
     /// The outcome of an idempotent append.
     IdempotentAppendResponse {
+        /// How long the client must wait before its next request, because it has exceeded a quota.
+        throttle_time_ms: i32,
         /// Kafka's error code.
         error_code: i16,
         /// The error's description.
@@ -102,8 +106,8 @@ fields! {
 }
 
 exchanges! {
-    30010 "ConditionalAppend": ConditionalAppendRequest => ConditionalAppendResponse;
-    30011 "IdempotentAppend": IdempotentAppendRequest => IdempotentAppendResponse;
+    30010 "ConditionalAppend": ConditionalAppendRequest => ConditionalAppendResponse, throttle_time_ms;
+    30011 "IdempotentAppend": IdempotentAppendRequest => IdempotentAppendResponse, throttle_time_ms;
     30012 "DescribeSequence": DescribeSequenceRequest => DescribeSequenceResponse;
     30013 "DescribeReadiness": DescribeReadinessRequest => DescribeReadinessResponse;
 }

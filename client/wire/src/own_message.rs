@@ -270,7 +270,7 @@ macro_rules! fields {
 
 /// Makes two structs a request and its answer: key, name, request, answer.
 macro_rules! exchanges {
-    ($($key:literal $name:literal: $request:ident => $answer:ident;)*) => {
+    ($($key:literal $name:literal: $request:ident => $answer:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
                 kafka_protocol::protocol::VersionRange { min: 0, max: 0 };
@@ -314,6 +314,10 @@ macro_rules! exchanges {
                 flexible_since: 0,
                 fields: <$answer as $crate::own_message::Fields>::FIELDS,
             };
+
+            $(fn throttle_time_ms(_: i16, response: &$answer) -> i32 {
+                response.$throttle
+            })?
         })*
     };
 }

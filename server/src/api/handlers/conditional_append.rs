@@ -50,5 +50,5 @@ fn failed(error: AppendError) -> ConditionalAppendResponse {
 }
 
 fn rejected(Rejection { error_code, error_message }: Rejection) -> ConditionalAppendResponse {
-    ConditionalAppendResponse { error_code, error_message, end_offset: -1 }
+    ConditionalAppendResponse { error_code, error_message, end_offset: -1, throttle_time_ms: 0 }
 }

@@ -61,5 +61,5 @@ fn append(deduplicator: Result<Deduplicator, Rejection>, request: &IdempotentApp
 }
 
 fn rejected(Rejection { error_code, error_message }: Rejection) -> IdempotentAppendResponse {
-    IdempotentAppendResponse { error_code, error_message, verdicts: Vec::new() }
+    IdempotentAppendResponse { error_code, error_message, ..Default::default() }
 }
