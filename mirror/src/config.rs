@@ -1,8 +1,8 @@
 //! The settings of a mirror in exact mode.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use crate::{bandwidth::Bandwidth, metrics::Metrics, selection::Selection, totals::Totals};
+use crate::{bandwidth::Bandwidth, metrics::Metrics, selection::Selection};
 
 /// Settings of a mirror. Start from [`MirrorConfig::new`] and change fields.
 #[derive(Debug, Clone)]
@@ -24,8 +24,6 @@ pub struct MirrorConfig {
     pub metrics: Metrics,
     /// The values of the metric labels `source` and `target`. The default is the two cluster ids.
     pub aliases: Option<(String, String)>,
-    /// Where the mirror counts what it does.
-    pub totals: Arc<Totals>,
 }
 
 impl MirrorConfig {
@@ -40,7 +38,6 @@ impl MirrorConfig {
             bandwidth: Bandwidth::default(),
             metrics: Metrics::default(),
             aliases: None,
-            totals: Arc::default(),
         }
     }
 }

@@ -1,46 +1,61 @@
-//! How the copies of a target stand: what its metadata says, and what their mirrors have reported last.
+//! The state of a target's copies, from its metadata and from the last reports of their mirrors.
 
-use tidemark_client::{Client, admin::MirroredTopic};
+use tidemark_client::{
+    Client,
+    admin::{MirrorState, MirroredTopic},
+};
 
 use crate::{
     history::{Gap, History},
     report::Report,
-    store::{self, Key, StoreError},
+    store::{self, Keys, StoreError, Values, with_prefix},
 };
 
-/// One copy.
+/// The state of one copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyStatus {
-    /// What the target says of it.
+    /// The copy and its source.
     pub copy: MirroredTopic,
-    /// What its mirror has reported last; None: nothing yet.
+    /// The last report of its mirror, if there is one.
     pub report: Option<Report>,
-    /// Offsets that it lacks because the source had lost them, by partition.
+    /// The offsets that the source deleted before they were copied, by partition.
     pub gaps: Vec<(i32, Gap)>,
 }
 
-/// Copies by name, or all with an empty list.
+/// Returns the state of the named copies, or of all copies if `topics` is empty.
 ///
 /// # Errors
-/// The target has no copies, as it is no Tidemark; or what any request may meet.
+/// The target is not a Tidemark, or a request failed.
 pub async fn status(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, StoreError> {
     let copies = target.admin().describe_mirrors(topics).await?;
     if copies.is_empty() {
         return Ok(Vec::new());
     }
     let values = store::read_all(target).await?;
-    let standing = copies.into_iter().map(|copy| {
-        let key = |partition| {
-            let (source_cluster, topic_id) = (copy.source.cluster_id.clone(), copy.topic_id);
-            Key { source_cluster, topic_id, partition }
-        };
-        let report = values.get(&key(None)).and_then(Report::from_json);
-        let of_partition = |partition| {
-            let history = values.get(&key(Some(partition))).and_then(History::from_json).unwrap_or_default();
-            history.gaps().iter().map(|gap| (partition, *gap)).collect::<Vec<_>>()
-        };
-        let gaps = (0..copy.partitions).flat_map(of_partition).collect();
-        CopyStatus { copy, report, gaps }
-    });
-    Ok(standing.collect())
+    Ok(copies.into_iter().map(|copy| status_of(copy, &values)).collect())
+}
+
+fn status_of(mut copy: MirroredTopic, values: &Values) -> CopyStatus {
+    let keys = Keys::of(&copy);
+    let report = values.get(&keys.report()).and_then(Report::from_json);
+    let gaps_of = |partition| {
+        let history = values.get(&keys.history(partition)).and_then(History::from_json).unwrap_or_default();
+        history.gaps().iter().map(|gap| (partition, *gap)).collect::<Vec<_>>()
+    };
+    let gaps = (0..copy.partitions).flat_map(gaps_of).collect();
+    if let (MirrorState::Mirroring | MirrorState::Waiting, Some(cluster)) = (&copy.state, new_source(&copy, values)) {
+        copy.state = MirrorState::Stopped(format!(
+            "the mirror now reads from cluster {cluster}: the source's disk was replaced, or two sources share a prefix"
+        ));
+    }
+    CopyStatus { copy, report, gaps }
+}
+
+/// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.
+///
+/// This state is not in the metadata, because a misconfigured second edge must not be able to stop a working mirror.
+pub(crate) fn new_source<'a>(copy: &MirroredTopic, values: &'a Values) -> Option<&'a str> {
+    let reports = with_prefix(values, format!("{}/", copy.topic_id))
+        .filter_map(|(key, value)| Some((Report::from_json(value)?.at_ms, key.strip_suffix("/report")?)));
+    reports.max().map(|(_, cluster)| cluster).filter(|cluster| *cluster != copy.source.cluster_id)
 }

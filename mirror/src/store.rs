@@ -1,167 +1,212 @@
-//! What mirrors keep at the target besides records: the topic `__mirror_state`, compacted, written with plain produce requests. A mirror that is
-//! started anywhere goes on from there, and `status` reads it while a source cannot be reached. Not here: what the values mean (`history`,
-//! `report`).
+//! The compacted topic `__mirror_state` at the target, which has all state of a mirror besides the copied records.
 //!
 //! ```text
-//! key: SOURCE CLUSTER/COPY'S TOPIC ID/PARTITION      value: the partition's history, as JSON
-//! key: SOURCE CLUSTER/COPY'S TOPIC ID                value: the last report about the topic, as JSON
+//! COPY ID/SOURCE CLUSTER/report             the last report about the topic (`report`)
+//! COPY ID/SOURCE CLUSTER/history/PARTITION  leader epochs and gaps (`history`)
+//! COPY ID/SOURCE CLUSTER/group/GROUP        a consumer group's offsets (`group_offsets`)
+//! COPY ID/SOURCE CLUSTER/promotion          where the copied records end (`failover`)
+//! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)
+//! name/COPY                                 the copy that replaces this one (`copy_names`)
 //! ```
-//! All that a source cluster has lies in one partition, so that a small edge does not read what a thousand others have written.
+//! Values are JSON. Partition 0 has the last two kinds, which change rarely and are therefore cheap to watch. The other
+//! keys of a source cluster share one of the remaining partitions, so that an edge reads only a part of the topic.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
+use futures_util::future::try_join_all;
 use serde_json::Value;
 use tidemark_client::{
     Client, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError, Reader,
     ReaderConfig, Start,
-    admin::{NewTopic, OffsetSpec},
+    admin::{MirroredTopic, NewTopic, OffsetSpec},
 };
 use uuid::Uuid;
 
-/// The topic.
+use crate::{
+    lookup::{find_topic, has_code},
+    permission::{Requires, Side, denied, is_denied},
+};
+
 pub(crate) const TOPIC: &str = "__mirror_state";
+/// The partition for the decisions of operators.
+pub(crate) const OPERATOR_PARTITION: i32 = 0;
+/// Fixed, so that adding partitions to the topic does not move any key.
 const PARTITIONS: i32 = 8;
-/// Old values go once this much was written.
+/// Small segments let compaction remove old values early.
 const SEGMENT_BYTES: &str = "1048576";
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Why the state cannot be read or written.
+/// Why the mirror's state cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The target refuses it, or does not answer.
-    #[error("topic {TOPIC} of the target: {0}")]
+    /// A request failed.
+    #[error(transparent)]
     Client(#[from] ClientError),
-    /// It cannot be read.
-    #[error("topic {TOPIC} of the target: {0}")]
+    /// Reading failed.
+    #[error("{}", explain(.0, .0.kafka_error().as_ref(), "Read"))]
     Read(#[from] ReadError),
-    /// It cannot be written.
-    #[error("topic {TOPIC} of the target: {0}")]
+    /// Writing failed.
+    #[error("{}", explain(.0, .0.kafka_error(), "Write"))]
     Write(#[from] ProduceError),
 }
 
-/// What a value is about.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Key {
-    /// The id of the source cluster.
-    pub source_cluster: String,
-    /// The copy's id at the target.
-    pub topic_id: Uuid,
-    /// None: the topic as a whole.
-    pub partition: Option<i32>,
-}
-
-impl Key {
-    fn to_text(&self) -> String {
-        let Self { source_cluster, topic_id, partition } = self;
-        match partition {
-            Some(partition) => format!("{source_cluster}/{topic_id}/{partition}"),
-            None => format!("{source_cluster}/{topic_id}"),
-        }
-    }
-
-    fn from_text(text: &str) -> Option<Self> {
-        let mut parts = text.split('/');
-        let (source_cluster, topic_id) = (parts.next()?.to_owned(), parts.next()?.parse().ok()?);
-        let partition = match parts.next() {
-            Some(number) => Some(number.parse().ok()?),
-            None => None,
-        };
-        parts.next().is_none().then_some(Self { source_cluster, topic_id, partition })
+fn explain(error: &dyn std::error::Error, code: Option<&KafkaError>, operation: &str) -> String {
+    match code.is_some_and(is_denied) {
+        true => denied(Side::Target, operation, format_args!("topic {TOPIC}")),
+        false => format!("topic {TOPIC} of the target: {error}"),
     }
 }
 
-/// Newest values by what they are about.
-pub(crate) type Values = HashMap<Key, Value>;
+/// Builds the keys of one copy.
+#[derive(Debug, Clone)]
+pub(crate) struct Keys(String);
 
-/// Writes one source cluster's values. Clones share the producer.
+impl Keys {
+    pub fn new(copy_id: Uuid, source_cluster: &str) -> Self {
+        Self(format!("{copy_id}/{source_cluster}/"))
+    }
+
+    pub fn of(copy: &MirroredTopic) -> Self {
+        Self::new(copy.topic_id, &copy.source.cluster_id)
+    }
+
+    pub fn report(&self) -> String {
+        format!("{}report", self.0)
+    }
+
+    pub fn history(&self, partition: i32) -> String {
+        format!("{}history/{partition}", self.0)
+    }
+
+    pub fn group(&self, group: &str) -> String {
+        format!("{}group/{group}", self.0)
+    }
+
+    pub fn promotion(&self) -> String {
+        format!("{}promotion", self.0)
+    }
+}
+
+/// The latest value of each key.
+pub(crate) type Values = BTreeMap<String, Value>;
+
+/// Returns the entries whose keys start with `prefix`, without that prefix.
+pub(crate) fn with_prefix(values: &Values, prefix: String) -> impl Iterator<Item = (&str, &Value)> {
+    values.range(prefix.clone()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix.as_str())?, value)))
+}
+
+/// Reads and writes the values of one source cluster. Clones share the producer.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
+    target: Client,
     producer: Producer,
-    partition: i32,
+    source_cluster: String,
 }
 
 impl Store {
-    /// Over the target, whose topic is made if it is not there.
+    /// Opens the store, and creates its topic if necessary.
     pub async fn open(target: &Client, source_cluster: &str) -> Result<Self, StoreError> {
-        let topic = NewTopic::new(TOPIC)
-            .partitions(PARTITIONS)
-            .config("cleanup.policy", "compact")
-            .config("segment.bytes", SEGMENT_BYTES);
-        for (_, made) in target.admin().create_topics(&[topic], false).await? {
-            match made {
-                Err(error)
-                    if error.kafka_error().is_some_and(|error| error.code == KafkaError::TOPIC_ALREADY_EXISTS) => {}
-                made => _ = made?,
+        if find_topic(target, TOPIC).await.requires(Side::Target, "Create, Read and Write", TOPIC)?.is_none() {
+            let topic = NewTopic::new(TOPIC)
+                .partitions(PARTITIONS)
+                .config("cleanup.policy", "compact")
+                .config("segment.bytes", SEGMENT_BYTES);
+            for (_, created) in target.admin().create_topics(&[topic], false).await? {
+                if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
+                    created.requires(Side::Target, "Create", TOPIC)?;
+                }
             }
         }
-        let partitions = target.topic(TOPIC).await?.partitions.len() as u32;
         let config = ProducerConfig { buffer_bytes: BUFFER_BYTES, ..ProducerConfig::default() };
-        let partition = (place_of(source_cluster) % partitions.max(1)) as i32;
-        Ok(Self { producer: Producer::new(target.clone(), config), partition })
+        let producer = Producer::new(target.clone(), config);
+        Ok(Self { target: target.clone(), producer, source_cluster: source_cluster.to_owned() })
     }
 
-    /// Writes a value, and waits until it is committed.
-    pub async fn write(&self, key: &Key, value: &Value) -> Result<(), StoreError> {
-        let record = ProducerRecord::new(TOPIC).partition(self.partition).key(key.to_text()).value(value.to_string());
-        self.producer.send(record).await?;
+    pub fn keys(&self, copy_id: Uuid) -> Keys {
+        Keys::new(copy_id, &self.source_cluster)
+    }
+
+    /// Writes a value and waits until it is committed. [`Value::Null`] deletes the key.
+    pub async fn write(&self, key: String, value: Value) -> Result<(), StoreError> {
+        self.write_to(partition_of(&self.source_cluster), key, value).await
+    }
+
+    /// Writes several values concurrently.
+    pub async fn write_all(&self, values: Values) -> Result<(), StoreError> {
+        try_join_all(values.into_iter().map(|(key, value)| self.write(key, value))).await.map(drop)
+    }
+
+    pub async fn write_to(&self, partition: i32, key: String, value: Value) -> Result<(), StoreError> {
+        let record = ProducerRecord::new(TOPIC).partition(partition).key(key);
+        self.producer.send(if value.is_null() { record } else { record.value(value.to_string()) }).await?;
         Ok(())
     }
 
-    /// The newest values of this source cluster.
-    pub async fn read(&self, target: &Client, source_cluster: &str) -> Result<Values, StoreError> {
-        let mut values = Values::new();
-        let of_cluster = |key: &Key| key.source_cluster == source_cluster;
-        read_partition(target, self.partition, of_cluster, &mut values).await?;
-        Ok(values)
+    /// Deletes all values of a copy.
+    pub async fn clear(&self, copy_id: Uuid) -> Result<(), StoreError> {
+        let prefix = self.keys(copy_id).0;
+        let keys = self.read().await?.into_keys().filter(|key| key.starts_with(&prefix));
+        self.write_all(keys.map(|key| (key, Value::Null)).collect()).await
+    }
+
+    /// Returns the values of this source cluster.
+    pub async fn read(&self) -> Result<Values, StoreError> {
+        read_partition(&self.target, partition_of(&self.source_cluster), Some(&self.source_cluster)).await
     }
 }
 
-/// All values there are; nothing where no mirror has written any.
+/// Returns the values of all source clusters.
 pub(crate) async fn read_all(target: &Client) -> Result<Values, StoreError> {
+    read_if_present(target, OPERATOR_PARTITION + 1..PARTITIONS).await
+}
+
+/// Returns the values that operators have set.
+pub(crate) async fn read_operator_values(target: &Client) -> Result<Values, StoreError> {
+    read_if_present(target, OPERATOR_PARTITION..OPERATOR_PARTITION + 1).await
+}
+
+async fn read_if_present(target: &Client, partitions: std::ops::Range<i32>) -> Result<Values, StoreError> {
     let mut values = Values::new();
-    let partitions = match target.topic(TOPIC).await {
-        Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => {
-            return Ok(values);
+    if find_topic(target, TOPIC).await.requires(Side::Target, "Read", TOPIC)?.is_some() {
+        for partition in partitions {
+            values.append(&mut read_partition(target, partition, None).await?);
         }
-        topic => topic?.partitions.len() as i32,
-    };
-    for partition in 0..partitions {
-        read_partition(target, partition, |_| true, &mut values).await?;
     }
     Ok(values)
 }
 
-async fn read_partition(
-    target: &Client,
-    partition: i32,
-    is_wanted: impl Fn(&Key) -> bool,
-    values: &mut Values,
-) -> Result<(), StoreError> {
+async fn read_partition(target: &Client, partition: i32, source_cluster: Option<&str>) -> Result<Values, StoreError> {
+    let mut values = Values::new();
     let end = target.list_offset(TOPIC, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
+    if end == 0 {
+        return Ok(values);
+    }
     let mut reader = Reader::open(target.clone(), TOPIC, partition, Start::Earliest, ReaderConfig::default()).await?;
     while reader.position() < end {
         let fetched = reader.fetch(Duration::from_secs(1)).await?;
         if fetched.is_empty() {
-            // compaction has left nothing up to the end
+            // Compaction has removed all remaining records.
             break;
         }
         for record in fetched.records() {
             let record = record?;
-            let text = |bytes: Option<bytes::Bytes>| bytes.and_then(|bytes| String::from_utf8(bytes.to_vec()).ok());
-            let Some(key) = text(record.key).and_then(|key| Key::from_text(&key)).filter(&is_wanted) else { continue };
-            let value = text(record.value).and_then(|value| serde_json::from_str(&value).ok());
-            match value {
+            let Some(key) = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok()) else { continue };
+            if source_cluster.is_some() && key.split('/').nth(1) != source_cluster {
+                continue;
+            }
+            match record.value.and_then(|value| serde_json::from_slice(&value).ok()) {
                 Some(value) => values.insert(key, value),
                 None => values.remove(&key),
             };
         }
     }
-    Ok(())
+    Ok(values)
 }
 
-/// Spreads clusters over partitions; every version must do it alike (FNV-1a).
-fn place_of(source_cluster: &str) -> u32 {
-    source_cluster.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+/// Hashes with FNV-1a. Every version must choose the same partition.
+fn partition_of(source_cluster: &str) -> i32 {
+    let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    1 + (source_cluster.bytes().fold(0x811c_9dc5, mix) % (PARTITIONS as u32 - 1)) as i32
 }
 
 #[cfg(test)]
@@ -169,17 +214,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_read_back_and_others_are_none() {
-        let topic_id = Uuid::from_u128(7);
-        for partition in [None, Some(3)] {
-            let key = Key { source_cluster: "a-b_c".to_owned(), topic_id, partition };
-            assert_eq!(Key::from_text(&key.to_text()), Some(key));
-        }
-        for other in
-            ["", "a", "a/b", "a/00000000-0000-0000-0000-000000000007/x", "a/00000000-0000-0000-0000-000000000007/1/2"]
-        {
-            assert_eq!(Key::from_text(other), None, "{other}");
-        }
-        assert_eq!(place_of("a"), 0xe40c_292c, "state is looked for where it was written");
+    fn keys_and_partitions_are_stable() {
+        let keys = Keys::new(Uuid::from_u128(7), "a");
+        assert_eq!(keys.history(3), "00000000-0000-0000-0000-000000000007/a/history/3");
+        assert_eq!(partition_of("a"), 1 + (0xe40c_292c_u32 % 7) as i32);
+        let values: Values = [keys.report(), keys.group("x/y"), keys.history(0)].map(|key| (key, 1.into())).into();
+        assert_eq!(with_prefix(&values, keys.group("")).map(|(group, _)| group).collect::<Vec<_>>(), ["x/y"]);
     }
 }

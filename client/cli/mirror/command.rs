@@ -1,8 +1,10 @@
-//! The words behind `tidemark mirror`.
+//! The subcommands of `tidemark mirror`.
 
 use clap::Subcommand;
 
-use super::{promote::Promote, run::Run, status::Status, verify::Verify};
+use super::{
+    limit::SetLimit, promote::Promote, resume::Resume, reverse::Reverse, run::Run, status::Status, verify::Verify,
+};
 use crate::{connect, failure::Failure};
 
 /// Copies topics to another cluster, at the same offsets
@@ -10,22 +12,31 @@ use crate::{connect, failure::Failure};
 pub(crate) enum MirrorCommand {
     /// Copies topics as records arrive, until Ctrl-C
     Run(Run),
-    /// Shows how far the copies of a cluster are
+    /// Shows the state and lag of the copies in a cluster
     Status(Status),
     /// Compares copies with their sources; exit code 1 if they differ, 2 if they could not be compared
     Verify(Verify),
     /// Makes a copy writable, once it has its source's last record
     Promote(Promote),
+    /// Mirrors a promoted topic back to its former source (failback)
+    Reverse(Reverse),
+    /// Mirrors a stopped topic again, into an empty copy
+    Resume(Resume),
+    /// Changes the bandwidth limit of a running mirror
+    Limit(SetLimit),
 }
 
 impl MirrorCommand {
-    /// Does it.
+    /// Runs the subcommand.
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::Run(run) => run.run(),
             Self::Status(status) => connect::run(status.run()),
             Self::Verify(verify) => connect::run(verify.run()),
             Self::Promote(promote) => connect::run(promote.run()),
+            Self::Reverse(reverse) => reverse.run(),
+            Self::Resume(resume) => connect::run(resume.run()),
+            Self::Limit(limit) => connect::run(limit.run()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What several verbs take: the two clusters, and which topics.
+//! The options that select topics and name their copies.
 
 use clap::Args;
 use tidemark_mirror::Selection;
@@ -8,10 +8,10 @@ use crate::failure::Failure;
 /// Which topics are mirrored.
 #[derive(Debug, Clone, Args)]
 pub(super) struct Topics {
-    /// Regular expressions for whole names of topics
+    /// Regular expressions that match whole topic names
     #[arg(long, short, value_name = "REGEX,…", value_delimiter = ',', required = true)]
     topics: Vec<String>,
-    /// What the names of the copies begin with
+    /// The prefix for the names of the copies
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
 }
@@ -22,7 +22,7 @@ impl Topics {
     }
 }
 
-/// Topics by regular expressions, and the prefix of their copies.
+/// Compiles the topic patterns.
 pub(crate) fn selection(topics: &[String], prefix: &str) -> Result<Selection, Failure> {
     let selection = Selection::new(topics, prefix);
     selection

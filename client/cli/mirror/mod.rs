@@ -1,11 +1,17 @@
-//! `tidemark mirror`: one file per verb. What a mirror does is in `tidemark_mirror`.
+//! `tidemark mirror`: one file per subcommand. The mirror itself is the crate `tidemark_mirror`.
 
 mod command;
 mod ends;
+mod limit;
+mod options;
 mod promote;
+mod resume;
+mod reverse;
 mod run;
+mod spinner;
 mod status;
 mod verify;
 
 pub(crate) use command::MirrorCommand;
 pub(crate) use ends::selection;
+pub(crate) use options::bytes_per_second;

@@ -3,9 +3,12 @@
 use clap::Args;
 use tidemark_mirror::{MirrorConfig, MirrorError};
 
-use super::ends::Topics;
+use super::{
+    ends::Topics,
+    options::{Security, Tuning},
+};
 use crate::{
-    connect::Bootstrap,
+    address,
     failure::Failure,
     logging::{self, LogFormat},
     server::stop_signal,
@@ -23,14 +26,18 @@ Start it again whenever you like: it goes on where the copies end. `tidemark ser
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Run {
-    /// Brokers of the source; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
+    /// Brokers of the source
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
     from: Vec<String>,
-    /// Brokers of the target; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
+    /// Brokers of the target
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
     to: Vec<String>,
     #[command(flatten)]
+    security: Security,
+    #[command(flatten)]
     topics: Topics,
+    #[command(flatten)]
+    tuning: Tuning,
     /// How events are written to stderr
     #[arg(long, value_enum, default_value_t)]
     log_format: LogFormat,
@@ -52,7 +59,8 @@ impl Run {
         runtime.block_on(async {
             let mut stopped = stop_signal()?;
             let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
-            let (from, to) = (Bootstrap::of(self.from).config(), Bootstrap::of(self.to).config());
+            let (from, to) = (self.security.source(self.from), self.security.target(self.to));
+            self.tuning.apply(&config.bandwidth, &config.metrics).await?;
             tidemark_mirror::run(from, to, config, shutdown).await.map_err(|error| failed(&error))
         })
     }

@@ -7,8 +7,8 @@ use serde_json::json;
 use tidemark_client::{Client, admin::MirrorState};
 use tidemark_mirror::{CopyStatus, Report, status};
 
+use super::options::Target;
 use crate::{
-    connect::Bootstrap,
     failure::Failure,
     output::{self, table},
     time,
@@ -20,35 +20,34 @@ Examples:
   tidemark mirror status --to core.example:9092 plant-7.sensors --watch
   tidemark mirror status --to core.example:9092 --json | jq 'select(.lag_records > 0)'
 
-What a mirror has reported last stays while its edge cannot be reached: LAST CONTACT says when that was.
+The figures are from the mirror's last report, and LAST CONTACT is the time of that report.
 
-With --json, a line per copy; what its mirror has not reported yet is null:
+With --json, a line per copy; values are null before the first report:
   {\"topic\":\"plant-7.sensors\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[]}";
 
-/// Between two looks of --watch.
+/// The refresh interval of --watch.
 const WATCH_EVERY: Duration = Duration::from_secs(2);
 
-/// Shows how far the copies of a cluster are
+/// Shows the state and lag of the copies in a cluster
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Status {
     /// Only these copies
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Brokers of the cluster that has the copies; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
-    to: Vec<String>,
+    #[command(flatten)]
+    target: Target,
     /// One JSON object per copy and line
     #[arg(long)]
     json: bool,
-    /// Again and again, until Ctrl-C
+    /// Repeat every two seconds until Ctrl-C
     #[arg(long)]
     watch: bool,
 }
 
 impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let target = Bootstrap::of(self.to.clone()).client().await?;
+        let target = self.target.client().await?;
         loop {
             self.show(&target).await?;
             if !self.watch {
@@ -62,8 +61,8 @@ impl Status {
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).collect();
         let copies = status(target, &topics).await?;
         if let Some(missing) = topics.iter().find(|topic| !copies.iter().any(|status| status.copy.topic == **topic)) {
-            return Err(Failure::new(format!("topic {missing} is no copy that a mirror keeps"))
-                .next("`tidemark mirror status` without a topic shows all that are"));
+            return Err(Failure::new(format!("topic {missing} is not a mirrored copy"))
+                .next("`tidemark mirror status` without a topic lists all copies"));
         }
         let mut out = output::stdout();
         if self.json {
@@ -73,7 +72,7 @@ impl Status {
             return Ok(out.flush()?);
         }
         if copies.is_empty() {
-            output::note("no topic is a copy; `tidemark mirror run` makes some");
+            output::note("this cluster has no mirrored topics; `tidemark mirror run` creates them");
         }
         let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
@@ -82,10 +81,14 @@ impl Status {
         for status in &copies {
             for (partition, gap) in &status.gaps {
                 let (topic, last) = (&status.copy.topic, gap.to - 1);
-                writeln!(out, "{topic}-{partition} lacks offsets {} to {last}: its source had lost them", gap.from)?;
+                writeln!(
+                    out,
+                    "{topic}-{partition} lacks offsets {} to {last}: the source deleted them before they were copied",
+                    gap.from
+                )?;
             }
             if let Some(trouble) = status.report.as_ref().and_then(|report| report.trouble.as_ref()) {
-                writeln!(out, "{} waits: {trouble}", status.copy.topic)?;
+                writeln!(out, "{} has a problem: {trouble}", status.copy.topic)?;
             }
         }
         Ok(out.flush()?)

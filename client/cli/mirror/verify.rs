@@ -4,18 +4,23 @@ use clap::Args;
 use serde_json::json;
 use tidemark_mirror::{Difference, Verified, verify};
 
-use super::ends::Topics;
-use crate::{connect::Bootstrap, failure::Failure, output};
+use super::{
+    ends::Topics,
+    options::{Security, connect_to},
+    spinner::with_spinner,
+};
+use crate::{address, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
   tidemark mirror verify --from 127.0.0.1:9092 --to core.example:9092 --topics 'sensors.*' --prefix plant-7.
   tidemark mirror verify --from 127.0.0.1:9092 --to core.example:9092 --topics sensors --json
 
-Compares what both sides hold, also while records arrive. Both are read in full. Exit codes: 0 equal, 1 different, 2 could not be compared.
+Compares the offsets that both sides have, also while records arrive. Tidemark brokers send only digests of their batches. \
+Exit codes: 0 equal, 1 different, 2 could not be compared.
 
 With --json, one object:
-  {\"equal\":false,\"topics\":1,\"partitions\":1,\"offsets\":1000,\"to_come\":0,\"differences\":[{\"topic\":\"sensors\",\"partition\":0,\"offset\":17,\"what\":\"other bytes\"}],\"gaps\":[]}";
+  {\"equal\":false,\"topics\":1,\"partitions\":1,\"offsets\":1000,\"to_come\":0,\"differences\":[{\"topic\":\"sensors\",\"partition\":0,\"offset\":17,\"what\":\"the bytes of the batch differ\"}],\"gaps\":[]}";
 
 /// The sides could not be compared.
 const EXIT_NOT_COMPARED: u8 = 2;
@@ -24,15 +29,17 @@ const EXIT_NOT_COMPARED: u8 = 2;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Verify {
-    /// Brokers of the source; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
+    /// Brokers of the source
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
     from: Vec<String>,
-    /// Brokers of the target; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
+    /// Brokers of the target
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
     to: Vec<String>,
     #[command(flatten)]
+    security: Security,
+    #[command(flatten)]
     topics: Topics,
-    /// What was found, as one JSON object
+    /// Print the result as a JSON object
     #[arg(long)]
     json: bool,
 }
@@ -41,23 +48,31 @@ impl Verify {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let compared = async {
             let selection = self.topics.selection()?;
-            let (source, target) = (Bootstrap::of(self.from).client().await?, Bootstrap::of(self.to).client().await?);
-            verify(&source, &target, &selection).await.map_err(Failure::new)
+            let (source, target) = (
+                connect_to(self.security.source(self.from), "--from").await?,
+                connect_to(self.security.target(self.to), "--to").await?,
+            );
+            with_spinner(async |progress| verify(&source, &target, &selection, progress).await)
+                .await
+                .map_err(Failure::new)
         };
         let verified = compared.await.map_err(|failure| failure.code(EXIT_NOT_COMPARED))?;
         if self.json {
             output::say(&line(&verified).to_string())?;
         } else {
-            say(&verified)?;
+            print(&verified)?;
         }
         if verified.differences.is_empty() { Ok(()) } else { Err(Failure::said()) }
     }
 }
 
-fn say(verified: &Verified) -> Result<(), Failure> {
+fn print(verified: &Verified) -> Result<(), Failure> {
     for (topic, partition, gap) in &verified.gaps {
         let last = gap.to - 1;
-        output::say(&format!("{topic}-{partition} lacks offsets {} to {last}: its source had lost them", gap.from))?;
+        output::say(&format!(
+            "{topic}-{partition} lacks offsets {} to {last}: the source deleted them before they were copied",
+            gap.from
+        ))?;
     }
     for Difference { topic, partition, offset, what } in &verified.differences {
         let place = partition.map_or_else(|| topic.clone(), |partition| format!("{topic}-{partition}"));
@@ -67,7 +82,7 @@ fn say(verified: &Verified) -> Result<(), Failure> {
     let Verified { topics, partitions, offsets, to_come, differences, .. } = verified;
     let found = if differences.is_empty() { "equal" } else { "different" };
     let compared = format!("{found}: {offsets} offsets in {partitions} partitions of {topics} topics were compared");
-    Ok(output::say(&format!("{compared}, {to_come} are to come"))?)
+    Ok(output::say(&format!("{compared}, {to_come} are not copied yet"))?)
 }
 
 fn line(verified: &Verified) -> serde_json::Value {

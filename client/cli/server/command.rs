@@ -80,6 +80,12 @@ pub(crate) struct Server {
     /// What the names of the copies begin with
     #[arg(long, value_name = "PREFIX")]
     pub mirror_prefix: Option<String>,
+    /// A client.properties with TLS and login settings for the mirror's target
+    #[arg(long, value_name = "FILE")]
+    pub mirror_to_config: Option<String>,
+    /// Limit on the bytes that the mirror sends per second, such as 500kB, 2MiB or 10Mbit
+    #[arg(long, value_name = "RATE")]
+    pub mirror_bandwidth: Option<String>,
     /// Settings with Kafka's key names, in the form of server.properties
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -141,8 +147,7 @@ impl Server {
         drop(out);
         let http = http.map(|(listener, _)| listener);
         let brokers = |principal| connector(&node.local_connector(), principal, Ipv4Addr::LOCALHOST.into());
-        let totals = mirroring.as_ref().map(Mirroring::totals);
-        let metrics_page = mirror::metrics_page(totals, node.registry(), node.metrics_page());
+        let metrics_page = mirror::metrics_page(mirroring.as_ref(), node.metrics_page());
         if let Some(mirroring) = mirroring {
             mirroring.begin(brokers(Principal::broker()), stopped.clone());
         }

@@ -4,61 +4,65 @@ use std::sync::Arc;
 
 use tidemark_bridge_http::MetricsPage;
 use tidemark_client::{ClientConfig, Connector};
-use tidemark_mirror::{MirrorConfig, Totals};
+use tidemark_mirror::MirrorConfig;
 use tidemark_server::{
     config::MirrorSettings,
-    metrics::Registry,
     tasks::{self, TaskKind},
 };
 use tokio::sync::watch;
 
 use super::http::BOOTSTRAP;
-use crate::{failure::Failure, mirror::selection};
+use crate::{
+    address,
+    client_file::ClientFile,
+    failure::Failure,
+    mirror::{bytes_per_second, selection},
+};
 
-/// What is mirrored, and to where.
+const CLIENT_ID: &str = "tidemark-mirror";
+
+/// The mirror that a broker is configured to run.
 pub(super) struct Mirroring {
-    to: Vec<String>,
+    target: ClientConfig,
     config: MirrorConfig,
 }
 
-/// The page of metrics, with what a mirror counts.
+/// Appends the mirror's metrics, if there is a mirror, to the broker's page.
 pub(super) fn metrics_page(
-    totals: Option<Arc<Totals>>,
-    registry: &Registry,
+    mirroring: Option<&Mirroring>,
     page: impl Fn() -> String + Send + Sync + 'static,
 ) -> MetricsPage {
-    let Some(totals) = totals else { return Arc::new(page) };
-    let counter = |name, help| registry.counter(name, help, &[]);
-    let records = counter("tidemark_mirror_records_total", "records that the mirror's target has acknowledged");
-    let bytes = counter("tidemark_mirror_bytes_total", "bytes of these records, as stored");
-    let gaps = counter("tidemark_mirror_gap_offsets_total", "offsets that were deleted here before they were mirrored");
-    let lag = registry.gauge("tidemark_mirror_lag_records", "records that the mirror's target does not have yet", &[]);
-    Arc::new(move || {
-        records.raise_to(totals.records());
-        bytes.raise_to(totals.bytes());
-        gaps.raise_to(totals.gap_offsets());
-        lag.set(i64::try_from(totals.lag_records()).unwrap_or(i64::MAX));
-        page()
-    })
+    match mirroring.map(|mirroring| mirroring.config.metrics.clone()) {
+        Some(metrics) => Arc::new(move || page() + &metrics.encode()),
+        None => Arc::new(page),
+    }
 }
 
 impl Mirroring {
-    /// None where no target is named.
+    /// Checks the settings. Returns `None` if they name no target.
     pub fn resolve(settings: Option<&MirrorSettings>) -> Result<Option<Self>, Failure> {
-        let Some(MirrorSettings { to, topics, prefix }) = settings else { return Ok(None) };
-        Ok(Some(Self { to: to.clone(), config: MirrorConfig::new(selection(topics, prefix)?) }))
+        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth }) = settings else { return Ok(None) };
+        let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
+        let file = ClientFile::read(to_config).map_err(|cause| format!("{to_config}: {cause}"));
+        let mut target = file.map_err(invalid("to.config"))?.config();
+        target.bootstrap =
+            to.iter().map(|to| address::with_port(to)).collect::<Result<_, _>>().map_err(invalid("to"))?;
+        if target.client_id == ClientFile::default().config().client_id {
+            CLIENT_ID.clone_into(&mut target.client_id);
+        }
+        let config = MirrorConfig::new(selection(topics, prefix)?);
+        if !bandwidth.is_empty() {
+            config.bandwidth.set(Some(bytes_per_second(bandwidth).map_err(invalid("bandwidth"))?));
+        }
+        Ok(Some(Self { target, config }))
     }
 
-    /// What it will count.
-    pub fn totals(&self) -> Arc<Totals> {
-        self.config.totals.clone()
-    }
-
-    /// Begins, until `stopped` turns true. Whatever becomes of it, the broker goes on.
+    /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
     pub fn begin(self, brokers: Connector, mut stopped: watch::Receiver<bool>) {
-        let mut source = client(vec![BOOTSTRAP.to_owned()]);
+        let mut source = ClientConfig::new([BOOTSTRAP]);
+        CLIENT_ID.clone_into(&mut source.client_id);
         source.connector = brokers;
-        let (target, config) = (client(self.to), self.config);
+        let Self { target, config } = self;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
         let mirroring = tasks::spawn(TaskKind::Mirror, tidemark_mirror::run(source, target, config, shutdown));
         tasks::spawn(TaskKind::Signals, async move {
@@ -69,10 +73,4 @@ impl Mirroring {
             }
         });
     }
-}
-
-fn client(bootstrap: Vec<String>) -> ClientConfig {
-    let mut config = ClientConfig::new(bootstrap);
-    "tidemark-mirror".clone_into(&mut config.client_id);
-    config
 }

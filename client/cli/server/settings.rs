@@ -72,6 +72,8 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("tidemark.mirror.to", server.mirror_to.clone());
     flag("tidemark.mirror.topics", server.mirror_topics.clone());
     flag("tidemark.mirror.prefix", server.mirror_prefix.clone());
+    flag("tidemark.mirror.to.config", server.mirror_to_config.clone());
+    flag("tidemark.mirror.bandwidth", server.mirror_bandwidth.clone());
     flag("tidemark.allow.plaintext", server.allow_plaintext.then(|| "true".to_owned()));
     Ok(settings)
 }

@@ -27,7 +27,9 @@ use kafka_protocol::{
 };
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
-    mirror::{AlterMirrorsRequest, DescribeMirrorsRequest, MirrorAppendRequest},
+    mirror::{
+        AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
+    },
     shape::{self, Shape},
 };
 
@@ -41,12 +43,12 @@ use super::{
         create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
         describe_client_quotas, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
         describe_mirrors, describe_producers, describe_quorum, describe_readiness, describe_sequence,
-        describe_topic_partitions, describe_transactions, describe_user_scram_credentials, elect_leaders, end_txn,
-        fetch, find_coordinator, heartbeat, idempotent_append, incremental_alter_configs, init_producer_id, join_group,
-        leave_group, list_config_resources, list_groups, list_offsets, list_partition_reassignments, list_transactions,
-        metadata, mirror_append, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
-        remove_raft_voter, sasl_authenticate, sasl_handshake, sync_group, txn_offset_commit, unregister_broker,
-        update_features, write_txn_markers,
+        describe_topic_partitions, describe_transactions, describe_user_scram_credentials, digest_batches,
+        elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append, incremental_alter_configs,
+        init_producer_id, join_group, leave_group, list_config_resources, list_groups, list_offsets,
+        list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit, offset_delete,
+        offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, report_mirrored, sasl_authenticate,
+        sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -255,6 +257,8 @@ pub(super) static APIS: &[Api] = &[
     api!(MirrorAppend, mirror_append, MirrorAppendRequest),
     api!(AlterMirrors, alter_mirrors, AlterMirrorsRequest, within | request | request.timeout_ms),
     api!(DescribeMirrors, describe_mirrors, DescribeMirrorsRequest),
+    api!(DigestBatches, digest_batches, DigestBatchesRequest),
+    api!(ReportMirrored, report_mirrored, ReportMirroredRequest, within | _ | WAIT_DEFAULT_MS),
     api!(ConditionalAppend, conditional_append, ConditionalAppendRequest),
     api!(IdempotentAppend, idempotent_append, IdempotentAppendRequest),
     api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),

@@ -11,6 +11,10 @@ pub struct MirrorSettings {
     pub topics: Vec<String>,
     /// What the names of the copies begin with.
     pub prefix: String,
+    /// The path of a client.properties for the target, or empty.
+    pub to_config: String,
+    /// The bandwidth limit with its unit, or empty.
+    pub bandwidth: String,
 }
 
 impl MirrorSettings {
@@ -28,7 +32,12 @@ impl MirrorSettings {
             topics.push(".*".to_owned());
         }
         if to.is_empty() {
-            let others = ["tidemark.mirror.topics", "tidemark.mirror.prefix"];
+            let others = [
+                "tidemark.mirror.topics",
+                "tidemark.mirror.prefix",
+                "tidemark.mirror.to.config",
+                "tidemark.mirror.bandwidth",
+            ];
             return match others.into_iter().find(|key| settings.first(&[key]).is_some()) {
                 Some(key) => {
                     Err(ConfigError::value(key, format!("{key} is set, but tidemark.mirror.to, the target, is not")))
@@ -36,7 +45,13 @@ impl MirrorSettings {
                 None => Ok(None),
             };
         }
-        let prefix = settings.first(&["tidemark.mirror.prefix"]).unwrap_or_default().trim().to_owned();
-        Ok(Some(Self { to, topics, prefix }))
+        let text = |key| settings.first(&[key]).unwrap_or_default().trim().to_owned();
+        Ok(Some(Self {
+            to,
+            topics,
+            prefix: text("tidemark.mirror.prefix"),
+            to_config: text("tidemark.mirror.to.config"),
+            bandwidth: text("tidemark.mirror.bandwidth"),
+        }))
     }
 }

@@ -1,12 +1,15 @@
-//! Ends of transactions that a mirror writes itself, where the source's own are lost or nobody will write any.
+//! Abort markers that the mirror writes itself, where the source's markers are lost or will never be copied.
 
 use bytes::Bytes;
 use tidemark_client::admin::ProducerState;
 use tidemark_record::{BatchHeader, EndTransactionMarker, HEADER_LEN, TransactionResult, builder};
 
-/// The end of a producer's transaction, at an offset.
-pub(crate) fn marker(producer: &ProducerState, epoch: i16, result: TransactionResult, offset: i64) -> Bytes {
-    let marker = EndTransactionMarker { result, coordinator_epoch: producer.coordinator_epoch.unwrap_or(0) };
+/// Builds the marker that aborts a producer's transaction at `offset`.
+pub(crate) fn abort_marker(producer: &ProducerState, epoch: i16, offset: i64) -> Bytes {
+    let marker = EndTransactionMarker {
+        result: TransactionResult::Abort,
+        coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
+    };
     let batch = marker.batch(producer.producer_id, epoch, producer.last_timestamp_ms.max(0));
     let records = batch.get(HEADER_LEN..).unwrap_or_default();
     let header = BatchHeader::parse(&batch).map(|header| BatchHeader { base_offset: offset, ..header });
@@ -29,7 +32,7 @@ mod tests {
             coordinator_epoch: Some(2),
             transaction_start: Some(4),
         };
-        let bytes = marker(&producer, -1, TransactionResult::Abort, 99);
+        let bytes = abort_marker(&producer, -1, 99);
         let header = batch::verify(&bytes).unwrap();
         assert_eq!((header.base_offset, header.producer_id, header.producer_epoch), (99, 7, -1));
         let said = EndTransactionMarker::of(&header, &bytes).unwrap();

@@ -1,0 +1,125 @@
+//! Options that several mirror commands share: client settings for both clusters, bandwidth and metrics.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use clap::Args;
+use tidemark_client::{Client, ClientConfig};
+use tidemark_mirror::{Bandwidth, Metrics};
+use tidemark_server::tasks::{self, TaskKind};
+
+use crate::{
+    address,
+    client_file::ClientFile,
+    connect::{self, Bootstrap},
+    failure::Failure,
+};
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct Security {
+    /// A client.properties with TLS and login settings for the source
+    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
+    from_config: Option<ClientFile>,
+    /// A client.properties with TLS and login settings for the target
+    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
+    to_config: Option<ClientFile>,
+}
+
+impl Security {
+    pub fn source(&self, addresses: Vec<String>) -> ClientConfig {
+        Bootstrap::of(addresses).with_file(self.from_config.clone()).config()
+    }
+
+    pub fn target(&self, addresses: Vec<String>) -> ClientConfig {
+        Bootstrap::of(addresses).with_file(self.to_config.clone()).config()
+    }
+}
+
+// The options of commands that need only the target.
+#[derive(Debug, Clone, Args)]
+pub(super) struct Target {
+    /// Brokers of the cluster that has the copies [default: 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT,…", env = "TIDEMARK_BOOTSTRAP", value_delimiter = ',', value_parser = address::with_port)]
+    to: Vec<String>,
+    /// A client.properties with TLS and login settings for that cluster
+    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
+    to_config: Option<ClientFile>,
+}
+
+impl Target {
+    pub async fn client(&self) -> Result<Client, Failure> {
+        connect_to(Bootstrap::of(self.to.clone()).with_file(self.to_config.clone()).config(), "--to").await
+    }
+}
+
+/// Connects to one of the two clusters. An error names its `option`, because mirror commands have no `--bootstrap`.
+pub(super) async fn connect_to(config: ClientConfig, option: &str) -> Result<Client, Failure> {
+    connect::reach(config, || None).await.map_err(|failure| {
+        failure.next(format!(
+            "check the address in {option}; a cluster with TLS or logins also needs {option}-config FILE"
+        ))
+    })
+}
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct Tuning {
+    /// Limit on the bytes sent per second, such as 500kB, 2MiB or 10Mbit; `tidemark mirror limit` changes it later
+    #[arg(long, value_name = "RATE", value_parser = bytes_per_second)]
+    bandwidth: Option<u64>,
+    /// Serve Prometheus metrics at http://IP:PORT/metrics, without TLS or login
+    #[arg(long, value_name = "IP:PORT")]
+    metrics: Option<SocketAddr>,
+}
+
+impl Tuning {
+    /// Sets the bandwidth limit, and starts to serve the metrics if that was requested.
+    pub async fn apply(&self, bandwidth: &Bandwidth, metrics: &Metrics) -> Result<(), Failure> {
+        bandwidth.set(self.bandwidth);
+        let Some(address) = self.metrics else { return Ok(()) };
+        #[allow(clippy::disallowed_methods, reason = "a standalone mirror never runs in a simulation")]
+        let listener = tokio::net::TcpListener::bind(address).await.map_err(|cause| {
+            Failure::new(format!("cannot serve metrics on {address}: {cause}"))
+                .next("choose another port with --metrics")
+        })?;
+        tracing::info!("serving metrics at http://{}/metrics", listener.local_addr()?);
+        let metrics = metrics.clone();
+        tasks::spawn(
+            TaskKind::Mirror,
+            tidemark_bridge_http::serve_metrics(listener, Arc::new(move || metrics.encode())),
+        );
+        Ok(())
+    }
+}
+
+/// Parses a rate such as `500kB`, `2MiB/s` or `10Mbit`. A plain number is in bytes.
+pub(crate) fn bytes_per_second(text: &str) -> Result<u64, String> {
+    let lower = text.trim().to_ascii_lowercase();
+    let rate = lower.strip_suffix("/s").unwrap_or(&lower);
+    let (number, unit) = rate.split_at(rate.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rate.len()));
+    let unit = unit.trim();
+    let (prefix, bytes) = match unit.strip_suffix("bit") {
+        Some(prefix) => (prefix, 0.125),
+        None => (unit.strip_suffix('b').unwrap_or(unit), 1.0),
+    };
+    let factors =
+        [("", 1.0), ("k", 1e3), ("m", 1e6), ("g", 1e9), ("ki", 1024.0), ("mi", 1_048_576.0), ("gi", 1_073_741_824.0)];
+    match (number.parse::<f64>(), factors.iter().find(|(name, _)| *name == prefix)) {
+        (Ok(number), Some((_, factor))) if number * factor * bytes >= 1.0 => Ok((number * factor * bytes) as u64),
+        _ => Err(format!("{text:?} is not a rate of at least one byte per second, such as 500kB, 2MiB or 10Mbit")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_parsed_with_their_units() {
+        for (text, rate) in [("7", 7), ("500kB", 500_000), ("2 MiB/s", 2 << 20), ("10Mbit", 1_250_000), ("1.5k", 1500)]
+        {
+            assert_eq!(bytes_per_second(text), Ok(rate), "{text}");
+        }
+        for text in ["", "0", "-1", "fast", "1bit", "1..2", "5 µB"] {
+            assert!(bytes_per_second(text).is_err(), "{text}");
+        }
+    }
+}

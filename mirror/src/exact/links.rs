@@ -1,0 +1,93 @@
+//! Appends to copies, over one connection per target broker. A connection is opened on demand and after a failure.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+};
+
+use bytes::Bytes;
+use tidemark_client::{
+    Client, ClientError, MirrorAppendPartition, MirrorLink,
+    admin::{MirroredTopic, ProducerState},
+    cluster::TopicMetadata,
+};
+use uuid::Uuid;
+
+use super::error::{CopyError, appended};
+use crate::{
+    lookup::describe_topic,
+    permission::{Requires, Side},
+};
+
+/// A copy, with the epoch that allows this process to append to it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct CopyHandle {
+    pub name: String,
+    pub id: Uuid,
+    pub epoch: i32,
+}
+
+impl CopyHandle {
+    pub fn of(copy: &MirroredTopic) -> Self {
+        Self { name: copy.topic.clone(), id: copy.topic_id, epoch: copy.epoch }
+    }
+
+    /// Builds an append to a partition that must end at `expected_end`.
+    pub fn request(&self, partition: i32, expected_end: i64, records: Bytes) -> MirrorAppendPartition {
+        MirrorAppendPartition { topic_id: self.id, partition, mirror_epoch: self.epoch, expected_end, records }
+    }
+}
+
+/// The connections to the target, by node id.
+#[derive(Debug)]
+pub(crate) struct Links {
+    target: Client,
+    open: Mutex<HashMap<i32, MirrorLink>>,
+}
+
+impl Links {
+    pub fn new(target: Client) -> Self {
+        Self { target, open: Mutex::default() }
+    }
+
+    /// Returns the connection to a broker if it is open.
+    pub fn get(&self, broker: i32) -> Option<MirrorLink> {
+        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        open.get(&broker).filter(|link| !link.is_closed()).cloned()
+    }
+
+    /// Returns the connection to a broker, and opens it if necessary.
+    pub async fn open(&self, broker: i32) -> Result<MirrorLink, ClientError> {
+        if let Some(link) = self.get(broker) {
+            return Ok(link);
+        }
+        let link = self.target.mirror_link(broker).await?;
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, link.clone());
+        Ok(link)
+    }
+
+    /// Appends batches to one partition, waits for the commit, and returns the new log end offset.
+    pub async fn append(&self, copy: &CopyHandle, partition: i32, end: i64, records: Bytes) -> Result<i64, CopyError> {
+        let leader = leader_of(&*describe_topic(&self.target, &copy.name).await?, partition)?;
+        let response = self.open(leader).await?.append(vec![copy.request(partition, end, records)])?.await?;
+        appended(response.first().ok_or(CopyError::Stale)?, &copy.name)
+    }
+
+    /// Returns the committed log end offset. The leader responds only once it knows the epoch, so older writers are
+    /// fenced by then.
+    pub async fn log_end(&self, copy: &CopyHandle, partition: i32) -> Result<i64, CopyError> {
+        self.append(copy, partition, 0, Bytes::new()).await
+    }
+
+    /// Returns the producers that have state in a partition of the copy.
+    pub async fn producers(&self, copy: &CopyHandle, partition: i32) -> Result<Vec<ProducerState>, CopyError> {
+        let described = self.target.admin().describe_producers(&[(&copy.name, partition)]).await.pop();
+        let (.., producers) = described.ok_or(CopyError::Stale)?;
+        Ok(producers.requires(Side::Target, "Read", &copy.name)?)
+    }
+}
+
+pub(crate) fn leader_of(topic: &TopicMetadata, partition: i32) -> Result<i32, CopyError> {
+    let leader = topic.partition(partition).and_then(|known| known.leader);
+    leader.ok_or_else(|| CopyError::Retry(format!("partition {}-{partition} has no leader", topic.name)))
+}

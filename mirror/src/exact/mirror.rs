@@ -1,0 +1,248 @@
+//! The mirror's event loop. It starts the requests that are due, many at a time; `outcome` handles their results.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use tidemark_client::{ClientError, MirrorAppendedPartition, ReadError, Stored, StoredLimits, StoredPlace};
+use tokio::time::Instant;
+
+use super::{
+    align::{Alignment, align},
+    discovery::{Discovery, Known, Refusal, discover},
+    error::CopyError,
+    hold::Holds,
+    links::CopyHandle,
+    partition::{Batches, Generation, Partition, Progress, Stage},
+    reporting::Reporter,
+    survey::Survey,
+    topic::{Clusters, Topic},
+    window::Window,
+};
+use crate::{config::MirrorConfig, metrics::FlowMetrics, seams};
+
+/// The number of topics that are aligned concurrently.
+const ALIGNING_MAX: usize = 8;
+/// Concurrent fetches per source broker: one that waits on idle partitions, and one for the busy ones.
+const FETCHES_MAX: usize = 2;
+/// How long a fetch waits for records. Partitions that become ready in the meantime may wait as long.
+const FETCH_WAIT: Duration = Duration::from_secs(1);
+const PARTITION_FETCH_BYTES_MIN: i32 = 64 << 10;
+/// How often all claims are checked. A mirror without new records would not notice otherwise that it was fenced.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A topic's name at the source, and a partition.
+pub(super) type Key = (String, i32);
+
+/// The result of a request.
+pub(super) enum Event {
+    Discovered(Result<Discovery, CopyError>),
+    Aligned { partitions: Vec<(Key, Generation)>, result: Result<Alignment, CopyError> },
+    Fetched { leader: i32, partitions: Vec<(Key, Generation)>, response: FetchResponse },
+    HistoryStored { key: Key, generation: Generation, result: Result<Batches, CopyError> },
+    GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError> },
+    Appended { sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
+    Surveyed(Survey),
+    Reported(Reporter),
+    Released { topic: String, result: Result<(), ClientError> },
+    Stopped { topic: String, result: Result<(), ClientError> },
+}
+
+pub(super) type FetchResponse = Result<Vec<Result<Stored, ReadError>>, ClientError>;
+pub(super) type AppendResponse = Result<Vec<MirrorAppendedPartition>, ClientError>;
+
+/// Copies topics from one cluster to another until it is dropped. Topics are keyed by their name at the source.
+pub(super) struct Mirror {
+    pub clusters: Arc<Clusters>,
+    pub config: MirrorConfig,
+    pub metrics: FlowMetrics,
+    pub topics: BTreeMap<String, Topic>,
+    pub partitions: BTreeMap<Key, Partition>,
+    /// The topics whose claim the next discovery checks.
+    pub unconfirmed: BTreeSet<String>,
+    pub refused: BTreeMap<String, Refusal>,
+    /// The copies that were stopped since the last discovery. One that is still running must not confirm them.
+    pub stopped: Vec<CopyHandle>,
+    pub window: Window,
+    pub holds: Holds,
+    /// `None` while reports are being stored.
+    pub reporter: Option<Reporter>,
+    /// The number of fetches in flight, by source broker.
+    pub fetches: HashMap<i32, usize>,
+    pub aligning: usize,
+    /// `None` while a discovery is running.
+    pub discovery_due: Option<Instant>,
+    /// The last error of a discovery, which is not logged again.
+    pub discovery_error: Option<CopyError>,
+    /// `None` while a survey is running.
+    pub survey_due: Option<Instant>,
+    check_due: Instant,
+    requests: FuturesUnordered<BoxFuture<'static, Event>>,
+    /// Rotates the partitions in a fetch, because a broker fills the response in order.
+    rotation: usize,
+    /// Consecutive failures to reach a cluster, and the end of the current backoff.
+    connection_failures: u32,
+    backoff_until: Instant,
+}
+
+impl Mirror {
+    pub fn new(clusters: Arc<Clusters>, config: MirrorConfig) -> Self {
+        let now = Instant::now();
+        let metrics = match &config.aliases {
+            Some((source, target)) => config.metrics.flow(source, target),
+            None => config.metrics.flow(&clusters.source_id, &clusters.target_id),
+        };
+        Self {
+            clusters,
+            metrics,
+            topics: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            unconfirmed: BTreeSet::new(),
+            refused: BTreeMap::new(),
+            stopped: Vec::new(),
+            window: Window::new(config.unacknowledged_bytes_max),
+            holds: Holds::default(),
+            reporter: Some(Reporter::default()),
+            fetches: HashMap::new(),
+            aligning: 0,
+            discovery_due: Some(now),
+            discovery_error: None,
+            survey_due: Some(now + FETCH_WAIT),
+            check_due: now + CHECK_INTERVAL,
+            requests: FuturesUnordered::new(),
+            rotation: 0,
+            connection_failures: 0,
+            backoff_until: now,
+            config,
+        }
+    }
+
+    /// Copies forever.
+    pub async fn run(&mut self) {
+        loop {
+            let due = self.start_due_requests(Instant::now());
+            tokio::select! {
+                Some(event) = self.requests.next(), if !self.requests.is_empty() => self.handle(event),
+                () = tokio::time::sleep_until(due) => {}
+            }
+        }
+    }
+
+    /// Starts the requests that are due, and returns when the next one will be.
+    fn start_due_requests(&mut self, now: Instant) -> Instant {
+        if self.survey_due.is_some_and(|due| due <= now) {
+            self.start_survey();
+        }
+        self.start_release();
+        let latest = self.survey_due.unwrap_or(now + self.config.refresh);
+        if now < self.backoff_until {
+            return latest.min(self.backoff_until);
+        }
+        if self.discovery_due.is_some_and(|due| due <= now) {
+            self.start_discovery(now);
+        }
+        self.start_alignments(now);
+        let throttled_until = self.config.bandwidth.delay().map(|delay| now + delay);
+        if throttled_until.is_none() && !self.window.is_full() {
+            self.start_fetches();
+        }
+        let alignments = self.partitions.values().filter_map(|partition| match partition.stage {
+            Stage::Due(due) if self.aligning < ALIGNING_MAX => Some(due),
+            _ => None,
+        });
+        alignments.chain(self.discovery_due).chain(throttled_until).fold(latest, Instant::min)
+    }
+
+    pub fn start(&mut self, request: impl Future<Output = Event> + Send + 'static) {
+        self.requests.push(request.boxed());
+    }
+
+    pub fn partitions_of(&self, topic: &str) -> impl Iterator<Item = (i32, &Partition)> {
+        let keys = (topic.to_owned(), 0)..(topic.to_owned(), i32::MAX);
+        self.partitions.range(keys).map(|((_, index), partition)| (*index, partition))
+    }
+
+    fn start_discovery(&mut self, now: Instant) {
+        self.discovery_due = None;
+        if self.check_due <= now {
+            self.check_due = now + CHECK_INTERVAL;
+            self.unconfirmed.extend(self.topics.keys().cloned());
+        }
+        let (clusters, selection) = (self.clusters.clone(), self.config.selection.clone());
+        let known =
+            Known { topics: self.topics.clone(), unconfirmed: self.unconfirmed.clone(), refused: self.refused.clone() };
+        self.start(async move { Event::Discovered(discover(&clusters, &selection, &known).await) });
+    }
+
+    fn start_alignments(&mut self, now: Instant) {
+        let is_due = |partition: &Partition| matches!(partition.stage, Stage::Due(due) if due <= now);
+        while self.aligning < ALIGNING_MAX {
+            let next = self.partitions.iter().find(|(_, partition)| is_due(partition));
+            let Some(topic) = next.and_then(|((name, _), _)| self.topics.get(name)).cloned() else { return };
+            let (mut partitions, mut histories) = (Vec::new(), Vec::new());
+            for (key, partition) in &mut self.partitions {
+                if key.0 == topic.source.name && is_due(partition) {
+                    partition.stage = Stage::Busy;
+                    partitions.push((key.clone(), partition.generation));
+                    histories.push((key.1, partition.history.clone()));
+                }
+            }
+            self.aligning += 1;
+            let clusters = self.clusters.clone();
+            self.start(async move { Event::Aligned { partitions, result: align(&clusters, &topic, histories).await } });
+        }
+    }
+
+    fn start_fetches(&mut self) {
+        let mut by_leader: BTreeMap<i32, Vec<((Key, Generation), StoredPlace)>> = BTreeMap::new();
+        let mut lagging = 0;
+        for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
+            let (leader, offset) = (partition.source_leader, partition.fetch_offset());
+            let Some(topic) = partition.source.clone() else { continue };
+            if self.fetches.get(&leader).copied().unwrap_or(0) < FETCHES_MAX {
+                partition.stage = Stage::Busy;
+                lagging += i32::from(partition.source_end > offset);
+                let position = StoredPlace { topic, partition: key.1, offset };
+                by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
+            }
+        }
+        let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
+        let partition_bytes_max = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
+        let limits = StoredLimits { bytes_max, partition_bytes_max, wait_max: FETCH_WAIT };
+        for (leader, mut wanted) in by_leader {
+            self.rotation = self.rotation.wrapping_add(1);
+            let first = self.rotation % wanted.len();
+            wanted.rotate_left(first);
+            let (partitions, positions): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
+            *self.fetches.entry(leader).or_default() += 1;
+            let source = self.clusters.source.clone();
+            self.start(async move {
+                Event::Fetched { leader, partitions, response: source.fetch_stored(leader, &positions, &limits).await }
+            });
+        }
+    }
+
+    /// Starts a backoff with jitter because a cluster is unreachable. Requests that fail together count once.
+    pub fn back_off(&mut self, error: &str) {
+        let now = Instant::now();
+        if now < self.backoff_until {
+            return;
+        }
+        if self.connection_failures == 0 {
+            tracing::warn!(error, "a cluster is unreachable; the mirror keeps retrying");
+        }
+        self.connection_failures = self.connection_failures.saturating_add(1);
+        self.backoff_until = now + seams::pause(self.connection_failures);
+    }
+
+    /// Ends the backoff after both clusters have responded.
+    pub fn end_backoff(&mut self) {
+        if std::mem::take(&mut self.connection_failures) > 0 {
+            tracing::info!("both clusters are reachable again");
+            self.backoff_until = Instant::now();
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Exact mode: copies batches to a Tidemark as they are stored, at their source offsets.
+//!
+//! * Each append names the offset where the copy must end, so a retry, a restart or a second mirror never writes a
+//!   record twice.
+//! * Each mirror process gets an epoch from the target, which fences older processes. Producers are refused.
+//! * Records that the source deleted before they were copied are reported as gaps.
+//! * A source whose log is no longer the one that was copied stops the copy until an operator decides.
+//!
+//! ```text
+//! run ── mirror        the event loop, which starts requests      outcome    handles their results
+//!          ├─ discovery   finds topics and claims their copies
+//!          ├─ align       finds the offset where a copy continues    gap        aborts transactions before a gap
+//!          ├─ partition   the progress of one partition              window     limits the bytes in flight
+//!          ├─ survey      reads ends, settings and group offsets     reporting  stores them at the target
+//!          └─ hold        reports copied offsets to the source
+//! ```
+//! A single task does all of this. All state is kept at the target, so a mirror can be started on any machine.
+
+mod align;
+mod discovery;
+mod error;
+mod gap;
+mod hold;
+mod links;
+mod marker;
+mod mirror;
+mod outcome;
+mod partition;
+mod reporting;
+mod run;
+mod survey;
+mod topic;
+mod window;
+
+pub(crate) use error::CopyError;
+pub(crate) use links::{CopyHandle, Links, leader_of};
+pub(crate) use marker::abort_marker;
+pub use run::{MirrorError, run};

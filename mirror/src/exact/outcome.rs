@@ -1,0 +1,257 @@
+//! Handles the results of the requests that `mirror` has started.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    align::{Alignment, Start},
+    discovery::{Discovery, Refusal},
+    error::{CopyError, appended},
+    gap::abort_transactions,
+    mirror::{AppendResponse, Event, FetchResponse, Key, Mirror},
+    partition::{Batches, Generation, Partition, Progress, Stage},
+    topic::Topic,
+};
+use crate::{history::History, store::Values};
+
+impl Mirror {
+    pub fn handle(&mut self, event: Event) {
+        match event {
+            Event::Discovered(result) => self.on_discovered(result),
+            Event::Aligned { partitions, result } => self.on_aligned(partitions, result),
+            Event::Fetched { leader, partitions, response } => {
+                self.fetches.entry(leader).and_modify(|fetches| *fetches -= 1);
+                self.on_fetched(partitions, response);
+            }
+            Event::HistoryStored { key, generation, result } => match (self.current(&key, generation), result) {
+                (None, _) => {}
+                (Some(partition), Ok(batches)) => {
+                    (partition.is_unsaved, partition.stage) = (false, Stage::Ready);
+                    let leader = partition.target_leader;
+                    self.send(leader, vec![(key, batches)]);
+                }
+                (Some(_), Err(error)) => self.fail(&key, &error),
+            },
+            Event::GapClosed { key, generation, copied } => match (self.current(&key, generation), copied) {
+                (None, _) => {}
+                (Some(partition), Ok(copied)) => partition.continue_after_gap(copied),
+                (Some(_), Err(error)) => self.fail(&key, &error),
+            },
+            Event::Appended { sent, latency, response } => self.on_appended(sent, latency, &response),
+            Event::Surveyed(survey) => self.on_surveyed(survey),
+            Event::Reported(reporter) => self.reporter = Some(reporter),
+            Event::Released { topic, result } => self.holds.on_released(&topic, result),
+            Event::Stopped { result: Ok(()), .. } => {}
+            Event::Stopped { topic, result: Err(error) } => {
+                tracing::warn!(topic, %error, "the copy could not be marked as stopped; the mirror will retry");
+            }
+        }
+    }
+
+    /// Returns the partition unless it has failed or restarted since the request was sent.
+    fn current(&mut self, key: &Key, generation: Generation) -> Option<&mut Partition> {
+        self.partitions.get_mut(key).filter(|partition| partition.generation == generation)
+    }
+
+    fn on_discovered(&mut self, result: Result<Discovery, CopyError>) {
+        let now = Instant::now();
+        self.discovery_due = Some(now + self.config.refresh);
+        let previous_error = std::mem::replace(&mut self.discovery_error, result.as_ref().err().cloned());
+        let found = match result {
+            Ok(found) => found,
+            Err(CopyError::Unreachable(error)) => {
+                self.discovery_due = Some(now);
+                return self.back_off(&error);
+            }
+            Err(_) if previous_error == self.discovery_error => return,
+            Err(error) => return tracing::warn!(%error, "cannot look for new topics; the mirror keeps retrying"),
+        };
+        for name in found.removed {
+            if self.refused.remove(&name).is_none() {
+                tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
+            }
+            self.remove_topic(&name);
+        }
+        for (name, reason) in found.refused {
+            self.remove_topic(&name);
+            if self.refused.get(&name) != Some(&reason) {
+                tracing::error!(topic = name, %reason, "topic is not mirrored");
+                self.refused.insert(name, reason);
+            }
+        }
+        let stopped = std::mem::take(&mut self.stopped);
+        for topic in found.topics.into_iter().filter(|topic| !stopped.contains(&topic.copy)) {
+            self.end_backoff();
+            self.add_topic(topic, &found.stored, now);
+        }
+    }
+
+    /// Starts to copy a topic, or its new partitions.
+    fn add_topic(&mut self, topic: Topic, stored: &Values, now: Instant) {
+        let name = topic.source.name.clone();
+        if self.topics.get(&name).is_some_and(|known| known.copy != topic.copy) {
+            self.remove_topic(&name);
+        }
+        self.refused.remove(&name);
+        self.unconfirmed.remove(&name);
+        let keys = self.clusters.store.keys(topic.copy.id);
+        for index in 0..topic.source.partitions.len() as i32 {
+            self.partitions.entry((name.clone(), index)).or_insert_with(|| {
+                let history = stored.get(&keys.history(index)).and_then(History::from_json).unwrap_or_default();
+                Partition::new(history, self.metrics.partition(&topic.copy.name, index), now)
+            });
+        }
+        self.topics.insert(name, topic);
+    }
+
+    fn remove_topic(&mut self, name: &str) {
+        if let Some(topic) = self.topics.remove(name) {
+            self.metrics.remove_topic(&topic.copy.name);
+            self.partitions.retain(|(topic, _), _| topic != name);
+        }
+        self.holds.remove(name);
+        self.unconfirmed.remove(name);
+    }
+
+    fn on_aligned(&mut self, partitions: Vec<(Key, Generation)>, result: Result<Alignment, CopyError>) {
+        self.aligning -= 1;
+        let starts = result.unwrap_or_else(|error| vec![Err(error); partitions.len()]);
+        for ((key, generation), start) in partitions.into_iter().zip(starts) {
+            match (self.current(&key, generation), start) {
+                (None, _) => {}
+                (Some(_), Ok(start)) => self.start_partition(key, &start),
+                (Some(_), Err(error)) => self.fail(&key, &error),
+            }
+        }
+    }
+
+    /// Continues at the aligned offset. A gap is stored and its transactions are aborted before anything is copied.
+    fn start_partition(&mut self, key: Key, start: &Start) {
+        self.end_backoff();
+        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(&key)) else { return };
+        let Some((gap, is_new)) = partition.start(start) else { return };
+        partition.stage = Stage::Busy;
+        if is_new {
+            let (topic, partition, from, to) = (&key.0, key.1, gap.from, gap.to);
+            tracing::error!(topic, partition, from, to, "offsets are missing in the copy: the source has deleted them");
+        }
+        let (generation, history) = (partition.generation, partition.history.to_json());
+        let (clusters, copy) = (self.clusters.clone(), topic.copy.clone());
+        self.start(async move {
+            let copied = match clusters.store.write(clusters.store.keys(copy.id).history(key.1), history).await {
+                Ok(()) => abort_transactions(&clusters.links, &copy, key.1, gap).await,
+                Err(error) => Err(error.into()),
+            };
+            Event::GapClosed { key, generation, copied }
+        });
+    }
+
+    fn on_fetched(&mut self, partitions: Vec<(Key, Generation)>, response: FetchResponse) {
+        let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
+        let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
+        for ((key, generation), result) in partitions.into_iter().zip(results) {
+            let Some(partition) = self.current(&key, generation) else { continue };
+            let stored = result.map_err(|error| CopyError::of_fetch(error, &key.0));
+            match stored.and_then(|stored| partition.take(&stored).map_err(|error| CopyError::Diverged(error.0))) {
+                Ok(None) => partition.stage = Stage::Ready,
+                Ok(Some(batches)) if partition.is_unsaved => self.store_history(key, generation, batches),
+                Ok(Some(batches)) => {
+                    partition.stage = Stage::Ready;
+                    by_leader.entry(partition.target_leader).or_default().push((key, batches));
+                }
+                Err(error) => self.fail(&key, &error),
+            }
+        }
+        by_leader.into_iter().for_each(|(leader, batches)| self.send(leader, batches));
+    }
+
+    /// Stores a new leader epoch of the source before the first batch of that epoch is sent.
+    fn store_history(&mut self, key: Key, generation: Generation, batches: Batches) {
+        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { return };
+        let (store, history) = (self.clusters.store.clone(), partition.history.to_json());
+        let store_key = store.keys(topic.copy.id).history(key.1);
+        self.start(async move {
+            let result = store.write(store_key, history).await.map(|()| batches).map_err(CopyError::from);
+            Event::HistoryStored { key, generation, result }
+        });
+    }
+
+    /// Sends batches to the target broker that leads their partitions.
+    fn send(&mut self, leader: i32, batches: Vec<(Key, Batches)>) {
+        let (mut request, mut sent) = (Vec::with_capacity(batches.len()), Vec::with_capacity(batches.len()));
+        for (key, Batches { expected_end, records, progress }) in batches {
+            let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { continue };
+            request.push(topic.copy.request(key.1, expected_end, records));
+            sent.push((key, partition.generation, progress));
+        }
+        let Some(Ok(response)) = self.clusters.links.get(leader).map(|link| link.append(request)) else {
+            // The alignment opens the connection again.
+            return sent.iter().for_each(|(key, ..)| self.fail(key, &CopyError::Stale));
+        };
+        let (bytes, started) = (sent.iter().map(|(.., progress)| progress.bytes).sum(), Instant::now());
+        self.window.add(bytes);
+        self.config.bandwidth.consume(bytes);
+        self.start(async move {
+            let response = response.await;
+            Event::Appended { sent, latency: started.elapsed(), response }
+        });
+    }
+
+    fn on_appended(&mut self, sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: &AppendResponse) {
+        self.window.remove(sent.iter().map(|(.., progress)| progress.bytes).sum(), response.is_ok().then_some(latency));
+        for (index, (key, generation, progress)) in sent.into_iter().enumerate() {
+            let Some(topic) = self.topics.get(&key.0) else { continue };
+            let result = match response {
+                Ok(results) => results.get(index).map_or(Err(CopyError::Stale), |one| appended(one, &topic.copy.name)),
+                Err(error) => Err(error.clone().into()),
+            };
+            match (self.current(&key, generation), result) {
+                (None, _) => {}
+                (Some(partition), Ok(_)) => {
+                    partition.acknowledge(progress);
+                    self.count_towards_release(&key.0, progress.bytes);
+                    self.end_backoff();
+                }
+                (Some(_), Err(error)) => self.fail(&key, &error),
+            }
+        }
+    }
+
+    /// Schedules a retry of a partition, or stops its topic.
+    fn fail(&mut self, key: &Key, error: &CopyError) {
+        let message = Some(error.to_string());
+        let is_logged = self.partitions_of(&key.0).any(|(_, partition)| partition.error == message);
+        let Some(partition) = self.partitions.get_mut(key) else { return };
+        if let Err(reason) = partition.fail(error) {
+            return self.stop(&key.0, reason);
+        }
+        match error {
+            CopyError::Unreachable(error) => self.back_off(error),
+            CopyError::Unclaimed => {
+                self.unconfirmed.insert(key.0.clone());
+                self.discovery_due = self.discovery_due.map(|_| Instant::now());
+            }
+            _ if !is_logged && partition.error == message => {
+                tracing::warn!(topic = key.0, partition = key.1, %error, "cannot copy; the mirror keeps retrying");
+            }
+            _ => {}
+        }
+    }
+
+    /// Stops a topic until an operator runs `mirror resume`.
+    fn stop(&mut self, name: &str, reason: String) {
+        let Some(topic) = self.topics.get(name).cloned() else { return };
+        let refusal = Refusal::Stopped(reason.clone(), topic.copy.name.clone());
+        tracing::error!(topic = name, reason = %refusal, "mirroring has stopped");
+        self.remove_topic(name);
+        self.holds.reset(&topic);
+        self.refused.insert(name.to_owned(), refusal);
+        self.stopped.push(topic.copy.clone());
+        let admin = self.clusters.target.admin();
+        self.start(async move {
+            let result = admin.stop_mirror(&topic.copy.name, topic.copy.epoch, &reason).await.map(drop);
+            Event::Stopped { topic: topic.source.name.clone(), result }
+        });
+    }
+}

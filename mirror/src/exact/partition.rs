@@ -1,0 +1,320 @@
+//! The progress of one partition: what was sent, what was acknowledged, and when to retry. This module does no I/O.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use bytes::Bytes;
+use tidemark_client::{Stored, cluster::TopicMetadata};
+use tokio::time::Instant;
+
+use super::{align::Start, error::CopyError};
+use crate::{
+    history::{Diverged, Gap, History},
+    metrics::PartitionMetrics,
+    seams,
+};
+
+/// A source that ends before the copy this many times in a row (about two minutes) has lost the end of its log.
+const BEHIND_MAX: u32 = 10;
+
+/// What a partition is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The partition must be aligned at this time.
+    Due(Instant),
+    /// The partition can be fetched.
+    Ready,
+    /// The partition is being aligned or fetched, or its history is being stored.
+    Busy,
+}
+
+/// Identifies a partition's state between two failures. Responses from an earlier generation are ignored. Values are
+/// unique in the process, because a topic can be removed and added again while requests are in flight.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Generation(u64);
+
+impl Generation {
+    fn next() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Partition {
+    pub stage: Stage,
+    pub generation: Generation,
+    pub history: History,
+    /// The history has changes that must be stored at the target before more batches are sent.
+    pub is_unsaved: bool,
+    /// The source's metadata as of the last alignment, or `None` before the first.
+    pub source: Option<Arc<TopicMetadata>>,
+    pub source_leader: i32,
+    pub target_leader: i32,
+    /// The last known high watermark of the source.
+    pub source_end: i64,
+    /// Why the partition is not making progress.
+    pub error: Option<String>,
+    /// The log start offset of the source as of the last alignment.
+    source_start: i64,
+    /// The offset after the last acknowledged batch.
+    copied: i64,
+    /// The offset after the last batch that was sent.
+    sent: i64,
+    /// The copy has all records up to this time; -1 if unknown.
+    complete_until_ms: i64,
+    /// The average size of the records that were fetched last.
+    record_bytes: u64,
+    failures: u32,
+    /// How many alignments in a row found the source behind the copy.
+    behind: u32,
+    metrics: PartitionMetrics,
+}
+
+/// Whole batches that are ready to be sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Batches {
+    /// The offset where the copy must end before them.
+    pub expected_end: i64,
+    pub records: Bytes,
+    pub progress: Progress,
+}
+
+/// What an append adds to the copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Progress {
+    pub bytes: usize,
+    next_offset: i64,
+    count: u64,
+    /// The largest timestamp of the last batch.
+    timestamp_ms: i64,
+}
+
+impl Partition {
+    pub fn new(history: History, metrics: PartitionMetrics, now: Instant) -> Self {
+        Self {
+            stage: Stage::Due(now),
+            generation: Generation::next(),
+            history,
+            is_unsaved: false,
+            source: None,
+            source_leader: -1,
+            target_leader: -1,
+            source_end: 0,
+            error: None,
+            source_start: 0,
+            copied: 0,
+            sent: 0,
+            complete_until_ms: -1,
+            record_bytes: 0,
+            failures: 0,
+            behind: 0,
+            metrics,
+        }
+    }
+
+    /// Continues from an alignment. If the source starts beyond the copy's end, returns the gap and whether it is new.
+    pub fn start(&mut self, start: &Start) -> Option<(Gap, bool)> {
+        self.history.cut_to(start.copied);
+        (self.stage, self.behind) = (Stage::Ready, 0);
+        self.source.clone_from(&start.source);
+        (self.source_leader, self.target_leader) = (start.source_leader, start.target_leader);
+        (self.copied, self.sent) = (start.copied, start.copied);
+        (self.source_start, self.source_end) = (start.source_start, start.source_end);
+        self.metrics.set_lag(self.lag());
+        if start.source_start <= start.copied {
+            return None;
+        }
+        let gap = Gap { from: start.copied, to: start.source_start, found_ms: seams::wall_ms() };
+        let counted_until = self.history.gaps().last().map_or(0, |last| last.to);
+        self.metrics.add_gap(gap.to - gap.from.max(counted_until));
+        let is_new = self.history.note_gap(gap);
+        self.is_unsaved |= is_new;
+        Some((gap, is_new))
+    }
+
+    /// Continues after a gap was stored. Abort markers have moved the copy's end to `copied`.
+    pub fn continue_after_gap(&mut self, copied: i64) {
+        (self.copied, self.sent) = (copied, copied);
+        (self.is_unsaved, self.stage) = (false, Stage::Ready);
+    }
+
+    /// Returns the offset to fetch. After a gap, that is the log start offset of the source.
+    pub fn fetch_offset(&self) -> i64 {
+        self.sent.max(self.source_start)
+    }
+
+    /// Takes the result of a fetch, and returns the batches to send if there are new ones.
+    ///
+    /// # Errors
+    /// The batches do not continue what was copied.
+    pub fn take(&mut self, stored: &Stored) -> Result<Option<Batches>, Diverged> {
+        self.source_end = stored.high_watermark;
+        if self.lag() == 0 {
+            (self.failures, self.error) = (0, None);
+        }
+        let (mut skipped, mut count, mut timestamp_ms) = (0, 0, -1);
+        let expected_end = self.sent;
+        for header in &stored.headers {
+            if header.next_offset() <= expected_end {
+                skipped += header.size_in_bytes();
+                continue;
+            }
+            if header.base_offset < expected_end {
+                return Err(Diverged(format!(
+                    "the copy ends at offset {expected_end}, inside the source's batch of offsets {} to {}",
+                    header.base_offset,
+                    header.last_offset()
+                )));
+            }
+            self.is_unsaved |= self.history.note_epoch(header.partition_leader_epoch, header.base_offset)?;
+            count += u64::try_from(header.records_count).unwrap_or(0);
+            timestamp_ms = header.max_timestamp;
+            self.sent = header.next_offset();
+        }
+        let records = stored.records.slice(skipped..);
+        if records.is_empty() {
+            return Ok(None);
+        }
+        self.metrics.fetched(timestamp_ms);
+        self.record_bytes = (records.len() as u64).div_ceil(count.max(1));
+        let progress = Progress { bytes: records.len(), next_offset: self.sent, count, timestamp_ms };
+        Ok(Some(Batches { expected_end, records, progress }))
+    }
+
+    /// Records that the target has committed an append of this generation.
+    pub fn acknowledge(&mut self, progress: Progress) {
+        self.copied = self.copied.max(progress.next_offset);
+        self.complete_until_ms = self.complete_until_ms.max(progress.timestamp_ms);
+        (self.failures, self.error) = (0, None);
+        self.metrics.copied(progress.count, progress.bytes as u64, progress.timestamp_ms);
+        self.metrics.set_lag(self.lag());
+    }
+
+    /// Records the high watermark that the source had at `at_ms`.
+    pub fn observe_source_end(&mut self, end: i64, at_ms: i64) {
+        self.source_end = end;
+        self.metrics.set_lag(self.lag());
+        if self.lag() == 0 {
+            self.complete_until_ms = at_ms;
+        }
+    }
+
+    /// Schedules the next alignment after an error, or returns the reason why the topic must stop.
+    pub fn fail(&mut self, error: &CopyError) -> Result<(), String> {
+        self.generation = Generation::next();
+        let now = Instant::now();
+        match error {
+            CopyError::Diverged(reason) => return Err(reason.clone()),
+            CopyError::SourceBehind(problem) if self.behind >= BEHIND_MAX => {
+                return Err(format!("the source has lost the end of its log: {problem}"));
+            }
+            // An earlier outage must not shorten the time that the source gets to catch up.
+            CopyError::SourceBehind(_) => {
+                self.behind += 1;
+                self.failures = self.behind - 1;
+            }
+            CopyError::Stale if self.failures == 0 => {
+                self.failures = 1;
+                self.stage = Stage::Due(now);
+                return Ok(());
+            }
+            _ => {}
+        }
+        self.failures = self.failures.saturating_add(1);
+        self.stage = Stage::Due(now + seams::pause(self.failures));
+        self.error = Some(error.to_string());
+        Ok(())
+    }
+
+    /// Returns the committed end of the copy, or `None` before the first alignment.
+    pub fn copied_end(&self) -> Option<i64> {
+        self.source.as_ref().map(|_| self.copied)
+    }
+
+    /// Returns the number of offsets that remain to be copied.
+    pub fn lag(&self) -> i64 {
+        (self.source_end - self.copied.max(self.source_start)).max(0)
+    }
+
+    /// Estimates the size of the records that remain to be copied.
+    pub fn lag_bytes(&self) -> i64 {
+        self.lag().saturating_mul(self.record_bytes as i64)
+    }
+
+    /// Returns how far the copy is behind in time, or 0 if that is unknown.
+    pub fn lag_ms(&self, now_ms: i64) -> i64 {
+        if self.lag() > 0 && self.complete_until_ms >= 0 { (now_ms - self.complete_until_ms).max(0) } else { 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemark_record::{BatchBuilder, BatchHeader, builder};
+
+    use super::*;
+
+    fn batch(base_offset: i64, records: usize, epoch: i32) -> Bytes {
+        let mut batch = BatchBuilder::new().base_offset(base_offset);
+        (0..records).for_each(|_| batch.append_plain(1000, None, Some(b"v")));
+        let whole = batch.build().unwrap();
+        let header = BatchHeader { partition_leader_epoch: epoch, ..BatchHeader::parse(&whole).unwrap() };
+        builder::sealed(header, &whole[tidemark_record::HEADER_LEN..])
+    }
+
+    fn stored(batches: &[Bytes]) -> Stored {
+        let headers: Vec<_> = batches.iter().map(|batch| BatchHeader::parse(batch).unwrap()).collect();
+        let high_watermark = headers.last().map_or(0, BatchHeader::next_offset);
+        Stored { high_watermark, log_start_offset: 0, records: batches.concat().into(), headers }
+    }
+
+    fn started(copied: i64, source_start: i64) -> (Partition, Option<(Gap, bool)>) {
+        let mut partition = Partition::new(History::default(), PartitionMetrics::default(), Instant::now());
+        let start = Start { copied, source_start, source_end: 100, ..Start::default() };
+        let gap = partition.start(&start);
+        (partition, gap)
+    }
+
+    #[test]
+    fn batches_follow_the_end_of_the_copy() {
+        let (mut partition, gap) = started(5, 0);
+        assert_eq!(gap, None);
+        let (old, new, later) = (batch(3, 2, 0), batch(5, 3, 0), batch(9, 1, 1));
+        let taken = partition.take(&stored(&[old, new.clone(), later.clone()])).unwrap().unwrap();
+        assert_eq!((taken.expected_end, taken.progress.next_offset, taken.progress.count), (5, 10, 4));
+        assert!(std::mem::take(&mut partition.is_unsaved), "its epochs are news");
+        assert_eq!(taken.records, [new, later].concat());
+        assert_eq!((partition.sent, partition.copied, partition.lag()), (10, 5, 5));
+        assert!(partition.take(&stored(&[batch(10, 1, 1)])).unwrap().is_some() && !partition.is_unsaved);
+        assert_eq!(partition.take(&stored(&[])).unwrap(), None);
+        assert!(
+            partition.take(&stored(&[batch(8, 9, 1)])).is_err(),
+            "no batch of its source begins where the copy ends"
+        );
+    }
+
+    #[test]
+    fn a_gap_is_declared_once_even_if_nothing_was_copied_before_it() {
+        let (mut partition, gap) = started(5, 8);
+        assert_eq!(gap.map(|(gap, is_new)| (gap.from, gap.to, is_new)), Some((5, 8, true)));
+        let again = Start { copied: 5, source_start: 8, source_end: 100, ..Start::default() };
+        assert!(matches!(partition.start(&again), Some((_, false))), "it may not have been closed");
+        assert!(started(0, 8).1.is_some() && started(8, 8).1.is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failures_are_tried_again_later_each_time_and_a_source_that_stays_behind_is_given_up() {
+        let (mut partition, _) = started(5, 0);
+        partition.fail(&CopyError::Stale).unwrap();
+        assert_eq!(partition.stage, Stage::Due(Instant::now()));
+        partition.fail(&CopyError::Stale).unwrap();
+        assert!(matches!(partition.stage, Stage::Due(due) if due > Instant::now()));
+        (0..50).for_each(|_| partition.fail(&CopyError::Unreachable("an outage".to_owned())).unwrap());
+        let behind = CopyError::SourceBehind("it ends at 3".to_owned());
+        let tries = (0..).take_while(|_| partition.fail(&behind).is_ok()).count();
+        assert_eq!(tries, BEHIND_MAX as usize, "it had its time after the outage, too");
+        assert!(partition.fail(&CopyError::Diverged("gone".to_owned())).is_err());
+    }
+}

@@ -1,0 +1,93 @@
+//! Connects to both clusters, however long that takes, and mirrors until shutdown.
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use tidemark_client::{Client, ClientConfig, ClientError};
+
+use super::{links::Links, mirror::Mirror, topic::Clusters};
+use crate::{
+    config::MirrorConfig,
+    limit::follow_limit,
+    seams,
+    store::{Store, StoreError, TOPIC},
+};
+
+/// How long a client retries a request before the mirror's own backoff takes over.
+const CLIENT_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why nothing can be mirrored between two clusters.
+#[derive(Debug, thiserror::Error)]
+pub enum MirrorError {
+    /// Source and target are the same cluster.
+    #[error("source and target are the same cluster, {0}")]
+    SameCluster(String),
+    /// The target does not support exact mode.
+    #[error("the target does not support exact mode: it is not a Tidemark, or an older version ({0})")]
+    TargetUnsupported(ClientError),
+}
+
+/// Mirrors in exact mode until `shutdown` resolves. An unreachable cluster or a missing permission is logged once and
+/// retried.
+///
+/// # Errors
+/// The two clusters cannot be mirrored in this mode.
+pub async fn run(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), MirrorError> {
+    let mirroring = async {
+        let clusters = Arc::new(connect(&with_short_retries(source), &with_short_retries(target)).await?);
+        tracing::info!(source = clusters.source_id, target = clusters.target_id, "mirror has begun");
+        let bandwidth = config.bandwidth.clone();
+        let mut mirror = Mirror::new(clusters.clone(), config);
+        tokio::join!(follow_limit(&clusters.target, &clusters.source_id, &bandwidth), mirror.run());
+        Ok(())
+    };
+    tokio::select! {
+        () = shutdown => Ok(()),
+        ended = mirroring => ended,
+    }
+}
+
+fn with_short_retries(mut config: ClientConfig) -> ClientConfig {
+    config.retry.timeout = config.retry.timeout.min(CLIENT_RETRY_TIMEOUT);
+    config.connect_timeout = config.connect_timeout.min(config.request_timeout);
+    config
+}
+
+async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Clusters, MirrorError> {
+    let (mut failures, mut logged) = (0_u32, String::new());
+    loop {
+        let error = match connect_once(source, target).await {
+            Ok(result) => return result,
+            Err(error) => error.to_string(),
+        };
+        if error != logged {
+            tracing::warn!(error, "the mirror cannot start yet and keeps retrying");
+            logged = error;
+        }
+        failures = failures.saturating_add(1);
+        tokio::time::sleep(seams::pause(failures)).await;
+    }
+}
+
+/// The outer error is worth a retry, the inner one is permanent.
+async fn connect_once(
+    source: &ClientConfig,
+    target: &ClientConfig,
+) -> Result<Result<Clusters, MirrorError>, StoreError> {
+    let (source, target) = (Client::connect_once(source.clone()).await?, Client::connect_once(target.clone()).await?);
+    let source_id = source.admin().describe_cluster().await?.cluster_id;
+    let target_id = target.admin().describe_cluster().await?.cluster_id;
+    if source_id == target_id {
+        return Ok(Err(MirrorError::SameCluster(source_id)));
+    }
+    match target.admin().describe_mirrors(&[TOPIC]).await {
+        Err(error @ ClientError::UnsupportedVersion { .. }) => return Ok(Err(MirrorError::TargetUnsupported(error))),
+        described => drop(described?),
+    }
+    let store = Store::open(&target, &source_id).await?;
+    Ok(Ok(Clusters { source, source_id, links: Links::new(target.clone()), target, target_id, store }))
+}

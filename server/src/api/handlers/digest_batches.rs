@@ -1,0 +1,66 @@
+//! DigestBatches, a Tidemark request: the SHA-256 digest of the batches in a range of offsets. `mirror verify` compares
+//! two clusters with it, without transferring their records.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    batch_digest::BatchDigester,
+    mirror::{DigestBatchesRequest, DigestBatchesResponse},
+    shape::Shape,
+};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::ErrorCode,
+        partition_lookup::partition_of,
+        reply::{Handling, Reply},
+    },
+    metadata::Operation,
+    partition::{FetchParams, Partition},
+};
+
+pub(in crate::api) static REQUEST: Shape = DigestBatchesRequest::SHAPE;
+
+/// The handler yields to other tasks after each read of this size.
+const READ_BYTES: usize = 256 << 10;
+
+/// Responds when the range is digested, or the part of it that one request may read.
+pub(in crate::api) fn handle(context: &RequestContext, request: DigestBatchesRequest) -> Handling {
+    let image = context.broker.controller.image();
+    let partition = context
+        .authorize_topic(Operation::Read, &request.topic)
+        .and_then(|()| partition_of(&context.broker, image.topic(&request.topic), request.partition));
+    let version = context.version;
+    Handling::Exclusive(Box::pin(async move {
+        let digested = async { digest(&*partition?, &request).await }.await;
+        let failed = |error: ResponseError| DigestBatchesResponse { error_code: error.code(), ..Default::default() };
+        Reply::encode(&digested.unwrap_or_else(failed), version)
+    }))
+}
+
+async fn digest(partition: &Partition, request: &DigestBatchesRequest) -> Result<DigestBatchesResponse, ResponseError> {
+    if !partition.role().leads() {
+        return Err(ResponseError::NotLeaderOrFollower);
+    }
+    if request.next_offset > partition.high_watermark() {
+        return Err(ResponseError::OffsetOutOfRange);
+    }
+    let mut digester = BatchDigester::new(request.first_offset..request.next_offset);
+    while let Some(offset) = digester.next_read() {
+        let params = FetchParams {
+            offset,
+            max_bytes: READ_BYTES,
+            min_one: true,
+            read_committed: false,
+            current_leader_epoch: -1,
+            follower_may_serve: false,
+        };
+        match partition.fetch(&params) {
+            Ok(fetched) => digester.update(&fetched.records.read_all().map_err(|_| ResponseError::KafkaStorageError)?),
+            Err(_) if partition.damaged_until(offset).is_some() => digester.stop_at_damage(),
+            Err(error) => return Err(error.response_error()),
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(digester.finish())
+}
