@@ -115,7 +115,7 @@ fn a_copy_with_a_torn_tail_is_cut() {
     let last = OpenOptions::new().write(true).open(segments.iter().max().unwrap()).unwrap();
     last.set_len(last.metadata().unwrap().len() - 5).unwrap();
     let copy = copy.to_str().unwrap();
-    assert!(alone(&["log", "verify", copy]).out.contains("behind the last good frame"));
+    assert!(alone(&["log", "verify", copy]).out.contains("after the last good frame"));
     let part = alone(&["log", "repair", data.join("t-0").to_str().unwrap()]).failed();
     assert!(part.contains("part of a data directory"), "{part}");
     alone(&["log", "repair", copy, "--yes"]).fine();

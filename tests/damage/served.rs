@@ -85,7 +85,7 @@ fn a_segment_whose_bytes_the_disk_does_not_give_is_no_broken_connection() {
     let refused = read(&broker, Start::Earliest).expect_err("half of it is gone");
     assert_eq!(refused.kafka_error().map(|error| error.code), Some(STORAGE_ERROR), "{refused}");
     assert_eq!(fetch_error(&broker, 0, 11), 0, "the first records are there");
-    assert!(broker.printed().contains("a segment cannot be read"), "{}", broker.printed());
+    assert!(broker.printed().contains("a segment is unreadable"), "{}", broker.printed());
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn rot_in_a_closed_segment_is_found_by_the_running_broker() {
     // in the middle of some record's value
     rot(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
     eventually("the scrub to find it", Duration::from_secs(30), || {
-        first.printed().contains("rot in a sealed segment").then_some(())
+        first.printed().contains("corruption in a sealed segment").then_some(())
     });
     assert!(first.metrics().contains("\ntidemark_log_damages 1\n"));
     let check = |broker: &Broker| {

@@ -221,19 +221,15 @@ impl Attack {
         let nowhere = call(RAFT, 0, &[&head(&[7; 16], VOTE, self.member)[..], &old, &none, &[0]].concat());
         let twice = [append(&old, &none, 0, &[]), append(&old, &none, 0, &[])].concat();
         vec![
-            row("R3 another incarnation's request", elsewhere, Refused("there is no such member")),
-            row("R3 a group that is not here", nowhere, Refused("there is no such member")),
+            row("R3 another incarnation's request", elsewhere, Refused("this broker does not host")),
+            row("R3 a group that is not here", nowhere, Refused("this broker does not host")),
             row("R5 an index that overflows", append(&next, &log_id(Some((1, u64::MAX))), 0, &[]), Hostile),
             row("R5 entries that overflow", append(&next, &log_id(Some((1, u64::MAX - 1))), 1, &frame), Hostile),
             row("R5 4 billion entries", append(&next, &none, u32::MAX, &frame), Hostile),
             row("R5 more entries than there are", append(&next, &none, 2, &frame), Hostile),
             row("R5 an entry of a later term", append(&old, &none, 1, &frame), Hostile),
             row("R5 an entry behind one of a later term", append(&next, &far_term(), 1, &frame), Hostile),
-            row(
-                "R5 a frame that does not check",
-                append(&next, &none, 1, &bad(70)),
-                Refused("the checksum of the frame"),
-            ),
+            row("R5 a frame that does not check", append(&next, &none, 1, &bad(70)), Refused("the frame with index")),
             row("R5 a frame of 2 GiB", append(&next, &none, 1, &bad(8)), Hostile),
             row("R5 half a frame", append(&next, &none, 1, &frame[..64]), Hostile),
             row("R6 a vote of the last term", asks(VOTE, u64::MAX, self.gone, &far), Hostile),
@@ -247,15 +243,19 @@ impl Attack {
             row(
                 "R9 a piece of no snapshot",
                 self.raft(0, PIECE, &[&far, &[0; 10], b"x"]),
-                Refused("the group stopped"),
+                Refused("the Raft group has stopped"),
             ),
-            row("R9 the end of no snapshot", self.raft(0, END, &[&next, &far]), Refused("the group stopped")),
+            row("R9 the end of no snapshot", self.raft(0, END, &[&next, &far]), Refused("the Raft group has stopped")),
             row("R9 a snapshot of long ago", self.begin_snapshot(&old, "00000000000000000000.log", 9), Answered(&[1])),
             row("R9 a file elsewhere", self.begin_snapshot(&next, "../../escaped.log", 9), Hostile),
-            row("R9 cut off", self.snapshot(&[(0, b"abc")], 9), Refused("the group stopped")),
-            row("R9 resumed elsewhere", self.snapshot(&[(0, b"abc"), (5, b"def")], 9), Refused("the group stopped")),
-            row("R9 longer than it said", self.snapshot(&[(0, &[7; 10])], 9), Refused("the group stopped")),
-            row("R9 bytes of no log", self.snapshot(&[(0, &[7; 9])], 9), Refused("the group stopped")),
+            row("R9 cut off", self.snapshot(&[(0, b"abc")], 9), Refused("the Raft group has stopped")),
+            row(
+                "R9 resumed elsewhere",
+                self.snapshot(&[(0, b"abc"), (5, b"def")], 9),
+                Refused("the Raft group has stopped"),
+            ),
+            row("R9 longer than it said", self.snapshot(&[(0, &[7; 10])], 9), Refused("the Raft group has stopped")),
+            row("R9 bytes of no log", self.snapshot(&[(0, &[7; 9])], 9), Refused("the Raft group has stopped")),
         ]
     }
 

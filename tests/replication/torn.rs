@@ -35,9 +35,9 @@ fn await_confirmed(three: &Three, id: usize) {
     eventually("its logs are confirmed", PATIENCE, || {
         let log = three.broker(id).printed();
         let count = |what: &str| log.matches(what).count();
-        let torn = count("does not vote or acknowledge before its log is confirmed");
+        let torn = count("will not vote or acknowledge until");
         // the metadata's and the topic's
-        (torn >= 2 && count("this member's log is confirmed") == torn).then_some(())
+        (torn >= 2 && count("this replica's log is confirmed") == torn).then_some(())
     });
 }
 
@@ -66,7 +66,7 @@ fn torn_journals_are_confirmed_by_a_leader_or_by_all_or_after_a_while_by_a_major
     (1..=3).for_each(|id| tear(&mut three, id));
     three.start_again(&[leader, one]);
     [leader, one].into_iter().for_each(|id| await_confirmed(&three, id));
-    assert!(three.broker(one).printed().contains("voters do not answer"));
+    assert!(three.broker(one).printed().contains("voters are not responding"));
     three.write(one, "t", 300..400);
     assert_eq!(three.read(leader, "t"), (0..400).collect::<Vec<_>>());
 }

@@ -9,10 +9,10 @@ use uuid::Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The record is truncated or has an invalid length.
-    #[error("{0} is cut short or malformed")]
+    #[error("{0} is truncated or malformed")]
     Malformed(&'static str),
     /// The record has an unknown version.
-    #[error("{what} has version {version}")]
+    #[error("{what} has unsupported version {version}")]
     Version {
         /// The kind of record.
         what: &'static str,

@@ -20,7 +20,7 @@ const NAMED_MAX: u64 = 10;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LoadError {
     /// Another broker leads the partition now, or this one in another epoch.
-    #[error("the leadership has changed meanwhile")]
+    #[error("the partition's leader changed during the load")]
     NotLeader,
     /// The log could not be read.
     #[error("{0}")]
@@ -65,7 +65,7 @@ pub(super) async fn load<M: Machine>(
                     return Err(LoadError::Storage(error.to_string()));
                 };
                 let partition = walk.partition;
-                tracing::error!(partition, from = offset, to, "records of {} are damaged and left out", M::NAME);
+                tracing::error!(partition, from = offset, to, "skipping damaged records of {}", M::NAME);
                 to
             }
         };
@@ -135,14 +135,14 @@ impl<M: Machine> Walk<M> {
         self.unreadable += 1;
         if self.unreadable <= NAMED_MAX {
             let partition = self.partition;
-            tracing::error!(partition, offset, cause, "record of {} cannot be read and is left out", M::NAME);
+            tracing::error!(partition, offset, cause, "skipping an unreadable record of {}", M::NAME);
         }
     }
 
     fn finish(self) -> (M::Loading, u64) {
         let Self { partition, unreadable, .. } = self;
         if unreadable > NAMED_MAX {
-            tracing::error!(partition, unreadable, "records of {} cannot be read and are left out", M::NAME);
+            tracing::error!(partition, unreadable, "skipped unreadable records of {}", M::NAME);
         }
         (self.loading, self.records)
     }

@@ -27,38 +27,38 @@ pub trait Machine: Sized + Send + 'static {
     fn load(loading: &mut Self::Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError>;
 
     /// Creates the state from the loaded records. It may append from now on.
-    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: At<'_, Self::Config>) -> Self;
+    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: OperationContext<'_, Self::Config>) -> Self;
 
     /// Applies a committed write. Writes arrive in log order.
-    fn settle(&mut self, written: Self::Written, at: At<'_, Self::Config>);
+    fn settle(&mut self, written: Self::Written, at: OperationContext<'_, Self::Config>);
 
     /// Rolls back a write that the log rejected. This happens only to batches with a producer id, so other coordinators
     /// need not implement it.
-    fn refused(&mut self, _written: Self::Written, _error: Self::Error, _at: At<'_, Self::Config>) {}
+    fn refused(&mut self, _written: Self::Written, _error: Self::Error, _at: OperationContext<'_, Self::Config>) {}
 
     /// The next deadline in [`Now::mono_ms`], or [`u64::MAX`] if there is none.
     fn due_ms(&self) -> u64;
 
     /// Handles expired deadlines. `expiry_ms` is the wall time, or a time in the distant past while expiry is suspended
     /// ([`Partitions::expiry_ms`](crate::partition::Partitions::expiry_ms)).
-    fn tick(&mut self, at: At<'_, Self::Config>, expiry_ms: i64);
+    fn tick(&mut self, at: OperationContext<'_, Self::Config>, expiry_ms: i64);
 }
 
 /// The context of an operation.
-pub struct At<'a, C> {
+pub struct OperationContext<'a, C> {
     /// The time.
     pub now: Now,
     /// The settings.
     pub config: &'a C,
 }
 
-impl<C> Clone for At<'_, C> {
+impl<C> Clone for OperationContext<'_, C> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<C> Copy for At<'_, C> {}
+impl<C> Copy for OperationContext<'_, C> {}
 
 /// The current time on the monotonic clock, which deadlines use, and on the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,16 +18,16 @@
 
 mod error;
 mod fields;
-mod keeper;
 mod load;
 mod machine;
 mod shard;
 mod shard_log;
+mod shard_task;
 mod shards;
 
 pub use error::CoordinatorError;
 pub use fields::{Reader, RecordError, Writer};
-pub use machine::{At, Limits, Machine, Now};
+pub use machine::{Limits, Machine, Now, OperationContext};
 pub use shard::Shard;
 pub use shard_log::{RecordBytes, ShardLog};
 pub use shards::{Shards, partition_for};

@@ -1,4 +1,4 @@
-//! Guards the state of one partition of an internal topic. `keeper` loads and unloads it.
+//! Guards the state of one partition of an internal topic. `shard_task` loads and unloads it.
 
 use std::{
     fmt,
@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{
     error::CoordinatorError,
-    machine::{At, Limits, Machine, Now},
+    machine::{Limits, Machine, Now, OperationContext},
 };
 use crate::os::clock::Clock;
 
@@ -25,21 +25,21 @@ pub struct Shard<M: Machine> {
     clock: Clock,
     began: Instant,
     state: Mutex<ShardState<M>>,
-    /// Notified when the next deadline moves earlier, and by [`Self::look_again`].
+    /// Notified when the next deadline moves earlier, and by [`Self::wake`].
     pub(super) wakes: Notify,
 }
 
 /// Whether this broker holds the shard's state.
 enum ShardState<M: Machine> {
     /// This broker does not lead the partition.
-    Away,
+    Inactive,
     /// The state is loading. The queued actions run once it is loaded.
-    Loading(Vec<Later<M>>),
+    Loading(Vec<DeferredAction<M>>),
     /// The state is loaded and serves requests.
     Active(Box<M>),
 }
 
-type Later<M> = Box<dyn FnOnce(&mut M, At<'_, <M as Machine>::Config>) + Send>;
+type DeferredAction<M> = Box<dyn FnOnce(&mut M, OperationContext<'_, <M as Machine>::Config>) + Send>;
 
 impl<M: Machine> fmt::Debug for Shard<M> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -49,7 +49,7 @@ impl<M: Machine> fmt::Debug for Shard<M> {
 
 impl<M: Machine> Shard<M> {
     pub(super) fn new(index: i32, config: Arc<M::Config>, limits: Limits, clock: Clock) -> Self {
-        let (began, state) = (Instant::now(), Mutex::new(ShardState::Away));
+        let (began, state) = (Instant::now(), Mutex::new(ShardState::Inactive));
         Self { index, limits, config, clock, began, state, wakes: Notify::new() }
     }
 
@@ -57,19 +57,19 @@ impl<M: Machine> Shard<M> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn at(&self) -> At<'_, M::Config> {
+    pub(super) fn at(&self) -> OperationContext<'_, M::Config> {
         let mono_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        At { now: Now { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
+        OperationContext { now: Now { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
     }
 
     /// Runs a closure on the state, on the caller's task.
     ///
     /// # Errors
     /// Fails if the state is loading or this broker is not the coordinator.
-    pub fn with<R>(&self, act: impl FnOnce(&mut M, At<'_, M::Config>) -> R) -> Result<R, M::Error> {
+    pub fn with<R>(&self, act: impl FnOnce(&mut M, OperationContext<'_, M::Config>) -> R) -> Result<R, M::Error> {
         let mut state = self.state();
         match &mut *state {
-            ShardState::Away => Err(CoordinatorError::NotCoordinator.into()),
+            ShardState::Inactive => Err(CoordinatorError::NotCoordinator.into()),
             ShardState::Loading { .. } => Err(CoordinatorError::LoadInProgress.into()),
             ShardState::Active(led) => {
                 let due_before = led.due_ms();
@@ -96,7 +96,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Runs a closure on the state as soon as it is loaded. Does nothing if this broker is not the coordinator.
-    pub fn when_led(&self, act: impl FnOnce(&mut M, At<'_, M::Config>) + Send + 'static) {
+    pub fn when_active(&self, act: impl FnOnce(&mut M, OperationContext<'_, M::Config>) + Send + 'static) {
         if let ShardState::Loading(later) = &mut *self.state() {
             later.push(Box::new(act));
             return;
@@ -121,12 +121,12 @@ impl<M: Machine> Shard<M> {
 
     /// Drops the state, which fails all waiting requests.
     pub(super) fn resign(&self) {
-        let before = std::mem::replace(&mut *self.state(), ShardState::Away);
+        let before = std::mem::replace(&mut *self.state(), ShardState::Inactive);
         drop(before);
     }
 
     /// Wakes the shard's task after a metadata change, which may have moved the partition.
-    pub(super) fn look_again(&self) {
+    pub(super) fn wake(&self) {
         self.wakes.notify_one();
     }
 }

@@ -28,7 +28,7 @@ const PENDING_BYTES_MAX: usize = 64 << 20;
 pub type RecordBytes = (Vec<u8>, Option<Vec<u8>>);
 
 /// A pending write and its description.
-pub(super) struct Written<W> {
+pub(super) struct PendingWrite<W> {
     pub append: Append,
     pub what: W,
     /// The size of the batch.
@@ -39,7 +39,7 @@ pub(super) struct Written<W> {
 pub struct ShardLog<M: Machine> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: i32,
-    pub(super) queue: mpsc::Sender<Written<M::Written>>,
+    pub(super) queue: mpsc::Sender<PendingWrite<M::Written>>,
     pub(super) batch_bytes_max: usize,
     /// Bytes that are appended and not settled yet.
     pub(super) pending_bytes: Arc<AtomicUsize>,
@@ -120,7 +120,7 @@ impl<M: Machine> ShardLog<M> {
             refused
         })?;
         self.pending_bytes.fetch_add(batch.len(), Ordering::Relaxed);
-        place.send(Written { append, what, bytes: batch.len() });
+        place.send(PendingWrite { append, what, bytes: batch.len() });
         Ok(())
     }
 }

@@ -7,9 +7,9 @@ use uuid::Uuid;
 
 use super::{
     error::CoordinatorError,
-    keeper::Keeper,
     machine::{Limits, Machine},
     shard::Shard,
+    shard_task::ShardTask,
 };
 use crate::{
     metadata::Image,
@@ -65,20 +65,20 @@ impl<M: Machine> Shards<M> {
     /// Runs one task per shard until `stop` is set, and restarts them if the topic is recreated. Call this once.
     pub async fn run(&self, mut stop: watch::Receiver<bool>) {
         let mut topics = self.topic.subscribe();
-        let mut keepers: Vec<JoinHandle<()>> = Vec::new();
+        let mut shard_tasks: Vec<JoinHandle<()>> = Vec::new();
         loop {
             let topic = topics.borrow_and_update().clone();
             for shard in topic.iter().flat_map(|topic| &topic.shards) {
                 let (shard, partitions) = (shard.clone(), self.partitions.clone());
                 let keeper =
-                    Keeper { shard, partitions, topic_id: topic.as_ref().map_or(Uuid::nil(), |topic| topic.id) };
-                keepers.push(tasks::spawn(TaskKind::Coordinator, keeper.run()));
+                    ShardTask { shard, partitions, topic_id: topic.as_ref().map_or(Uuid::nil(), |topic| topic.id) };
+                shard_tasks.push(tasks::spawn(TaskKind::Coordinator, keeper.run()));
             }
             let stopped = tokio::select! {
                 changed = topics.changed() => changed.is_err(),
                 _ = stop.wait_for(|stopped| *stopped) => true,
             };
-            for keeper in keepers.drain(..) {
+            for keeper in shard_tasks.drain(..) {
                 keeper.abort();
                 // The aborted task ends at its next await.
                 let _ = keeper.await;
@@ -98,7 +98,11 @@ impl<M: Machine> Shards<M> {
                 if shards != topic.partitions.len() {
                     let (name, partitions) = (self.topic_name, topic.partitions.len());
                     let what = M::NAME;
-                    tracing::error!(shards, partitions, "{name} has grown: {what} stay where they are until a restart");
+                    tracing::error!(
+                        shards,
+                        partitions,
+                        "{name} has more partitions than before; {what} keep their coordinators until a restart"
+                    );
                 }
             }
             (_, Some(topic)) => {
@@ -109,7 +113,7 @@ impl<M: Machine> Shards<M> {
             (Some(_), None) => drop(self.topic.send_replace(None)),
             (None, None) => {}
         }
-        self.all().iter().for_each(|shard| shard.look_again());
+        self.all().iter().for_each(|shard| shard.wake());
     }
 
     /// The partition that a key belongs to; none before the topic is known here.

@@ -13,21 +13,21 @@ use super::{
     kind::GroupKind,
     message::{JoinGroup, JoinRefused, Joined},
     record::RecordKey,
-    shard::{At, GroupShard},
-    written::WrittenWhat,
+    shard::{GroupShard, OperationContext},
+    written::GroupWrite,
 };
 use crate::coordinator::RecordBytes;
 
 /// A response, and the write that must be committed before it is sent.
-pub(super) type Answering<A> = (A, Option<oneshot::Receiver<()>>);
+pub(super) type PendingResponse<A> = (A, Option<oneshot::Receiver<()>>);
 
 impl GroupShard {
     /// See [`consumer::Group::heartbeat`]. A joining member creates the group or upgrades a classic one.
     pub fn consumer_heartbeat(
         &mut self,
         request: ConsumerHeartbeat,
-        at: At<'_>,
-    ) -> Result<Answering<ConsumerHeartbeatAnswer>, GroupError> {
+        at: OperationContext<'_>,
+    ) -> Result<PendingResponse<ConsumerHeartbeatAnswer>, GroupError> {
         let id = request.group_id.clone();
         match self.groups.get(&id).map(|entry| &entry.group) {
             Some(GroupKind::Consumer(_)) => self.change(&id, at, |group, step| group.heartbeat(request, step)),
@@ -46,8 +46,8 @@ impl GroupShard {
         &mut self,
         request: JoinGroup,
         new_id: impl FnOnce() -> String,
-        at: At<'_>,
-    ) -> Result<Answering<Joined>, JoinRefused> {
+        at: OperationContext<'_>,
+    ) -> Result<PendingResponse<Joined>, JoinRefused> {
         let id = request.group_id.clone();
         self.change(&id, at, |group, step| group.classic_join(request, new_id, step))
     }
@@ -56,9 +56,9 @@ impl GroupShard {
     pub(super) fn change<R, E: From<GroupError>>(
         &mut self,
         id: &str,
-        at: At<'_>,
+        at: OperationContext<'_>,
         act: impl FnOnce(&mut consumer::Group, &mut Step<'_>) -> Result<R, E>,
-    ) -> Result<Answering<R>, E> {
+    ) -> Result<PendingResponse<R>, E> {
         let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get_mut(id) else {
             return Err(GroupError::GroupIdNotFound.into());
         };
@@ -76,7 +76,12 @@ impl GroupShard {
     }
 
     /// Runs a step that no request waits for. Classic groups are ignored.
-    pub(super) fn step_consumers(&mut self, id: &str, at: At<'_>, act: fn(&mut consumer::Group, &mut Step<'_>)) {
+    pub(super) fn step_consumers(
+        &mut self,
+        id: &str,
+        at: OperationContext<'_>,
+        act: fn(&mut consumer::Group, &mut Step<'_>),
+    ) {
         let stepped = self.change(id, at, |group, step| {
             act(group, step);
             Ok::<_, GroupError>(())
@@ -84,7 +89,7 @@ impl GroupShard {
         match stepped {
             Ok(_) | Err(GroupError::GroupIdNotFound) => {}
             Err(error) => {
-                tracing::warn!(group = id, %error, "what is due of a consumer group waits: it was not written")
+                tracing::warn!(group = id, %error, "failed to write a timed update of a consumer group; retrying later")
             }
         }
     }
@@ -94,7 +99,7 @@ impl GroupShard {
         &mut self,
         id: &str,
         changes: &mut Changes,
-        at: At<'_>,
+        at: OperationContext<'_>,
     ) -> Result<Option<oneshot::Receiver<()>>, GroupError> {
         changes.check()?;
         let records = std::mem::take(&mut changes.records);
@@ -119,9 +124,14 @@ impl GroupShard {
         Ok(Some(done))
     }
 
-    fn write(&mut self, id: &str, records: &[RecordBytes], at: At<'_>) -> Result<oneshot::Receiver<()>, GroupError> {
+    fn write(
+        &mut self,
+        id: &str,
+        records: &[RecordBytes],
+        at: OperationContext<'_>,
+    ) -> Result<oneshot::Receiver<()>, GroupError> {
         let (done, receiver) = oneshot::channel();
-        self.log.append(at.now.wall_ms, records, WrittenWhat::Consumers { done })?;
+        self.log.append(at.now.wall_ms, records, GroupWrite::Consumers { done })?;
         if let Some(entry) = self.groups.get_mut(id) {
             entry.is_written = true;
         }
@@ -132,8 +142,8 @@ impl GroupShard {
     fn begin_consumer_group(
         &mut self,
         request: ConsumerHeartbeat,
-        at: At<'_>,
-    ) -> Result<Answering<ConsumerHeartbeatAnswer>, GroupError> {
+        at: OperationContext<'_>,
+    ) -> Result<PendingResponse<ConsumerHeartbeatAnswer>, GroupError> {
         let id = request.group_id.clone();
         let (topics, times, mut changes) = (at.config.topics(), at.config.consumer_times(&id), Changes::default());
         let mut step = Step { now: at.now, config: at.config, times, topics: &topics, out: &mut changes };
@@ -163,7 +173,7 @@ impl GroupShard {
     }
 
     /// Converts an empty consumer group to a classic group when a classic member joins.
-    pub(super) fn leave_consumer_protocol(&mut self, id: &str, at: At<'_>) -> Result<(), GroupError> {
+    pub(super) fn leave_consumer_protocol(&mut self, id: &str, at: OperationContext<'_>) -> Result<(), GroupError> {
         let Some(entry) = self.groups.get(id).filter(|entry| matches!(entry.group, GroupKind::Consumer(_))) else {
             return Ok(());
         };
@@ -177,7 +187,11 @@ impl GroupShard {
     }
 
     /// A group and its members.
-    pub fn describe_consumers(&self, id: &str, at: At<'_>) -> Result<ConsumerGroupDescription, GroupError> {
+    pub fn describe_consumers(
+        &self,
+        id: &str,
+        at: OperationContext<'_>,
+    ) -> Result<ConsumerGroupDescription, GroupError> {
         match self.groups.get(id) {
             Some(GroupEntry { group: GroupKind::Consumer(group), .. }) => {
                 Ok(group.described(at.config, &at.config.topics()))

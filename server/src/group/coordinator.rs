@@ -60,7 +60,7 @@ impl GroupCoordinator {
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             for shard in self.shards.all() {
                 let topic = gone.name.clone();
-                shard.when_led(move |led, at| led.forget_topic(&topic, at));
+                shard.when_active(move |led, at| led.forget_topic(&topic, at));
             }
         }
     }

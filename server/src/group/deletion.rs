@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 use super::{
     error::GroupError,
     message::PartitionResults,
-    shard::{At, GroupShard},
-    written::{Done, WrittenWhat, offset_record},
+    shard::{GroupShard, OperationContext},
+    written::{GroupWrite, WriteSender, offset_record},
 };
 use crate::coordinator::RecordBytes;
 
@@ -17,17 +17,17 @@ use crate::coordinator::RecordBytes;
 const TOMBSTONES_MAX: usize = 1000;
 
 /// Resolves when a deletion is committed.
-type Deleting = oneshot::Receiver<()>;
+type PendingDeletion = oneshot::Receiver<()>;
 
 impl GroupShard {
     /// Deletes a group without members, and its offsets.
-    pub fn delete_group(&mut self, id: &str, at: At<'_>) -> Result<Deleting, GroupError> {
+    pub fn delete_group(&mut self, id: &str, at: OperationContext<'_>) -> Result<PendingDeletion, GroupError> {
         let entry = self.entry(id).ok_or(GroupError::GroupIdNotFound)?;
         entry.group.check_delete()?;
         entry.group.set_dead(true);
         let offsets = entry.offsets.keys();
         let (done, receiver) = oneshot::channel();
-        match self.bury(id, &offsets, true, Some(done), at) {
+        match self.write_tombstones(id, &offsets, true, Some(done), at) {
             Ok(()) => Ok(receiver),
             Err(error) => {
                 if let Some(entry) = self.entry(id) {
@@ -43,8 +43,8 @@ impl GroupShard {
         &mut self,
         id: &str,
         topics: Vec<(String, Vec<i32>)>,
-        at: At<'_>,
-    ) -> Result<(PartitionResults, Option<Deleting>), GroupError> {
+        at: OperationContext<'_>,
+    ) -> Result<(PartitionResults, Option<PendingDeletion>), GroupError> {
         let entry = self.entry(id).ok_or(GroupError::GroupIdNotFound)?;
         entry.group.check_delete_offsets()?;
         let (mut results, mut offsets) = (Vec::with_capacity(topics.len()), Vec::new());
@@ -62,19 +62,19 @@ impl GroupShard {
             return Ok((results, None));
         }
         let (done, receiver) = oneshot::channel();
-        self.bury(id, &offsets, false, Some(done), at)?;
+        self.write_tombstones(id, &offsets, false, Some(done), at)?;
         Ok((results, Some(receiver)))
     }
 
     /// Deletes the offsets of a deleted topic from all groups.
-    pub fn forget_topic(&mut self, topic: &str, at: At<'_>) {
+    pub fn forget_topic(&mut self, topic: &str, at: OperationContext<'_>) {
         let with_topic = self.groups.iter().map(|(id, entry)| (id.clone(), entry.offsets.of_topic(topic)));
         let with_topic: Vec<(Arc<str>, Vec<i32>)> = with_topic.filter(|(_, found)| !found.is_empty()).collect();
         for (id, partitions) in with_topic {
             let offsets: Vec<_> = partitions.into_iter().map(|partition| (topic.to_owned(), partition)).collect();
-            if let Err(error) = self.bury(&id, &offsets, false, None, at) {
-                tracing::warn!(group = %id, topic, %error, "offsets of a deleted topic stay until they expire");
-                if is_the_logs(error) {
+            if let Err(error) = self.write_tombstones(&id, &offsets, false, None, at) {
+                tracing::warn!(group = %id, topic, %error, "failed to delete the offsets of a deleted topic; they remain until they expire");
+                if is_log_unavailable(error) {
                     return;
                 }
             }
@@ -82,7 +82,7 @@ impl GroupShard {
     }
 
     /// Deletes expired offsets, and empty groups without offsets.
-    pub fn expire(&mut self, at: At<'_>, now_ms: i64) {
+    pub fn expire(&mut self, at: OperationContext<'_>, now_ms: i64) {
         self.retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
         let ids: Vec<Arc<str>> = self.groups.iter().map(|(id, _)| id.clone()).collect();
         for id in ids {
@@ -101,12 +101,12 @@ impl GroupShard {
             if let Some(entry) = self.entry(&id).filter(|_| with_group) {
                 entry.group.set_dead(true);
             }
-            if let Err(error) = self.bury(&id, &expired, with_group, None, at) {
-                tracing::warn!(group = %id, %error, "what has expired could not be deleted; it is tried again later");
+            if let Err(error) = self.write_tombstones(&id, &expired, with_group, None, at) {
+                tracing::warn!(group = %id, %error, "failed to delete expired offsets; retrying later");
                 if let Some(entry) = self.entry(&id).filter(|_| with_group) {
                     entry.group.set_dead(false);
                 }
-                if is_the_logs(error) {
+                if is_log_unavailable(error) {
                     return;
                 }
             }
@@ -115,13 +115,13 @@ impl GroupShard {
 
     /// Writes tombstones for a group's offsets and then, optionally, for the group. `done` is notified when the last is
     /// committed.
-    fn bury(
+    fn write_tombstones(
         &mut self,
         id: &str,
         offsets: &[(String, i32)],
         with_group: bool,
-        done: Option<Done>,
-        at: At<'_>,
+        done: Option<WriteSender>,
+        at: OperationContext<'_>,
     ) -> Result<(), GroupError> {
         let mut done = done;
         let mut chunks = offsets.chunks(TOMBSTONES_MAX).peekable();
@@ -135,7 +135,7 @@ impl GroupShard {
                 let tombstones = self.groups.get(id).map(|entry| entry.group.tombstones(id)).transpose();
                 records.extend(tombstones.map_err(|_| GroupError::Unknown)?.unwrap_or_default());
             }
-            let what = WrittenWhat::Tombstones {
+            let what = GroupWrite::Tombstones {
                 group_id: id.into(),
                 offsets: chunk.to_vec(),
                 with_group: is_last && with_group,
@@ -150,6 +150,6 @@ impl GroupShard {
 }
 
 /// Whether the next record would be refused as well.
-fn is_the_logs(error: GroupError) -> bool {
+fn is_log_unavailable(error: GroupError) -> bool {
     matches!(error, GroupError::CoordinatorNotAvailable | GroupError::NotCoordinator)
 }

@@ -21,10 +21,10 @@ pub enum GroupError {
     #[error("this is not the correct coordinator")]
     NotCoordinator,
     /// ILLEGAL_GENERATION (22).
-    #[error("the generation is not the group's")]
+    #[error("the generation id does not match the group's current generation")]
     IllegalGeneration,
     /// INCONSISTENT_GROUP_PROTOCOL (23).
-    #[error("the member's protocol type or protocols are not those of the group")]
+    #[error("the member's protocol type or protocols are incompatible with the group")]
     InconsistentGroupProtocol,
     /// INVALID_GROUP_ID (24).
     #[error("the group id is invalid")]
@@ -57,13 +57,13 @@ pub enum GroupError {
     #[error("the group member needs to have a valid member id before entering the group")]
     MemberIdRequired,
     /// GROUP_MAX_SIZE_REACHED (81).
-    #[error("the group has as many members as it may have")]
+    #[error("the group has reached its maximum size")]
     GroupMaxSizeReached,
     /// FENCED_INSTANCE_ID (82): another member has this instance id now.
     #[error("the instance id belongs to another member")]
     FencedInstanceId,
     /// FENCED_MEMBER_EPOCH (110): the member must give up its partitions and join again.
-    #[error("the member epoch is not the one that the group knows")]
+    #[error("the member epoch is fenced; the member must rejoin")]
     FencedMemberEpoch,
     /// UNRELEASED_INSTANCE_ID (111).
     #[error("the instance id is still in use by another member")]
@@ -75,7 +75,7 @@ pub enum GroupError {
     #[error("the regular expression is not valid")]
     InvalidRegularExpression,
     /// UNSUPPORTED_VERSION (35): members of a consumer group commit with v9 or later.
-    #[error("members of the consumer protocol commit with a later version")]
+    #[error("members that use the consumer protocol need OffsetCommit version 9 or later")]
     UnsupportedVersion,
     /// GROUP_SUBSCRIBED_TO_TOPIC (86).
     #[error("the group is subscribed to the topic")]

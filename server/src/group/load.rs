@@ -91,7 +91,7 @@ impl Loading {
                 None if offsets.is_empty() => continue,
                 None => Group::new(&id, now),
                 Some(Err(error)) => {
-                    tracing::error!(partition, group = id, %error, "group is left out; its offsets are kept");
+                    tracing::error!(partition, group = id, %error, "skipping a group with an invalid record; its offsets are kept");
                     Group::new(&id, now)
                 }
             };

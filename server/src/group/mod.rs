@@ -1,14 +1,15 @@
-//! Consumer groups: members, generations, committed offsets. State in memory, rebuilt from `__consumer_offsets`, whose records
-//! are Kafka's own.
+//! Consumer groups with their members and committed offsets. The state is in memory and is rebuilt from
+//! `__consumer_offsets`, which has Kafka's record formats.
 //!
 //! ```text
-//! GroupCoordinator ─▶ Shard (one per partition of __consumer_offsets) ─▶ Led: Groups ─▶ classic::Group or consumer::Group, GroupOffsets
+//! GroupCoordinator ─▶ Shard (one per partition) ─▶ GroupShard ─▶ classic::Group or consumer::Group, GroupOffsets
 //! ```
-//! Shards, their log and their tasks are those of `coordinator`: what was appended is taken in once it is committed, in the order
-//! of the log, so that nobody reads an offset, and no member has an assignment, that could be lost.
 //!
-//! Bounds: those of `coordinator`, 10,000 ids given out and not used per group, `group.max.size`. Not here: the wire (`api`), who
-//! leads a partition (`raft`), making the topic.
+//! `coordinator` provides the shards, their logs and their tasks. Writes take effect in log order once they are
+//! committed, so clients never see an offset or assignment that could be lost.
+//!
+//! Besides the limits of `coordinator`, a group has at most `group.max.size` members and 10,000 pending member ids.
+//! `api` handles the wire format and creates the topic.
 
 mod by_partition;
 mod classic;

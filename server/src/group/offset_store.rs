@@ -16,21 +16,21 @@ pub(super) struct GroupOffsets {
     offsets: ByPartition<Entry>,
     /// The offsets of open transactions by producer id. An entry stays until its marker, even if tombstones have
     /// emptied it.
-    open: BTreeMap<i64, ByPartition<Taken>>,
+    open: BTreeMap<i64, ByPartition<NumberedOffset>>,
     /// The number of records applied so far.
     taken: u64,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    committed: Option<Taken>,
+    committed: Option<NumberedOffset>,
     /// The number of written but uncommitted offsets. A later tombstone applies to them too.
     pending: u32,
 }
 
 /// An offset with the sequence number of its record.
 #[derive(Debug)]
-struct Taken {
+struct NumberedOffset {
     number: u64,
     value: OffsetCommitValue,
 }
@@ -75,9 +75,9 @@ impl GroupOffsets {
         self.sweep(topic, partition);
     }
 
-    fn take(&mut self, value: OffsetCommitValue) -> Taken {
+    fn take(&mut self, value: OffsetCommitValue) -> NumberedOffset {
         self.taken += 1;
-        Taken { number: self.taken, value }
+        NumberedOffset { number: self.taken, value }
     }
 
     /// Applies the commit or abort marker of a producer's transaction.
@@ -126,12 +126,14 @@ impl GroupOffsets {
         let found = self.offsets.get(topic, partition).and_then(|entry| entry.committed.as_ref());
         let is_other = |id: Uuid| !id.is_nil() && !topic_id.is_nil() && id != topic_id;
         match found.filter(|taken| !is_other(taken.value.topic_id)) {
-            Some(Taken { value: OffsetCommitValue { offset, leader_epoch, metadata, .. }, .. }) => FetchedOffset {
-                offset: *offset,
-                leader_epoch: *leader_epoch,
-                metadata: metadata.clone(),
-                ..FetchedOffset::none(partition)
-            },
+            Some(NumberedOffset { value: OffsetCommitValue { offset, leader_epoch, metadata, .. }, .. }) => {
+                FetchedOffset {
+                    offset: *offset,
+                    leader_epoch: *leader_epoch,
+                    metadata: metadata.clone(),
+                    ..FetchedOffset::none(partition)
+                }
+            }
             None => FetchedOffset::none(partition),
         }
     }
@@ -175,7 +177,7 @@ impl GroupOffsets {
         since: impl Fn(&str, i64) -> Option<i64>,
     ) -> Vec<(String, i32)> {
         let is_expired = |topic: &str, partition: i32, entry: &Entry| {
-            let Some(Taken { value, .. }) = &entry.committed else { return false };
+            let Some(NumberedOffset { value, .. }) = &entry.committed else { return false };
             let Some(since_ms) = since(topic, value.commit_ms) else { return false };
             let is_late = match value.expire_ms {
                 Some(expire_ms) => now_ms >= expire_ms,

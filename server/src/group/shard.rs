@@ -19,7 +19,7 @@ use super::{
         LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, Synced, TopicCommit,
     },
     record::{OffsetCommitValue, RecordError, RecordKey},
-    written::{WrittenWhat, offset_record},
+    written::{GroupWrite, offset_record},
 };
 use crate::coordinator::{self, Machine, ShardLog};
 
@@ -29,7 +29,7 @@ pub(super) type JoinSender = oneshot::Sender<Result<Joined, JoinRefused>>;
 pub(super) type SyncSender = oneshot::Sender<Result<Synced, GroupError>>;
 
 /// The immediate results of an offset commit, and the write to wait for, if any.
-pub(super) type Committing = (PartitionResults, Option<oneshot::Receiver<Result<(), GroupError>>>);
+pub(super) type PendingCommit = (PartitionResults, Option<oneshot::Receiver<Result<(), GroupError>>>);
 
 #[derive(Debug)]
 enum Waiter {
@@ -49,18 +49,18 @@ pub(super) struct GroupShard {
 }
 
 /// The context of an operation.
-pub(super) type At<'a> = coordinator::At<'a, GroupContext>;
+pub(super) type OperationContext<'a> = coordinator::OperationContext<'a, GroupContext>;
 
 impl GroupShard {
     /// Runs a step on a classic group and carries out its effects. Returns `None` if there is no such group.
     pub(super) fn step<R>(
         &mut self,
         id: &str,
-        at: At<'_>,
+        at: OperationContext<'_>,
         act: impl FnOnce(&mut Group, &mut Step<'_>) -> R,
     ) -> Option<R> {
         let mut effects = Effects::default();
-        let At { now, config } = at;
+        let OperationContext { now, config } = at;
         let Some(GroupEntry { group: GroupKind::Classic(group), .. }) = self.groups.get_mut(id) else { return None };
         let result = act(group, &mut Step { now, config, out: &mut effects });
         loop {
@@ -84,10 +84,10 @@ impl GroupShard {
     fn write_group(&mut self, id: &str, store: &Store, now: Now) -> Result<(), GroupError> {
         let record = RecordKey::of_group(id).and_then(|key| Ok((key, Some(store.value.encode()?))));
         let record = record.map_err(|error| {
-            tracing::warn!(group = id, %error, "group cannot be written");
+            tracing::warn!(group = id, %error, "cannot encode a group record");
             GroupError::Unknown
         })?;
-        let what = WrittenWhat::Group { group_id: id.into(), id: store.id };
+        let what = GroupWrite::Group { group_id: id.into(), id: store.id };
         self.log.append(now.wall_ms, &[record], what)?;
         if let Some(entry) = self.groups.get_mut(id) {
             entry.is_written = true;
@@ -119,7 +119,13 @@ impl GroupShard {
 
     /// See [`Group::join`]. A member without an id makes the group. Not for a group that [has
     /// consumers](Self::has_consumers).
-    pub fn join(&mut self, request: JoinGroup, sender: JoinSender, new_id: impl FnOnce() -> String, at: At<'_>) {
+    pub fn join(
+        &mut self,
+        request: JoinGroup,
+        sender: JoinSender,
+        new_id: impl FnOnce() -> String,
+        at: OperationContext<'_>,
+    ) {
         let id = request.group_id.clone();
         if let Err(error) = self.leave_consumer_protocol(&id, at) {
             let _ = sender.send(Err(error.into()));
@@ -137,7 +143,7 @@ impl GroupShard {
     }
 
     /// See [`Group::sync`].
-    pub fn sync(&mut self, request: SyncGroup, sender: SyncSender, at: At<'_>) {
+    pub fn sync(&mut self, request: SyncGroup, sender: SyncSender, at: OperationContext<'_>) {
         let id = request.group_id.clone();
         let refused = match self.groups.get(&id).map(|entry| &entry.group) {
             None => Some(Err(GroupError::UnknownMemberId)),
@@ -156,7 +162,7 @@ impl GroupShard {
     }
 
     /// See [`Group::heartbeat`].
-    pub fn heartbeat(&mut self, request: &Heartbeat, at: At<'_>) -> Result<(), GroupError> {
+    pub fn heartbeat(&mut self, request: &Heartbeat, at: OperationContext<'_>) -> Result<(), GroupError> {
         if let Some(GroupEntry { group: GroupKind::Consumer(_), .. }) = self.groups.get(&request.group_id) {
             let beaten = self.change(&request.group_id, at, |group, step| Ok(group.classic_heartbeat(request, step)));
             return beaten.and_then(|(answer, _)| answer);
@@ -166,7 +172,12 @@ impl GroupShard {
     }
 
     /// See [`Group::leave`].
-    pub fn leave(&mut self, id: &str, members: Vec<LeavingMember>, at: At<'_>) -> Result<Vec<LeftMember>, GroupError> {
+    pub fn leave(
+        &mut self,
+        id: &str,
+        members: Vec<LeavingMember>,
+        at: OperationContext<'_>,
+    ) -> Result<Vec<LeftMember>, GroupError> {
         if self.groups.get(id).is_none() {
             let unknown = |LeavingMember { member_id, group_instance_id, .. }| LeftMember {
                 member_id,
@@ -183,7 +194,7 @@ impl GroupShard {
     }
 
     /// Writes offsets; they are seen once they are committed.
-    pub fn commit(&mut self, request: CommitOffsets, at: At<'_>) -> Result<Committing, GroupError> {
+    pub fn commit(&mut self, request: CommitOffsets, at: OperationContext<'_>) -> Result<PendingCommit, GroupError> {
         if let Some(GroupEntry { group: GroupKind::Consumer(group), .. }) = self.groups.get(&request.group_id) {
             group.check_commit(&request, at.config.offset_metadata_bytes_max)?;
         }
@@ -200,7 +211,7 @@ impl GroupShard {
         });
         checked.unwrap_or(Ok(()))?;
         let expire_ms = retention_time_ms.map(|ms| at.now.wall_ms.saturating_add(ms));
-        let (results, offsets) = sorted_out(topics, expire_ms, at);
+        let (results, offsets) = split_commit(topics, expire_ms, at);
         if offsets.is_empty() {
             return Ok((results, None));
         }
@@ -213,7 +224,7 @@ impl GroupShard {
             offsets.iter().map(|(topic, partition, _)| (topic.clone(), *partition)).collect();
         let (done, receiver) = oneshot::channel();
         let producer_id = transaction.map(|transaction| transaction.producer_id);
-        let what = WrittenWhat::Offsets { group_id: group_id.as_str().into(), producer_id, offsets, done };
+        let what = GroupWrite::Offsets { group_id: group_id.as_str().into(), producer_id, offsets, done };
         match transaction {
             Some(transaction) => self.append_in(transaction, &records, what, at)?,
             None => self.log.append(at.now.wall_ms, &records, what)?,
@@ -265,13 +276,13 @@ impl Machine for GroupShard {
     type Config = GroupContext;
     type Error = GroupError;
     type Loading = Loading;
-    type Written = WrittenWhat;
+    type Written = GroupWrite;
 
     fn load(loading: &mut Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
         loading.take(batch, record)
     }
 
-    fn begin(loading: Loading, log: ShardLog<Self>, at: At<'_>) -> Self {
+    fn begin(loading: Loading, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
         let groups = loading.finish(log.partition_index(), at.now);
         let retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
         let mut led = Self { groups, log, waiting: HashMap::new(), next_token: 0, retention_ms };
@@ -283,13 +294,13 @@ impl Machine for GroupShard {
         led
     }
 
-    fn settle(&mut self, what: WrittenWhat, at: At<'_>) {
+    fn settle(&mut self, what: GroupWrite, at: OperationContext<'_>) {
         match what {
-            WrittenWhat::Group { group_id, id } => {
+            GroupWrite::Group { group_id, id } => {
                 self.step(&group_id, at, |group, step| group.stored(id, Ok(()), step));
             }
-            WrittenWhat::Consumers { done } => drop(done.send(())),
-            WrittenWhat::Offsets { group_id, producer_id, offsets, done } => {
+            GroupWrite::Consumers { done } => drop(done.send(())),
+            GroupWrite::Offsets { group_id, producer_id, offsets, done } => {
                 let entry = self.groups.get_or_make(&group_id, at.now);
                 entry.is_written = true;
                 for (topic, partition, value) in offsets {
@@ -300,11 +311,11 @@ impl Machine for GroupShard {
                 }
                 let _ = done.send(Ok(()));
             }
-            WrittenWhat::Marker { producer_id, committed, done } => {
+            GroupWrite::Marker { producer_id, committed, done } => {
                 self.groups.end_transaction(producer_id, committed);
                 let _ = done.send(Ok(()));
             }
-            WrittenWhat::Tombstones { group_id, offsets, with_group, done } => {
+            GroupWrite::Tombstones { group_id, offsets, with_group, done } => {
                 if let Some(entry) = self.groups.get_mut(&group_id) {
                     offsets.iter().for_each(|(topic, partition)| entry.offsets.load(topic, *partition, None));
                 }
@@ -318,17 +329,17 @@ impl Machine for GroupShard {
         }
     }
 
-    fn refused(&mut self, what: WrittenWhat, error: GroupError, _: At<'_>) {
+    fn refused(&mut self, what: GroupWrite, error: GroupError, _: OperationContext<'_>) {
         match what {
-            WrittenWhat::Offsets { group_id, offsets, done, .. } => {
+            GroupWrite::Offsets { group_id, offsets, done, .. } => {
                 if let Some(entry) = self.groups.get_mut(&group_id) {
                     offsets.iter().for_each(|(topic, partition, _)| entry.offsets.take_back(topic, *partition));
                 }
                 let _ = done.send(Err(error));
             }
-            WrittenWhat::Marker { done, .. } => drop(done.send(Err(error))),
+            GroupWrite::Marker { done, .. } => drop(done.send(Err(error))),
             // These writes have no producer id, so the log never rejects them later.
-            WrittenWhat::Group { .. } | WrittenWhat::Consumers { .. } | WrittenWhat::Tombstones { .. } => {}
+            GroupWrite::Group { .. } | GroupWrite::Consumers { .. } | GroupWrite::Tombstones { .. } => {}
         }
     }
 
@@ -336,7 +347,7 @@ impl Machine for GroupShard {
         self.groups.due_ms().min(self.retention_ms)
     }
 
-    fn tick(&mut self, at: At<'_>, expiry_ms: i64) {
+    fn tick(&mut self, at: OperationContext<'_>, expiry_ms: i64) {
         for id in self.groups.due_by(at.now.mono_ms) {
             self.step(&id, at, Group::tick);
             self.step_consumers(&id, at, consumer::Group::tick);
@@ -348,10 +359,10 @@ impl Machine for GroupShard {
 }
 
 /// Splits an offset commit into the immediate result for each partition and the offsets to write.
-fn sorted_out(
+fn split_commit(
     topics: Vec<TopicCommit>,
     expire_ms: Option<i64>,
-    at: At<'_>,
+    at: OperationContext<'_>,
 ) -> (PartitionResults, Vec<(String, i32, OffsetCommitValue)>) {
     let (mut results, mut offsets) = (Vec::with_capacity(topics.len()), Vec::new());
     for TopicCommit { topic, topic_id, partitions } in topics {

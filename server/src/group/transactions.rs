@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 use super::{
     error::GroupError,
     message::OffsetsTransaction,
-    shard::{At, GroupShard},
-    written::WrittenWhat,
+    shard::{GroupShard, OperationContext},
+    written::GroupWrite,
 };
 use crate::{coordinator::RecordBytes, partition::AppendOptions};
 
@@ -21,8 +21,8 @@ impl GroupShard {
         &self,
         transaction: OffsetsTransaction,
         records: &[RecordBytes],
-        what: WrittenWhat,
-        at: At<'_>,
+        what: GroupWrite,
+        at: OperationContext<'_>,
     ) -> Result<(), GroupError> {
         let OffsetsTransaction { producer_id, producer_epoch, verified } = transaction;
         let mut batch = BatchBuilder::new().producer(producer_id, producer_epoch, NO_SEQUENCE).transactional();
@@ -43,7 +43,7 @@ impl GroupShard {
         let said = EndTransactionMarker::of(&header, marker).ok_or(GroupError::Unknown)?;
         let (done, judged) = oneshot::channel();
         let committed = said.result == TransactionResult::Commit;
-        let what = WrittenWhat::Marker { producer_id: header.producer_id, committed, done };
+        let what = GroupWrite::Marker { producer_id: header.producer_id, committed, done };
         self.log.append_under(marker, options, what)?;
         Ok(judged)
     }

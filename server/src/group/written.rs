@@ -13,29 +13,29 @@ use crate::coordinator::RecordBytes;
 
 /// The content of a pending write.
 #[derive(Debug)]
-pub(super) enum WrittenWhat {
+pub(super) enum GroupWrite {
     /// The record of a classic group.
     Group { group_id: Arc<str>, id: StoreId },
     /// Changes to a consumer group. They are already applied, and only the response waits for the commit.
-    Consumers { done: Done },
+    Consumers { done: WriteSender },
     /// Offsets of a group, in the transaction of a producer or in none.
     Offsets {
         group_id: Arc<str>,
         producer_id: Option<i64>,
         offsets: Vec<(String, i32, OffsetCommitValue)>,
-        done: Judged,
+        done: ResultSender,
     },
     /// The end of a producer's transaction.
-    Marker { producer_id: i64, committed: bool, done: Judged },
+    Marker { producer_id: i64, committed: bool, done: ResultSender },
     /// Tombstones of offsets of a group, and of the group itself.
-    Tombstones { group_id: Arc<str>, offsets: Vec<(String, i32)>, with_group: bool, done: Option<Done> },
+    Tombstones { group_id: Arc<str>, offsets: Vec<(String, i32)>, with_group: bool, done: Option<WriteSender> },
 }
 
 /// Notifies the request that waits for a write. If it is dropped, the outcome of the write is unknown.
-pub(super) type Done = oneshot::Sender<()>;
+pub(super) type WriteSender = oneshot::Sender<()>;
 
-/// Like `Done`, for a write with a producer id, which the log may still reject.
-pub(super) type Judged = oneshot::Sender<Result<(), GroupError>>;
+/// Like `WriteSender`, for a write with a producer id, which the log may still reject.
+pub(super) type ResultSender = oneshot::Sender<Result<(), GroupError>>;
 
 /// Encodes the record for an offset.
 ///

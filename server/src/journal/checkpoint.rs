@@ -99,15 +99,15 @@ pub struct Checkpoint {
 }
 
 /// The result of reading both checkpoint files.
-pub(super) struct Found {
+pub(super) struct CheckpointFiles {
     pub newest: Option<(u64, Checkpoint)>,
     /// The corrupt or unreadable files. A torn write cannot cause this, because files are renamed only when complete.
     pub bad: Vec<PathBuf>,
 }
 
 /// Reads both files and selects the newest intact one.
-pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Result<Found, JournalError> {
-    let mut found = Found { newest: None, bad: Vec::new() };
+pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Result<CheckpointFiles, JournalError> {
+    let mut found = CheckpointFiles { newest: None, bad: Vec::new() };
     for name in NAMES {
         let path = dir.join(name);
         if !disk.exists(&path) {
@@ -121,7 +121,7 @@ pub(super) fn read(disk: &SharedDisk, dir: &Path) -> Result<Found, JournalError>
         };
         let bytes = match read().or_else(|_| read()) {
             Err(cause) if is_unreadable(&cause) => {
-                tracing::error!(path = %path.display(), %cause, "checkpoint cannot be read: it counts as damaged");
+                tracing::error!(path = %path.display(), %cause, "cannot read a checkpoint file; treating it as damaged");
                 found.bad.push(path);
                 continue;
             }

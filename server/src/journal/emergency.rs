@@ -16,7 +16,7 @@ const FREE_TIMES: u64 = 64;
 pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
     let path = dir.join(NAME);
     if !disk.exists(&path)
-        && has_room(disk, dir, first_file_bytes)
+        && has_space(disk, dir, first_file_bytes)
         && fill(disk, &path, first_file_bytes * FILES).is_err()
     {
         // The next checkpoint tries again.
@@ -26,7 +26,7 @@ pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
 
 /// Deletes the file if space is low, because the startup needs to write too.
 pub(super) fn release_if_needed(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {
-    if !has_room(disk, dir, first_file_bytes) {
+    if !has_space(disk, dir, first_file_bytes) {
         release(disk, dir);
     }
 }
@@ -36,6 +36,6 @@ pub(super) fn release(disk: &SharedDisk, dir: &Path) {
     let _ = disk.remove_file(&dir.join(NAME));
 }
 
-fn has_room(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) -> bool {
+fn has_space(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) -> bool {
     disk.free_space(dir).is_ok_and(|free| free / FREE_TIMES >= first_file_bytes * FILES)
 }

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{error::JournalError, record::Lsn, unreadable::Unreadable};
+use super::{error::JournalError, record::Lsn, unreadable::UnreadableBlocks};
 use crate::os::{
     checksum,
     disk::{Disk, OpenMode, SharedDisk, SharedFile, is_lack},
@@ -19,7 +19,7 @@ pub(super) const FORMAT_VERSION: u32 = 2;
 const MAGIC: [u8; 8] = *b"TIDEJRNL";
 const SUFFIX: &str = ".journal";
 /// The suffix of a file that is still being created.
-const MAKING: &str = ".new";
+const TEMPORARY_SUFFIX: &str = ".new";
 
 /// The header of a journal file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,7 +88,7 @@ pub(super) struct JournalFile {
     pub path: PathBuf,
     pub file: SharedFile,
     pub len: u64,
-    pub unreadable: Unreadable,
+    pub unreadable: UnreadableBlocks,
 }
 
 /// The path of the file with this sequence.
@@ -97,13 +97,13 @@ pub(super) fn path_of(dir: &Path, sequence: u64) -> PathBuf {
 }
 
 /// The temporary path of a file that is being created.
-pub(super) fn making_of(dir: &Path, sequence: u64) -> PathBuf {
-    dir.join(format!("{sequence:020}{MAKING}"))
+pub(super) fn temporary_path_of(dir: &Path, sequence: u64) -> PathBuf {
+    dir.join(format!("{sequence:020}{TEMPORARY_SUFFIX}"))
 }
 
 /// Whether a file of this name was being made when the process ended.
-pub(super) fn is_making(name: &str) -> bool {
-    name.ends_with(MAKING)
+pub(super) fn is_temporary(name: &str) -> bool {
+    name.ends_with(TEMPORARY_SUFFIX)
 }
 
 /// The sequence in a file's name.
@@ -143,12 +143,12 @@ impl JournalFile {
     /// Durably creates a file of `len` zeros. It has a temporary name until it is complete, so a short journal file
     /// always indicates damage.
     pub fn create(disk: &SharedDisk, dir: &Path, sequence: u64, len: u64) -> Result<Self, JournalError> {
-        let (path, making) = (path_of(dir, sequence), making_of(dir, sequence));
+        let (path, making) = (path_of(dir, sequence), temporary_path_of(dir, sequence));
         let file = at(&making, fill(disk, &making, len))?;
         at(&making, file.sync_data())?;
         at(&path, disk.rename(&making, &path))?;
         at(dir, disk.sync_dir(dir))?;
-        Ok(Self { sequence, path, file, len, unreadable: Unreadable::default() })
+        Ok(Self { sequence, path, file, len, unreadable: UnreadableBlocks::default() })
     }
 
     /// Opens an existing file.
@@ -156,7 +156,7 @@ impl JournalFile {
         let path = path_of(dir, sequence);
         let file = at(&path, disk.open(&path, OpenMode::ReadWrite))?;
         let len = at(&path, file.size())?;
-        Ok(Self { sequence, path, file, len, unreadable: Unreadable::default() })
+        Ok(Self { sequence, path, file, len, unreadable: UnreadableBlocks::default() })
     }
 
     /// Reads the header. [`salvage`](super::salvage) handles files with a bad one.

@@ -25,7 +25,7 @@ mod error;
 mod file;
 mod record;
 mod recovery;
-mod renew;
+mod rewrite;
 mod salt;
 mod salvage;
 mod scan;
@@ -37,7 +37,7 @@ mod tests;
 
 pub use checkpoint::{Checkpoint, LogEnd, MemberCheckpoint, ReplicaCheckpoint};
 pub use error::{JournalError, JournalFailed};
-pub use record::{Installed, Lsn, OwnedRecord, Record, ReplicaId, Torn, fuzz_journal_record};
-pub use recovery::{Recovery, Truncates, recover};
+pub use record::{InstalledSnapshot, Lsn, OwnedRecord, Record, ReplicaId, TornTail, fuzz_journal_record};
+pub use recovery::{Recovery, Truncations, recover};
 pub use scan::Damage;
 pub use writer::{Completion, Journal, JournalConfig};

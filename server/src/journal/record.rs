@@ -35,7 +35,7 @@ pub struct ReplicaId(pub u64);
 /// Invalid data after the last good record. It is either an interrupted write or corruption of the last synced records,
 /// and the two cannot be distinguished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Torn {
+pub struct TornTail {
     /// The only affected replica, if the data is a single record with an intact header.
     pub only: Option<ReplicaId>,
 }
@@ -92,7 +92,7 @@ pub enum Record<'a> {
         /// The previous boot epoch plus one.
         epoch: i32,
         /// The torn tail that this record overwrites, if any.
-        torn: Option<Torn>,
+        torn: Option<TornTail>,
         /// A random number. Without it, a startup could write a record identical to a lost one, and the stale records
         /// after that would become valid again.
         nonce: u64,
@@ -155,13 +155,13 @@ pub enum Record<'a> {
         /// The replica.
         replica: ReplicaId,
         /// The snapshot.
-        installed: &'a Installed,
+        installed: &'a InstalledSnapshot,
     },
 }
 
 /// A log that came from another member of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Installed {
+pub struct InstalledSnapshot {
     /// The name of the staging directory.
     pub dir: String,
     /// The log start offset.
@@ -172,7 +172,7 @@ pub struct Installed {
     pub membership: Option<(u64, i32, Vec<u8>)>,
 }
 
-impl Installed {
+impl InstalledSnapshot {
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(&self.log_start_offset.to_le_bytes());
@@ -232,7 +232,7 @@ pub enum OwnedRecord {
     /// See [`Record::Vote`].
     Vote { replica: ReplicaId, term: u64, node: u64, committed: bool },
     /// See [`Record::BootEpoch`].
-    BootEpoch { epoch: i32, torn: Option<Torn> },
+    BootEpoch { epoch: i32, torn: Option<TornTail> },
     /// See [`Record::CreateReplica`].
     CreateReplica { replica: ReplicaId, topic_id: [u8; 16], partition: i32, dir: String },
     /// See [`Record::DeleteReplica`].
@@ -242,7 +242,7 @@ pub enum OwnedRecord {
     /// See [`Record::Join`].
     Join { replica: ReplicaId, node: Option<u64>, term: u64, committed: Option<(u64, i32, i64)> },
     /// See [`Record::Install`].
-    Install { replica: ReplicaId, installed: Box<Installed> },
+    Install { replica: ReplicaId, installed: Box<InstalledSnapshot> },
     /// See [`Record::Reset`].
     Reset { replica: ReplicaId, next_index: u64, next_offset: i64, leader_epoch: i32 },
 }
@@ -461,15 +461,15 @@ impl<'a> Record<'a> {
     }
 }
 
-fn torn_one(torn: Option<Torn>) -> ReplicaId {
+fn torn_one(torn: Option<TornTail>) -> ReplicaId {
     torn.and_then(|torn| torn.only).unwrap_or(ReplicaId(0))
 }
 
-fn torn_flags(torn: Option<Torn>) -> u8 {
+fn torn_flags(torn: Option<TornTail>) -> u8 {
     match torn {
         None => 0,
-        Some(Torn { only: None }) => FLAG_TORN,
-        Some(Torn { only: Some(_) }) => FLAG_TORN | FLAG_TORN_ONE,
+        Some(TornTail { only: None }) => FLAG_TORN,
+        Some(TornTail { only: Some(_) }) => FLAG_TORN | FLAG_TORN_ONE,
     }
 }
 
@@ -502,7 +502,7 @@ impl OwnedRecord {
                 Self::Vote { replica, term: header.index, node: header.number as u64, committed: header.epoch != 0 }
             }
             KIND_BOOT_EPOCH => {
-                let torn = Torn { only: (header.flags & FLAG_TORN_ONE != 0).then_some(replica) };
+                let torn = TornTail { only: (header.flags & FLAG_TORN_ONE != 0).then_some(replica) };
                 Self::BootEpoch { epoch: header.epoch, torn: (header.flags & FLAG_TORN != 0).then_some(torn) }
             }
             KIND_CREATE_REPLICA => {
@@ -539,7 +539,7 @@ impl OwnedRecord {
                 next_offset: header.number,
                 leader_epoch: header.epoch,
             },
-            KIND_INSTALL => Self::Install { replica, installed: Box::new(Installed::decode(payload)?) },
+            KIND_INSTALL => Self::Install { replica, installed: Box::new(InstalledSnapshot::decode(payload)?) },
             _ => return None,
         })
     }

@@ -10,9 +10,9 @@ use super::{
     checkpoint::{self, Checkpoint},
     emergency,
     error::JournalError,
-    file::{FILE_HEADER_LEN, FoundHeader, JournalFile, at, is_making, sequence_of},
-    record::{KIND_MAX, Lsn, OwnedRecord, ReplicaId, Torn},
-    renew, salt,
+    file::{FILE_HEADER_LEN, FoundHeader, JournalFile, at, is_temporary, sequence_of},
+    record::{KIND_MAX, Lsn, OwnedRecord, ReplicaId, TornTail},
+    rewrite, salt,
     salvage::{self, ReplayStart},
     scan::{Damage, Part, Scanner},
     writer::{Journal, JournalConfig, Start},
@@ -21,9 +21,9 @@ use crate::os::disk::SharedDisk;
 
 /// The truncations of each log: the journal position, and the first removed index and offset.
 #[derive(Debug, Clone, Default)]
-pub struct Truncates(BTreeMap<ReplicaId, Vec<(Lsn, u64, i64)>>);
+pub struct Truncations(BTreeMap<ReplicaId, Vec<(Lsn, u64, i64)>>);
 
-impl Truncates {
+impl Truncations {
     /// The lowest index and offset to which a log was truncated after `since`. The log is unchanged below them.
     pub fn lowest_since(&self, replica: ReplicaId, since: Lsn) -> Option<(u64, i64)> {
         let since = self.0.get(&replica)?.iter().filter(|(at, ..)| *at > since);
@@ -50,9 +50,9 @@ pub struct Recovery {
     damage: Vec<Damage>,
     log_starts: BTreeMap<ReplicaId, i64>,
     installs: BTreeMap<ReplicaId, Lsn>,
-    truncates: Truncates,
+    truncates: Truncations,
     deletes: BTreeSet<ReplicaId>,
-    torn: Option<Torn>,
+    torn: Option<TornTail>,
     /// A file outside `parts` is unreadable.
     unreadable: bool,
     next_sequence: u64,
@@ -94,7 +94,7 @@ pub fn recover(disk: &SharedDisk, dir: &Path, config: JournalConfig) -> Result<R
         damage: Vec::new(),
         log_starts: BTreeMap::new(),
         installs: BTreeMap::new(),
-        truncates: Truncates::default(),
+        truncates: Truncations::default(),
         deletes: BTreeSet::new(),
         torn: None,
         unreadable: false,
@@ -111,7 +111,7 @@ impl Recovery {
         let mut any_record = false;
         let (mut bad, mut unknown) = (Vec::new(), Vec::new());
         for entry in at(&self.dir, self.disk.read_dir(&self.dir))? {
-            if is_making(&entry.name) {
+            if is_temporary(&entry.name) {
                 self.unused.push(self.dir.join(&entry.name));
             }
             let Some(sequence) = sequence_of(&entry.name) else { continue };
@@ -141,7 +141,7 @@ impl Recovery {
                 Some(header) if !self.covers(replay.from) => self.parts.push(Part { file, header, salvaged: true }),
                 _ => {
                     // Either the header was torn, or replay does not need this file.
-                    self.torn = Some(Torn { only: None });
+                    self.torn = Some(TornTail { only: None });
                     self.unreadable |= file.unreadable.any();
                     self.unused.push(file.path);
                 }
@@ -180,7 +180,7 @@ impl Recovery {
             let bytes_behind_header = |len: u64| len.saturating_sub(FILE_HEADER_LEN);
             let from = Lsn(part.header.start.0.saturating_add(bytes_behind_header(part.file.len)));
             let to = Lsn(part.header.start.0.saturating_add(bytes_behind_header(part.header.len)));
-            tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "journal file is cut off");
+            tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "journal file is truncated");
             self.damage.push(Damage::of(from, to, None));
         }
         self.damage.sort_by_key(|damage| damage.from);
@@ -218,7 +218,7 @@ impl Recovery {
     }
 
     /// The truncations in the replayed records.
-    pub fn truncates(&self) -> &Truncates {
+    pub fn truncates(&self) -> &Truncations {
         &self.truncates
     }
 
@@ -228,7 +228,7 @@ impl Recovery {
     }
 
     /// The torn tail after the good records, if any. `kill -9` can also leave a partial write.
-    pub fn torn(&self) -> Option<Torn> {
+    pub fn torn(&self) -> Option<TornTail> {
         self.torn
     }
 
@@ -284,7 +284,7 @@ impl Recovery {
             let header = part.header.encode();
             at(&part.file.path, part.file.file.write_all_at(&[IoSlice::new(&header)], 0))?;
         }
-        renew::write_again(&parts, self.synced, self.end)?;
+        rewrite::write_again(&parts, self.synced, self.end)?;
         for part in &parts {
             at(&part.file.path, part.file.file.sync_data())?;
         }

@@ -3,7 +3,7 @@
 use super::{
     error::JournalError,
     file::{FILE_HEADER_LEN, FileHeader, JournalFile},
-    record::{Header, Lsn, RECORD_HEADER_LEN, ReplicaId, Torn},
+    record::{Header, Lsn, RECORD_HEADER_LEN, ReplicaId, TornTail},
 };
 use crate::os::checksum;
 
@@ -50,7 +50,7 @@ impl Part {
 }
 
 /// A good record: its header; the payload is in the scanner.
-pub(super) struct Good {
+pub(super) struct ValidRecord {
     pub header: Header,
     pub end: Lsn,
 }
@@ -72,7 +72,7 @@ pub(super) struct Scanner<'a> {
     oldest_boot_epoch: u32,
     /// Records that are not known to be synced exist past the end of the stream.
     any_behind: bool,
-    torn: Option<Torn>,
+    torn: Option<TornTail>,
     synced: Lsn,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The torn tail, unless the stream ends cleanly.
-    pub fn torn(&self) -> Option<Torn> {
+    pub fn torn(&self) -> Option<TornTail> {
         self.torn
     }
 
@@ -129,7 +129,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The next good record, and the damage skipped to reach it. `None` at the end of the stream.
-    pub fn next(&mut self) -> Result<Option<(Good, Option<Damage>)>, JournalError> {
+    pub fn next(&mut self) -> Result<Option<(ValidRecord, Option<Damage>)>, JournalError> {
         if let Some(good) = self.try_record()? {
             return Ok(Some((good, None)));
         }
@@ -143,7 +143,7 @@ impl<'a> Scanner<'a> {
         let named = self.header_at(from)?.filter(|header| Some(header.previous) == self.chain);
         if !self.find_synced_beyond(from)? {
             self.at = from;
-            self.judge_end(named.as_ref())?;
+            self.detect_torn_tail(named.as_ref())?;
             return Ok(None);
         }
         let damage = Damage::of(from, self.at, named.as_ref());
@@ -165,11 +165,11 @@ impl<'a> Scanner<'a> {
     }
 
     /// Determines whether a torn tail follows the end. `named` is the header at that position, if intact.
-    fn judge_end(&mut self, named: Option<&Header>) -> Result<(), JournalError> {
+    fn detect_torn_tail(&mut self, named: Option<&Header>) -> Result<(), JournalError> {
         let len = named.map_or(0, Header::record_len);
         let more = self.any_behind || !self.is_blank(Lsn(self.at.0.saturating_add(len)))?;
         let only = named.filter(|_| !more).and_then(Header::about);
-        self.torn = (named.is_some() || more).then_some(Torn { only });
+        self.torn = (named.is_some() || more).then_some(TornTail { only });
         Ok(())
     }
 
@@ -193,7 +193,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    fn try_record(&mut self) -> Result<Option<Good>, JournalError> {
+    fn try_record(&mut self) -> Result<Option<ValidRecord>, JournalError> {
         let (Some(header), Some(part)) = (self.header_at(self.at)?, self.parts.get(self.part)) else { return Ok(None) };
         if self.chain.is_some_and(|chain| chain != header.previous) || header.boot_epoch < self.boot_epoch {
             return Ok(None);
@@ -212,7 +212,7 @@ impl<'a> Scanner<'a> {
         self.boot_epoch = header.boot_epoch;
         self.synced = self.synced.max(header.synced);
         self.at = end;
-        Ok(Some(Good { header, end }))
+        Ok(Some(ValidRecord { header, end }))
     }
 
     /// The header at a position, if its checksum is valid and it carries that position.

@@ -438,7 +438,7 @@ proptest! {
     }
 }
 
-fn torn(disk: &SimDisk) -> Option<Torn> {
+fn torn(disk: &SimDisk) -> Option<TornTail> {
     open(disk).unwrap().torn()
 }
 
@@ -449,23 +449,23 @@ fn a_tail_that_ends_is_told_from_one_that_was_torn() {
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     let ends: Vec<usize> = (0..4).map(|index| append_entry(&journal, index).unwrap().0 as usize).collect();
     assert_eq!(torn(&disk.process_killed()), None, "not synced, and whole");
-    let (file, only) = (journal_files(&disk)[0].clone(), Some(Torn { only: Some(ReplicaId(7)) }));
+    let (file, only) = (journal_files(&disk)[0].clone(), Some(TornTail { only: Some(ReplicaId(7)) }));
     let with = |place: usize| {
         let left = disk.process_killed();
         left.corrupt(&file, 64 + place, 1);
         torn(&left)
     };
     assert_eq!(with(ends[2] + 80), only, "the last record's payload");
-    assert_eq!(with(ends[2] + 20), Some(Torn { only: None }), "its header");
-    assert_eq!(with(ends[0] + 80), Some(Torn { only: None }), "others follow");
-    assert_eq!(with(ends[3] + 30), Some(Torn { only: None }), "a piece of the next one");
+    assert_eq!(with(ends[2] + 20), Some(TornTail { only: None }), "its header");
+    assert_eq!(with(ends[0] + 80), Some(TornTail { only: None }), "others follow");
+    assert_eq!(with(ends[3] + 30), Some(TornTail { only: None }), "a piece of the next one");
     assert_eq!(with(ends[3] + 300), None, "nothing was ever written so far behind the end");
     // Corrupt the file header and the first record header before anything in the file is synced.
     let left = disk.process_killed();
     left.corrupt(&file, 20, 1);
     assert_eq!(torn(&left), None, "its records tell what it was");
     left.corrupt(&file, 64 + 20, 1);
-    assert_eq!(torn(&left), Some(Torn { only: None }));
+    assert_eq!(torn(&left), Some(TornTail { only: None }));
     // The next startup notes the torn tail in the record that overwrites it.
     let left = disk.process_killed();
     left.corrupt(&file, 64 + ends[2] + 80, 1);

@@ -22,9 +22,9 @@ const FILLER: [u8; BLOCK as usize] = [0xff; BLOCK as usize];
 
 /// The offsets of the unreadable blocks. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Unreadable(Arc<Mutex<BTreeSet<u64>>>);
+pub(super) struct UnreadableBlocks(Arc<Mutex<BTreeSet<u64>>>);
 
-impl Unreadable {
+impl UnreadableBlocks {
     /// Whether any block was unreadable.
     pub fn any(&self) -> bool {
         !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
@@ -53,7 +53,7 @@ impl JournalFile {
                     let first = offset / BLOCK * BLOCK;
                     if self.unreadable.0.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
                         let path = self.path.display();
-                        tracing::error!(%path, offset = first, %cause, "journal file cannot be read here: its records count as damaged");
+                        tracing::error!(%path, offset = first, %cause, "cannot read a block of a journal file; treating its records as damaged");
                     }
                 }
                 read => at(&self.path, read)?,

@@ -19,7 +19,7 @@ use super::{
     checkpoint::{self, Checkpoint},
     emergency,
     error::{JournalError, JournalFailed},
-    file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, making_of, path_of, unless_full},
+    file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, path_of, temporary_path_of, unless_full},
     record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record},
     unreadable,
 };
@@ -352,18 +352,19 @@ impl Shared {
     fn write(&self, state: &mut State, records: &[Record<'_>]) -> Result<Lsn, JournalError> {
         let parts: Vec<Parts<'_>> = records.iter().map(Record::parts).collect();
         if parts.iter().any(|parts| parts.header.payload_len as usize > PAYLOAD_BYTES_MAX) {
-            let cause = io::Error::new(io::ErrorKind::InvalidInput, "the record is larger than the journal takes");
+            let cause =
+                io::Error::new(io::ErrorKind::InvalidInput, "the record exceeds the journal's maximum record size");
             return Err(JournalError::Io { path: self.dir.clone(), cause });
         }
         let mut left = &parts[..];
         while let Some(first) = left.first() {
-            let (file, room) = self.file_for(state, first.header.record_len())?;
+            let (file, space_left) = self.file_for(state, first.header.record_len())?;
             let ends = left.iter().scan(0, |end, parts| {
                 *end += parts.header.record_len();
                 Some(*end)
             });
-            let (together, rest) = left.split_at(ends.take_while(|end| *end <= room).count());
-            self.write_to(&file, room, state, together)?;
+            let (together, rest) = left.split_at(ends.take_while(|end| *end <= space_left).count());
+            self.write_to(&file, space_left, state, together)?;
             left = rest;
         }
         Ok(state.end)
@@ -373,7 +374,7 @@ impl Shared {
     fn write_to(
         &self,
         file: &SharedFile,
-        room: u64,
+        space_left: u64,
         state: &mut State,
         records: &[Parts<'_>],
     ) -> Result<(), JournalError> {
@@ -394,10 +395,10 @@ impl Shared {
             slices.push(IoSlice::new(&ZEROS[..padding]));
         }
         let len = end.0 - state.end.0;
-        slices.push(IoSlice::new(&ZEROS[..(room - len).min(RECORD_HEADER_LEN as u64) as usize]));
+        slices.push(IoSlice::new(&ZEROS[..(space_left - len).min(RECORD_HEADER_LEN as u64) as usize]));
         // After a partial write to a full disk, the position and checksum chain are unchanged, so the next records
         // overwrite it.
-        unless_full(&self.dir, unreadable::write(file, state.position + room, &slices, state.position))?;
+        unless_full(&self.dir, unreadable::write(file, state.position + space_left, &slices, state.position))?;
         if !state.dirty.iter().any(|dirty| Arc::ptr_eq(dirty, file)) {
             state.dirty.push(file.clone());
         }
@@ -453,7 +454,7 @@ impl Shared {
         JournalFile::create(&self.disk, &self.dir, sequence, bytes).map_err(|error| match error {
             JournalError::Io { path, cause } if is_lack(&cause) => {
                 // If this fails, the next startup removes the files.
-                let _ = self.disk.remove_file(&making_of(&self.dir, sequence));
+                let _ = self.disk.remove_file(&temporary_path_of(&self.dir, sequence));
                 let _ = self.disk.remove_file(&path_of(&self.dir, sequence));
                 JournalError::Full { path, cause }
             }

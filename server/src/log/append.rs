@@ -125,10 +125,10 @@ impl Log {
         while let Some((header, frame)) = left.first() {
             self.roll_if_due(header, header.base_offset, frame.len(), header.max_timestamp)?;
             let (together, rest) = left.split_at(self.count_together(left));
-            let placed = together
-                .iter()
-                .map(|(header, frame)| Placed::new(frame, header, header.base_offset, header.partition_leader_epoch));
-            let placed: Vec<Placed<'_>> = placed.collect();
+            let placed = together.iter().map(|(header, frame)| {
+                PlacedFrame::new(frame, header, header.base_offset, header.partition_leader_epoch)
+            });
+            let placed: Vec<PlacedFrame<'_>> = placed.collect();
             self.put(&placed)?;
             for placed in &placed {
                 appended.push(self.note_put(placed)?);
@@ -209,13 +209,13 @@ impl Log {
         base_offset: i64,
         leader_epoch: i32,
     ) -> Result<Appended, AppendError> {
-        let placed = Placed::new(batch, header, base_offset, leader_epoch);
+        let placed = PlacedFrame::new(batch, header, base_offset, leader_epoch);
         self.put(std::slice::from_ref(&placed))?;
         Ok(self.note_put(&placed)?)
     }
 
     /// Writes frames at the end of the active segment. The next write overwrites the remains of a failed one.
-    fn put(&mut self, frames: &[Placed<'_>]) -> Result<(), LogError> {
+    fn put(&mut self, frames: &[PlacedFrame<'_>]) -> Result<(), LogError> {
         let active = self.active();
         let file = active.file(&*self.disk, &self.dir)?;
         let parts = frames.iter().flat_map(|placed| [&placed.prefix[..], &placed.frame[PATCHED_LEN..]]);
@@ -230,8 +230,8 @@ impl Log {
     }
 
     /// Updates the log's state for a frame that was written to the active segment.
-    fn note_put(&mut self, placed: &Placed<'_>) -> Result<Appended, LogError> {
-        let Placed { header, prefix, frame, crc } = *placed;
+    fn note_put(&mut self, placed: &PlacedFrame<'_>) -> Result<Appended, LogError> {
+        let PlacedFrame { header, prefix, frame, crc } = *placed;
         let (index, interval) = (self.next_index, self.config.index_interval_bytes);
         let active = self.active_mut();
         let (position, opens_segment) = (active.size, !active.has_batches());
@@ -303,7 +303,7 @@ impl Log {
 
 /// A frame with its assigned offset and epoch.
 #[derive(Debug)]
-struct Placed<'a> {
+struct PlacedFrame<'a> {
     /// The header as stored.
     header: BatchHeader,
     /// The first bytes as stored. The rest of the frame is unchanged.
@@ -312,7 +312,7 @@ struct Placed<'a> {
     crc: u32,
 }
 
-impl<'a> Placed<'a> {
+impl<'a> PlacedFrame<'a> {
     fn new(frame: &'a [u8], header: &BatchHeader, base_offset: i64, leader_epoch: i32) -> Self {
         let prefix = patched_prefix(frame, base_offset, leader_epoch);
         let crc = frame_crc(&prefix, &frame[PATCHED_LEN..], header.crc);

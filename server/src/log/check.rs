@@ -61,11 +61,11 @@ pub struct SegmentCheck {
     pub records: u64,
     /// Good internal frames, the header frame included.
     pub internal_frames: u64,
-    /// The first byte behind the last good frame.
+    /// The first byte after the last good frame.
     pub good_end: u64,
-    /// Offset behind the last good batch.
+    /// Offset after the last good batch.
     pub next_offset: i64,
-    /// Raft index behind the last good frame; `None` once damage hides how many frames there were.
+    /// Raft index after the last good frame; `None` once damage hides how many frames there were.
     pub next_index: Option<u64>,
     /// Leader epoch of the last good frame.
     pub last_leader_epoch: i32,
@@ -208,7 +208,7 @@ impl Checker {
 
     fn header_frame(&mut self, header: &BatchHeader, bytes: &[u8]) {
         let Some(parsed) = SegmentHeader::parse(bytes).filter(|_| bytes.len() == HEADER_FRAME_LEN) else {
-            return self.find(FindingKind::Header, 0, "the first frame is no segment header".into());
+            return self.find(FindingKind::Header, 0, "the first frame is not a segment header".into());
         };
         if parsed.format > SEGMENT_FORMAT {
             let what =
@@ -216,7 +216,7 @@ impl Checker {
             self.find(FindingKind::Header, 0, what);
         }
         if header.base_offset != self.check.base_offset {
-            let what = format!("the header says base offset {}, the file's name another", header.base_offset);
+            let what = format!("the header has base offset {}, which differs from the file name", header.base_offset);
             self.find(FindingKind::Header, 0, what);
         }
         self.check.header = Some(parsed);
@@ -225,10 +225,14 @@ impl Checker {
     fn order(&mut self, position: u64, header: &BatchHeader) {
         let (next, epoch) = (self.check.next_offset, self.check.last_leader_epoch);
         if header.base_offset < next {
-            self.find(FindingKind::Order, position, format!("base offset {} comes behind {next}", header.base_offset));
+            self.find(
+                FindingKind::Order,
+                position,
+                format!("base offset {} is below the expected offset {next}", header.base_offset),
+            );
         }
         if header.partition_leader_epoch < epoch {
-            let what = format!("leader epoch {} comes behind {epoch}", header.partition_leader_epoch);
+            let what = format!("leader epoch {} is below the previous epoch {epoch}", header.partition_leader_epoch);
             self.find(FindingKind::Order, position, what);
         }
     }
@@ -245,12 +249,14 @@ impl Checker {
         match walked {
             Ok((found, true)) if found == header.records_count => {}
             Ok((found, _)) => {
-                let what = format!("{found} whole records where the header counts {}", header.records_count);
+                let what = format!("found {found} complete records, but the header declares {}", header.records_count);
                 self.find(FindingKind::Order, position, what);
             }
-            Err(cause) => {
-                self.find(FindingKind::Order, position, format!("its checksum holds, its records do not: {cause}"))
-            }
+            Err(cause) => self.find(
+                FindingKind::Order,
+                position,
+                format!("the batch has a valid checksum but malformed records: {cause}"),
+            ),
         }
     }
 
@@ -260,11 +266,11 @@ impl Checker {
         }
         match to {
             Some(to) => {
-                self.find(FindingKind::Damage, from, format!("bytes {from} to {to} are no good frames: {cause}"))
+                self.find(FindingKind::Damage, from, format!("bytes {from} to {to} are not valid frames: {cause}"))
             }
             None if from > 0 => {
                 let left = self.check.bytes - from;
-                self.find(FindingKind::Tail, from, format!("{left} bytes behind the last good frame: {cause}"));
+                self.find(FindingKind::Tail, from, format!("{left} bytes after the last good frame: {cause}"));
             }
             None => {}
         }
@@ -331,8 +337,7 @@ impl Rows {
     /// checksums.
     fn changed(&mut self, before: u32) {
         self.doubted = true;
-        let what =
-            format!("bytes before {before} are not those that were written: an offset or a leader epoch has changed");
+        let what = format!("checksum mismatch before byte {before}: an offset or a leader epoch has changed");
         self.findings.push(Finding {
             kind: FindingKind::Damage,
             position: 0,
@@ -361,7 +366,7 @@ impl Rows {
                     if !same_place || trusted && !same_sums {
                         self.find(
                             row.position.into(),
-                            format!("row {} of the index is not what the segment says", self.next),
+                            format!("row {} of the index does not match the segment", self.next),
                         );
                     } else if trusted && row.running_crc != frame.running_crc {
                         self.changed(row.position);

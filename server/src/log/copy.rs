@@ -70,7 +70,7 @@ impl Log {
         Ok(pinned)
     }
 
-    /// The offset behind the frame before `next_index`.
+    /// The offset after the frame before `next_index`.
     fn frames_end(&self, next_index: u64) -> Result<i64, LogError> {
         let last = next_index.checked_sub(1).map(|last| self.header_at(last)).transpose()?.flatten();
         Ok(last.map_or(self.first_offset(), |last| last.next_offset()))
@@ -124,14 +124,14 @@ impl Log {
         let (mut log, report) = Self::open(disk, dir, identity, config, Extent::Received)?;
         let damaged = |what: &str| LogError::Damaged { path: dir.to_path_buf(), what: what.to_owned() };
         if report.truncated_bytes > 0 || !log.quarantined.is_empty() {
-            return Err(damaged("frames of it are bad or missing"));
+            return Err(damaged("the received log has corrupt or missing frames"));
         }
         for segment in &log.segments {
             let (disk, dir) = (&*log.disk, &*log.dir);
             let mut walk = FrameWalk::new(segment.file(disk, dir)?, &segment.path(dir), 0, segment.size.into());
             while let Some(frame) = walk.next_frame()? {
                 let bytes = walk.read_frame(&frame)?;
-                tidemark_record::batch::verify(&bytes).map_err(|_| damaged("a frame's checksum does not hold"))?;
+                tidemark_record::batch::verify(&bytes).map_err(|_| damaged("a frame has an invalid checksum"))?;
             }
             log.dirty.push(segment.file(disk, dir)?);
         }

@@ -17,7 +17,7 @@ use crate::os::{
     disk::{Disk, OpenMode, SharedFile},
 };
 
-/// Bytes read at once when a checksum is taken over a stretch of a segment.
+/// Bytes read at once when a checksum is taken over a range of a segment.
 const CHUNK: usize = 1 << 20;
 
 impl Log {

@@ -85,7 +85,7 @@ pub enum AppendError {
         expected: i64,
     },
     /// Replay gave a frame that is not the next one.
-    #[error("frame {index} is not the next one, {next}")]
+    #[error("got frame {index}, but expected frame {next}")]
     WrongIndex {
         /// The index of the frame.
         index: u64,
@@ -113,7 +113,7 @@ pub enum ReadError {
     Damaged {
         /// First damaged offset.
         from: i64,
-        /// First good offset behind it.
+        /// First good offset after it.
         to: i64,
     },
     /// An I/O operation failed.
@@ -159,7 +159,8 @@ pub enum SequenceError {
     /// The producer is unknown and the batch does not start at sequence 0. NOT_ENOUGH_REPLICAS (19) makes the client
     /// retry.
     #[error(
-        "producer {producer_id} is not known here and begins at sequence {sequence}: it is taken if it comes again"
+        "producer {producer_id} is unknown and starts at sequence {sequence}; the batch will be accepted on \
+                 retry"
     )]
     Unknown {
         /// The producer.

@@ -62,13 +62,13 @@ impl InternalKind {
 /// The contents of a segment's first frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentHeader {
-    /// Format of the frames behind it.
+    /// Format of the frames after it.
     pub format: u16,
     /// The topic.
     pub topic_id: Uuid,
     /// The partition.
     pub partition: i32,
-    /// Raft index of the frame behind it.
+    /// Raft index of the frame after it.
     pub first_index: u64,
     /// Raft index of the last frame before this segment; u64::MAX if there is none.
     pub previous_index: u64,
@@ -179,7 +179,7 @@ impl Compacted {
     pub(super) fn read(file: &SharedFile, path: &Path, size: u64) -> Result<Self, LogError> {
         let damaged = |what: &str| LogError::Damaged { path: path.to_path_buf(), what: what.to_owned() };
         let position = size.checked_sub(COMPACTED_FRAME_LEN as u64);
-        let position = position.ok_or_else(|| damaged("it is shorter than a compacted segment"))?;
+        let position = position.ok_or_else(|| damaged("the file is too short for a compacted segment"))?;
         let mut bytes = [0; COMPACTED_FRAME_LEN];
         at(path, file.read_exact_at(&mut bytes, position))?;
         let whole = tidemark_record::batch::verify(&bytes).is_ok();

@@ -25,7 +25,7 @@ const SCAN_ROWS: usize = 1024;
 /// The state of the segment just before the frame at `position`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Row {
-    /// Raft index of the frame (a header frame: of the frame behind it).
+    /// Raft index of the frame (a header frame: of the frame after it).
     pub index: u64,
     /// Base offset of the frame.
     pub offset: i64,
@@ -208,7 +208,7 @@ impl SegmentIndex {
         Ok(frames)
     }
 
-    /// Forgets the rows at or behind a position. Those in the file stay there until [`super::cut::trim_index`].
+    /// Forgets the rows at or after a position. Those in the file stay there until [`super::cut::trim_index`].
     pub fn truncate(&mut self, disk: &dyn Disk, path: &Path, position: u32) -> Result<(), BadIndex> {
         self.tail.retain(|row| row.position < position);
         if self.tail.is_empty() {

@@ -75,7 +75,7 @@ impl EpochCache {
         &self.entries
     }
 
-    /// Forgets what lies at or behind a new end.
+    /// Forgets what lies at or after a new end.
     pub fn truncate_from_end(&mut self, end_offset: i64, end_index: u64) {
         self.entries.retain(|entry| entry.start_offset < end_offset && entry.first_index < end_index);
     }

@@ -1,4 +1,4 @@
-//! One partition's log: segments of Kafka v2 batches as they were sent, and what is derived from them.
+//! One partition's log: segments of Kafka v2 batches as they were sent, and the files derived from them.
 //!
 //! ```text
 //! <topic>-<partition>/
@@ -10,11 +10,13 @@
 //!   leader-epoch-checkpoint         (epoch, first offset)
 //!   partition.metadata              topic id
 //! ```
-//! Positions: `log start offset ≤ first segment's end`, offsets grow from frame to frame, a Raft index is a frame's
-//! ordinal. Everything but `.log` can be rebuilt and is checked when it is read.
 //!
-//! Synchronous and single-writer: callers hold `&mut`. Writes go to the page cache; [`Log::capture`] says what to sync.
-//! Not here: commit, journal, Raft, topics, who may write. A volatile log is the same log over a disk in memory.
+//! The log start offset is at most the end of the first segment, offsets increase from frame to frame, and a frame's
+//! Raft index is its ordinal. Every file except `.log` is verified when it is read and can be rebuilt.
+//!
+//! The module is synchronous and has a single writer, which holds `&mut Log`. Writes go to the page cache, and
+//! [`Log::capture`] returns the files to sync. A volatile log is the same code on an in-memory disk. `raft` handles
+//! commits and the journal.
 
 mod append;
 mod backlog;
@@ -26,8 +28,8 @@ mod copy;
 mod cut;
 mod derived;
 mod error;
-mod fit;
 mod frame;
+mod header_check;
 mod index;
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
@@ -55,7 +57,8 @@ pub use append::Appended;
 pub use by_index::{FrameBytes, IndexedFrame};
 pub use check::{Finding, FindingKind, SegmentCheck, check_segment, rebuild_index, segments_in};
 pub use compact::{
-    Cleaned, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, Pass, Settled,
+    CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, Pass,
+    SettledMark,
 };
 pub use config::{LogConfig, LogIdentity};
 pub use copy::PinnedFile;
@@ -67,7 +70,7 @@ pub use open::{Extent, OpenReport};
 pub use producer_state::{ProducerInfo, ProducerTerms, SequenceCheck, VerifiedAt};
 pub use read::{FileSlice, ReadSlices};
 pub use scan::{FrameScan, Scanned};
-pub use scrub::{BadStretch, ScrubMark, Scrubbed, SegmentScrub, Suspect};
+pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};
 pub use timestamp::TimestampOffset;
 pub use txn_index::AbortedTransaction;
 pub use walk::{FrameWalk, WalkedFrame};

@@ -17,13 +17,13 @@ use crate::os::disk::{DirEntry, SharedDisk};
 /// The problems found and repairs made while opening a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OpenReport {
-    /// Bytes behind the end that were cut off.
+    /// Bytes after the end that were cut off.
     pub truncated_bytes: u64,
     /// The damaged offset range at the end of the log, if any.
     pub damaged: Option<(i64, i64)>,
     /// The end of the active segment can be neither read nor written, so the log continues in a new segment.
     pub unreadable: bool,
-    /// Derived files that were made anew.
+    /// Derived files that were rebuilt.
     pub rebuilt: Vec<&'static str>,
 }
 
@@ -211,7 +211,7 @@ impl Log {
             }
         }
         if self.segments.is_empty() {
-            return Err(self.damaged("it holds no segment"));
+            return Err(self.damaged("the directory contains no segment"));
         }
         self.list_snapshots(&entries);
         Ok(())
@@ -236,13 +236,13 @@ impl Log {
                 }
             }
         }
-        Err(self.damaged("nothing follows its compacted segments"))
+        Err(self.damaged("no active segment follows the compacted segments"))
     }
 
     /// Reconstructs a damaged trailer from the header of the next segment.
     fn compacted_by_next(&self, place: usize) -> Result<Compacted, LogError> {
         let (segment, next) = (&self.segments[place], self.segments.get(place + 1));
-        let next = next.ok_or_else(|| self.damaged("nothing follows its compacted segments"))?;
+        let next = next.ok_or_else(|| self.damaged("no active segment follows the compacted segments"))?;
         let header = next.read_header(&*self.disk, &self.dir)?;
         Ok(Compacted {
             position: segment.size.into(),

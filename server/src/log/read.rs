@@ -27,7 +27,7 @@ pub struct ReadSlices {
 }
 
 /// The parameters of a read from `offset` up to `upper`.
-struct Wanted {
+struct ReadRequest {
     offset: i64,
     max_bytes: usize,
     min_one: bool,
@@ -63,7 +63,7 @@ impl Log {
                 upper = upper.min(*from);
             }
         }
-        let wanted = Wanted { offset, max_bytes, min_one, upper };
+        let wanted = ReadRequest { offset, max_bytes, min_one, upper };
         let mut place = self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1);
         let mut out = ReadSlices::default();
         while let Some(segment) = self.segments.get(place) {
@@ -74,7 +74,7 @@ impl Log {
                 // Continue into the next segment, or a fetch near a segment's end would wait for data that already
                 // exists.
                 let max_bytes = max_bytes.saturating_sub(out.bytes);
-                let rest = Wanted { offset: segment.base_offset, max_bytes, min_one: false, upper };
+                let rest = ReadRequest { offset: segment.base_offset, max_bytes, min_one: false, upper };
                 match self.read_segment(place, segment, &rest) {
                     Ok(Some(more)) if more.bytes > 0 => {
                         out.bytes += more.bytes;
@@ -96,8 +96,13 @@ impl Log {
     }
 
     /// `None` if the segment holds no batch from `offset` on (a gap at its end).
-    fn read_segment(&self, place: usize, segment: &Segment, wanted: &Wanted) -> Result<Option<ReadSlices>, ReadError> {
-        let Wanted { offset, max_bytes, min_one, upper } = *wanted;
+    fn read_segment(
+        &self,
+        place: usize,
+        segment: &Segment,
+        wanted: &ReadRequest,
+    ) -> Result<Option<ReadSlices>, ReadError> {
+        let ReadRequest { offset, max_bytes, min_one, upper } = *wanted;
         let (disk, dir) = (&*self.disk, &*self.dir);
         let found = self.find_fitting(place, segment, offset)?;
         let Some(first) = found.filter(|frame| frame.header.base_offset < upper) else { return Ok(None) };

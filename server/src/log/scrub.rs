@@ -20,7 +20,7 @@ const ROWS: usize = 256;
 
 /// A corrupt range of a sealed segment between two index rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BadStretch {
+pub struct CorruptRange {
     /// Base offset of the segment.
     pub segment: i64,
     /// The offsets in the range, with an exclusive end. Empty if it holds only internal frames.
@@ -60,11 +60,11 @@ pub struct SegmentScrub {
 
 /// The result of one scrub step.
 #[derive(Debug, Default)]
-pub struct Scrubbed {
+pub struct ScrubProgress {
     /// Bytes read.
     pub bytes: u64,
     /// The corrupt ranges.
-    pub bad: Vec<BadStretch>,
+    pub bad: Vec<CorruptRange>,
     /// Where to go on; `None` at the segment's end.
     pub rest: Option<ScrubMark>,
 }
@@ -103,7 +103,7 @@ impl Log {
 
     /// Quarantines a range after verifying that it is still corrupt, since the segment may have been replaced. Returns
     /// true if the damage is new.
-    pub fn set_aside(&mut self, bad: &BadStretch) -> bool {
+    pub fn set_aside(&mut self, bad: &CorruptRange) -> bool {
         let Some(segment) = self.sealed_segment(bad.segment) else { return false };
         let row_at = |position: u32| {
             let row = segment.row_where(&*self.disk, &self.dir, |row| row.position <= position);
@@ -176,8 +176,8 @@ impl SegmentScrub {
     ///
     /// # Errors
     /// Fails if the index cannot be read, which leaves the rest of the segment unchecked.
-    pub fn read_on(mut self, bytes_max: u64) -> Result<Scrubbed, LogError> {
-        let mut scrubbed = Scrubbed::default();
+    pub fn read_on(mut self, bytes_max: u64) -> Result<ScrubProgress, LogError> {
+        let mut scrubbed = ScrubProgress::default();
         while self.mark.next_row < self.rows {
             let count = ROWS.min(self.rows - self.mark.next_row);
             let mut bytes = vec![0; count * ROW_LEN];
@@ -197,7 +197,7 @@ impl SegmentScrub {
         Ok(scrubbed)
     }
 
-    fn compare(&mut self, row: &Row, scrubbed: &mut Scrubbed) {
+    fn compare(&mut self, row: &Row, scrubbed: &mut ScrubProgress) {
         let last = self.mark.last;
         if row.position > self.size || row.position < last.position || row.offset < last.offset {
             return;
@@ -208,7 +208,7 @@ impl SegmentScrub {
         // Unreadable bytes count as corrupt.
         if !checksum_of(&self.file, &self.path, range, last.running_crc).is_ok_and(|crc| crc == row.running_crc) {
             let (offsets, positions) = ((last.offset, row.offset), (last.position, row.position));
-            scrubbed.bad.push(BadStretch { segment: self.mark.segment, offsets, positions });
+            scrubbed.bad.push(CorruptRange { segment: self.mark.segment, offsets, positions });
         }
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn records_timestamp(header: &BatchHeader) -> i64 {
 pub(super) struct Segment {
     pub base_offset: i64,
     pub size: u32,
-    /// Raft index of the first frame behind the header frame.
+    /// Raft index of the first frame after the header frame.
     pub first_index: u64,
     /// Timestamp of its first batch; -1 before there is one.
     pub first_timestamp: i64,
@@ -88,7 +88,7 @@ impl Segment {
         let rows =
             disk.open(&index_path, OpenMode::Read).and_then(|file| file.size()).map_or(0, |len| len as usize / ROW_LEN);
         let path = dir.join(file_name(base_offset, "log"));
-        let too_large = || LogError::Damaged { path, what: format!("{size} bytes are more than a segment holds") };
+        let too_large = || LogError::Damaged { path, what: format!("{size} bytes exceed the maximum segment size") };
         let size = u32::try_from(size).map_err(|_| too_large())?;
         Ok(Self { size, index: SegmentIndex::with_flushed(rows), ..Self::empty(base_offset, 0) })
     }
@@ -224,7 +224,7 @@ impl Segment {
         self.index_bad.load(Ordering::Relaxed)
     }
 
-    /// The last row at or before an offset, and the one behind it; `None` where the index cannot be used.
+    /// The last row at or before an offset, and the one after it; `None` where the index cannot be used.
     pub fn rows_around(&self, disk: &dyn Disk, dir: &Path, offset: i64) -> Option<(Option<Row>, Option<Row>)> {
         if self.index_is_bad() {
             return None;
@@ -247,7 +247,7 @@ impl Segment {
         }
     }
 
-    /// The first row at or behind a position; `None` if there is none, or the index cannot be used.
+    /// The first row at or after a position; `None` if there is none, or the index cannot be used.
     pub fn row_at_or_behind(&self, disk: &dyn Disk, dir: &Path, position: u32) -> Option<Row> {
         if self.index_is_bad() {
             return None;
@@ -320,7 +320,7 @@ impl Segment {
         Ok(None)
     }
 
-    /// Forgets what lies at or behind `position`.
+    /// Forgets what lies at or after `position`.
     pub fn forget_from(&mut self, disk: &dyn Disk, dir: &Path, position: u32) {
         let index_path = self.index_path(dir);
         if self.index.truncate(disk, &index_path, position).is_err() {
@@ -372,12 +372,12 @@ impl Segment {
         let damaged = |what: &str| LogError::Damaged { path: path.clone(), what: what.to_owned() };
         let mut bytes = [0; HEADER_FRAME_LEN];
         if (self.size as usize) < HEADER_FRAME_LEN {
-            return Err(damaged("it is shorter than a segment's header"));
+            return Err(damaged("the file is shorter than a segment header"));
         }
         at(&path, self.file(disk, dir)?.read_exact_at(&mut bytes, 0))?;
         tidemark_record::batch::verify(&bytes)
             .map_err(|cause| damaged(&format!("its header frame is bad: {cause}")))?;
-        let header = SegmentHeader::parse(&bytes).ok_or_else(|| damaged("its first frame is no segment header"))?;
+        let header = SegmentHeader::parse(&bytes).ok_or_else(|| damaged("the first frame is not a segment header"))?;
         if header.format > super::frame::SEGMENT_FORMAT {
             return Err(LogError::NewerVersion { path, found: header.format, known: super::frame::SEGMENT_FORMAT });
         }

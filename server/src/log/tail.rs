@@ -89,7 +89,7 @@ impl Log {
                 Err(error) => return Err(error),
             }
         }
-        Err(self.damaged("it holds no whole segment"))
+        Err(self.damaged("the directory contains no intact segment"))
     }
 
     /// Sets the log end to the start of a segment.
@@ -146,7 +146,7 @@ impl Log {
         if good_end == 0 {
             // The header's checksum is valid but does not cover its base offset and epoch. Never truncate a segment
             // header.
-            return Err(self.damaged("a header frame does not fit its segment"));
+            return Err(self.damaged("a header frame does not match its segment"));
         }
         if good_end < found {
             report.truncated_bytes += found - good_end;

@@ -2,7 +2,9 @@
 
 use tidemark_record::{BatchHeader, HEADER_LEN, RecordStream, TimestampType, inflate::INFLATED_BYTES_MAX};
 
-use super::{error::ReadError, fit::Fit, index::Row, log::Log, segment::records_timestamp, walk::FrameWalk};
+use super::{
+    error::ReadError, header_check::HeaderCheck, index::Row, log::Log, segment::records_timestamp, walk::FrameWalk,
+};
 
 /// A record found by its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +109,7 @@ impl Log {
         // A row holds the largest timestamp before it, so the scan can start at the last row below the target.
         let row = self.segments[place].row_where(&*self.disk, &self.dir, |row| row.timestamp < target);
         let mut walk = self.walk(place, row.map_or(0, |row| row.position))?;
-        let mut fit = Fit::new(self, place, row);
+        let mut fit = HeaderCheck::new(self, place, row);
         while let Some(frame) = walk.next_frame()? {
             let header = frame.header;
             if !fit.takes(&frame) {

@@ -110,7 +110,7 @@ impl Log {
         Ok(())
     }
 
-    /// Forgets the aborted transactions whose marker lies at `offset` or behind.
+    /// Forgets the aborted transactions whose marker lies at `offset` or after.
     pub(super) fn truncate_txn_indexes(&mut self, offset: i64) -> Result<(), LogError> {
         for segment in self.segments.iter_mut().rev() {
             let path = segment.txn_index_path(&self.dir);

@@ -47,7 +47,7 @@ impl Log {
         if undone { Ok(()) } else { self.reload_producers() }
     }
 
-    /// Raft index of the first frame behind the active segment's header.
+    /// Raft index of the first frame after the active segment's header.
     fn active_first_index(&mut self) -> Result<u64, LogError> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
         let header = self.active_mut().read_header(&*disk, &dir)?;
@@ -59,7 +59,7 @@ impl Log {
     fn cut_active(&mut self, next_index: u64) -> Result<(), LogError> {
         self.active_first_index()?;
         let last = self.segments.len() - 1;
-        let Before { end, max_timestamp, row } = self.before(last, next_index)?;
+        let EarlierState { end, max_timestamp, row } = self.before(last, next_index)?;
         let (disk, dir, position) = (self.disk.clone(), self.dir.clone(), end.position as u32);
         let active = self.active_mut();
         let file = active.file(&*disk, &dir)?;
@@ -99,7 +99,7 @@ impl Log {
     }
 
     /// The state of a segment before the frame with this index was appended.
-    fn before(&self, place: usize, next_index: u64) -> Result<Before, LogError> {
+    fn before(&self, place: usize, next_index: u64) -> Result<EarlierState, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         let (file, path) = (segment.file(disk, dir)?, segment.path(dir));
         let first_index = segment.read_header(disk, dir)?.first_index;
@@ -121,12 +121,12 @@ impl Log {
         let segment_base_offset = segment.base_offset;
         let end =
             LogEnd { segment_base_offset, position, next_offset, next_index: index, last_leader_epoch, running_crc };
-        Ok(Before { end, max_timestamp, row })
+        Ok(EarlierState { end, max_timestamp, row })
     }
 }
 
 /// The state of a segment before a given frame was appended.
-struct Before {
+struct EarlierState {
     end: LogEnd,
     max_timestamp: i64,
     /// The last row before that frame.

@@ -22,7 +22,7 @@ pub struct WalkedFrame {
 }
 
 impl WalkedFrame {
-    /// The first byte behind it.
+    /// The first byte after it.
     pub fn end(&self) -> u64 {
         self.position + self.header.size_in_bytes() as u64
     }
@@ -51,7 +51,7 @@ impl FrameWalk {
         Self { position, window: Vec::new(), window_at: 0, ..self }
     }
 
-    /// Where the next frame would start; behind the last good one after an error.
+    /// Where the next frame would start; after the last good one after an error.
     pub fn position(&self) -> u64 {
         self.position
     }
@@ -67,14 +67,21 @@ impl FrameWalk {
         let damaged = |what: String| LogError::Damaged { path: self.path.clone(), what };
         let mut head = [0; HEADER_LEN];
         if self.end - self.position < HEADER_LEN as u64 {
-            return Err(damaged(format!("{} bytes at {} are no frame", self.end - self.position, self.position)));
+            return Err(damaged(format!(
+                "{} bytes at position {} are not a frame",
+                self.end - self.position,
+                self.position
+            )));
         }
         self.read(&mut head)?;
         let damaged = |what: String| LogError::Damaged { path: self.path.clone(), what };
         let header = BatchHeader::parse(&head).map_err(|cause| damaged(format!("{cause} at {}", self.position)))?;
         let frame = WalkedFrame { position: self.position, header };
         if frame.end() > self.end {
-            return Err(damaged(format!("the frame at {} ends behind the segment", self.position)));
+            return Err(damaged(format!(
+                "the frame at position {} extends past the end of the segment",
+                self.position
+            )));
         }
         self.position = frame.end();
         Ok(Some(frame))

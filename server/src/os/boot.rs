@@ -6,7 +6,7 @@ use std::{fs, io};
 ///
 /// # Errors
 /// Fails if the kernel does not provide one.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 pub fn id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }

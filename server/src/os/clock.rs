@@ -30,7 +30,7 @@ impl Clock {
     }
 
     /// Milliseconds since 1970. The value can jump in either direction, so do not use it where time must be monotonic.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
+    #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
     pub fn wall_ms(&self) -> i64 {
         match &self.0 {
             Kind::System => {

@@ -5,9 +5,9 @@ use std::{io, ops::Deref, path::Path};
 
 /// A read-only map of a whole file.
 #[derive(Debug)]
-pub struct Mapped(memmap2::Mmap);
+pub struct MappedFile(memmap2::Mmap);
 
-impl Mapped {
+impl MappedFile {
     /// Maps the file as it is now.
     ///
     /// # Errors
@@ -16,7 +16,7 @@ impl Mapped {
     pub fn open(path: &Path, len: u64) -> io::Result<Self> {
         let file = std::fs::File::open(path)?;
         if file.metadata()?.len() != len {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the file does not have the size it should"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the file does not have the expected size"));
         }
         // SAFETY: callers map only sealed files, which this process never writes or truncates again, and the data
         // directory's lock keeps other brokers away.
@@ -24,7 +24,7 @@ impl Mapped {
     }
 }
 
-impl Deref for Mapped {
+impl Deref for MappedFile {
     type Target = [u8];
     fn deref(&self) -> &[u8] {
         &self.0

@@ -27,7 +27,7 @@ impl Random {
     }
 
     /// 64 random bits.
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
+    #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
     pub fn u64(&self) -> u64 {
         match &self.0 {
             Kind::Os => {

@@ -17,7 +17,7 @@ pub(super) fn disk(dir: &Path) -> Option<std::io::Result<SharedDisk>> {
 }
 
 /// How far the wall clock is off.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 pub(super) fn clock_jump_ms() -> i64 {
     static FILE: OnceLock<Option<fs::File>> = OnceLock::new();
     let open = || fs::File::open(std::env::var_os("TIDEMARK_TEST_CLOCK")?).ok();

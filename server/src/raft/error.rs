@@ -21,7 +21,7 @@ pub enum StorageError {
         path: PathBuf,
     },
     /// An I/O operation failed.
-    #[error("data directory {path}: {cause}; check that it exists, can be written and has room")]
+    #[error("data directory {path}: {cause}; check that it exists, is writable and has free space")]
     Io {
         /// The file or directory.
         path: PathBuf,
@@ -29,7 +29,7 @@ pub enum StorageError {
         cause: io::Error,
     },
     /// The disk is too full to write a small file. The previous version of the file is intact.
-    #[error("{path}: {cause}; make room on the disk")]
+    #[error("{path}: {cause}; free up disk space")]
     Full {
         /// The file.
         path: PathBuf,
@@ -80,7 +80,8 @@ pub enum StorageError {
     },
     /// Recovering the cluster was interrupted.
     #[error(
-        "{path} says that a recovery of its cluster has begun and not ended; run `tidemark cluster recover` again, with the same directories"
+        "{path} records an unfinished cluster recovery; run `tidemark cluster recover` again, with the same \
+                 directories"
     )]
     Recovering {
         /// The file.
@@ -88,7 +89,8 @@ pub enum StorageError {
     },
     /// A log cannot be opened because disk space or file descriptors have run out.
     #[error(
-        "{path}: {cause}; nothing is lost: make room on the disk, or raise the limit of open files, then start again"
+        "{path}: {cause}; nothing is lost: free up disk space or raise the limit of open files, then start \
+                 again"
     )]
     Unreadable {
         /// The file.
@@ -122,7 +124,7 @@ impl StorageError {
     }
 
     /// Whether disk space or file descriptors ran out. Nothing has changed, and the operation can be postponed.
-    pub(super) fn is_put_off(&self) -> bool {
+    pub(super) fn is_retryable(&self) -> bool {
         matches!(self, Self::Journal(JournalError::Full { .. }) | Self::Full { .. }) || self.lacks_descriptors()
     }
 
@@ -147,7 +149,7 @@ pub enum ReplicaError {
     },
     /// The replica is not the leader. If it lost the leadership while the batch was in flight, the batch may still be
     /// committed.
-    #[error("this replica does not lead in epoch {epoch}")]
+    #[error("this replica is not the leader in epoch {epoch}")]
     NotLeader {
         /// The current leader, if known.
         leader: Option<NodeId>,
@@ -155,7 +157,7 @@ pub enum ReplicaError {
         epoch: i32,
     },
     /// Too many proposals are pending.
-    #[error("too much waits for the group's members already")]
+    #[error("too many writes are waiting for replication")]
     Busy,
     /// The replica was deleted.
     #[error("the replica was deleted")]

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailed, Record, ReplicaId},
-    log::{AppendError, Appended, BadStretch, Log, LogConfig, LogError, ProducerTerms, SequenceCheck},
+    log::{AppendError, Appended, CorruptRange, Log, LogConfig, LogError, ProducerTerms, SequenceCheck},
     os::disk::is_lack,
 };
 
@@ -62,7 +62,7 @@ pub struct Appending {
 pub struct Replica {
     pub(super) id: ReplicaId,
     pub(super) shared: Arc<Shared>,
-    held: RwLock<Held>,
+    held: RwLock<LockedState>,
     role: ArcSwap<Role>,
     /// The running Raft group, or `None` if the replica is solo or the group has not started.
     pub(super) group: ArcSwapOption<RaftGroup>,
@@ -85,7 +85,7 @@ pub struct Replica {
 }
 
 /// The state that the replica's lock guards.
-pub(super) struct Held {
+pub(super) struct LockedState {
     pub state: State,
     /// The Raft state, unless the replica is solo.
     pub member: Option<Box<RaftMember>>,
@@ -150,7 +150,7 @@ impl Replica {
         Arc::new(Self {
             id,
             shared,
-            held: RwLock::new(Held { state, member }),
+            held: RwLock::new(LockedState { state, member }),
             role: ArcSwap::from_pointee(role),
             group: ArcSwapOption::empty(),
             durability: AtomicU8::new(durability as u8),
@@ -353,7 +353,7 @@ impl Replica {
 
     fn finish(
         self: &Arc<Self>,
-        mut held: RwLockWriteGuard<'_, Held>,
+        mut held: RwLockWriteGuard<'_, LockedState>,
         appended: Result<Appended, AppendError>,
         index_before: u64,
         batch: &[u8],
@@ -539,7 +539,7 @@ impl Replica {
         match log.delete_old_segments() {
             Ok(deleted) => {
                 if log.holds_back() {
-                    self.shared.keeper.ask();
+                    self.shared.scheduler.ask();
                 }
                 Ok(deleted)
             }
@@ -548,7 +548,7 @@ impl Replica {
     }
 
     /// Quarantines a range that the scrub found corrupt. Returns true if the damage was not known before.
-    pub(super) fn set_aside(&self, bad: &BadStretch) -> bool {
+    pub(super) fn set_aside(&self, bad: &CorruptRange) -> bool {
         match &mut self.write().state {
             State::Open(log) => log.set_aside(bad),
             _ => false,
@@ -574,16 +574,16 @@ impl Replica {
         std::mem::replace(&mut self.write().state, state)
     }
 
-    pub(super) fn read(&self) -> RwLockReadGuard<'_, Held> {
+    pub(super) fn read(&self) -> RwLockReadGuard<'_, LockedState> {
         self.held.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn write(&self) -> RwLockWriteGuard<'_, Held> {
+    pub(super) fn write(&self) -> RwLockWriteGuard<'_, LockedState> {
         self.held.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the write lock of a solo replica. Fails for a Raft member.
-    fn write_alone(&self) -> Result<RwLockWriteGuard<'_, Held>, ReplicaError> {
+    fn write_alone(&self) -> Result<RwLockWriteGuard<'_, LockedState>, ReplicaError> {
         let held = self.write();
         if held.member.is_some() { Err(self.not_leader()) } else { Ok(held) }
     }

@@ -21,7 +21,7 @@ use super::{
         TransactionFilter,
     },
     outside::{Marker, MarkersLeft, Outside},
-    shard::{At, Shared, Step, TxnShard},
+    shard::{OperationContext, Shared, Step, TxnShard},
     transaction::{TopicPartitions, add_all},
     version::TransactionVersion,
 };
@@ -41,7 +41,7 @@ const RETRY: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 
 /// A partition that is still missing from this broker's metadata after this time counts as deleted.
-const HEARD_OF_WITHIN: Duration = Duration::from_secs(1);
+const METADATA_WAIT: Duration = Duration::from_secs(1);
 
 /// Transactions, for those partitions of [`TRANSACTIONS_TOPIC`] that this broker leads. Every operation on a
 /// transactional id whose partition is led elsewhere is refused with [`TxnError::NotCoordinator`], and while it is
@@ -109,7 +109,7 @@ impl TxnCoordinator {
     async fn change<A>(
         &self,
         transactional_id: &str,
-        mut act: impl FnMut(&mut TxnShard, Option<i64>, At<'_>) -> Result<Step<A>, TxnError>,
+        mut act: impl FnMut(&mut TxnShard, Option<i64>, OperationContext<'_>) -> Result<Step<A>, TxnError>,
     ) -> Result<A, TxnError> {
         let shard = self.shard(transactional_id)?;
         let mut new_id = None;
@@ -209,9 +209,11 @@ impl TxnCoordinator {
             }
             Job::Abort { transactional_id: id, producer } => {
                 match self.change(&id, |led, new_id, at| led.abort(&id, producer, new_id, at)).await {
-                    Ok(()) => tracing::info!(transactional_id = %id, "transaction took too long and is aborted"),
+                    Ok(()) => tracing::info!(transactional_id = %id, "aborting a transaction that timed out"),
                     // The transaction has ended meanwhile, or another coordinator has taken over.
-                    Err(error) => tracing::debug!(transactional_id = %id, %error, "transaction is not aborted"),
+                    Err(error) => {
+                        tracing::debug!(transactional_id = %id, %error, "did not abort the timed-out transaction")
+                    }
                 }
             }
         }
@@ -227,12 +229,12 @@ impl TxnCoordinator {
                 match outside.write_marker(marker, std::mem::take(&mut left)).await {
                     Ok(MarkersLeft { unwritten, unknown }) => {
                         left = unwritten;
-                        if began.elapsed() < HEARD_OF_WITHIN {
+                        if began.elapsed() < METADATA_WAIT {
                             add_all(&mut left, unknown);
                         }
                     }
                     Err(replaced) => {
-                        tracing::info!(transactional_id = id, %replaced, "markers are not written any more");
+                        tracing::info!(transactional_id = id, %replaced, "stopped writing transaction markers");
                         return;
                     }
                 }

@@ -18,13 +18,13 @@ pub enum TxnError {
     #[error("this is not the correct coordinator")]
     NotCoordinator,
     /// INVALID_REQUEST (42).
-    #[error("a transactional id is not empty")]
+    #[error("the transactional id must not be empty")]
     InvalidRequest,
     /// INVALID_TXN_STATE (48).
-    #[error("the transaction's state does not allow it")]
+    #[error("the operation is not allowed in the transaction's current state")]
     InvalidTxnState,
     /// INVALID_PRODUCER_ID_MAPPING (49).
-    #[error("the transactional id has another producer id, or none")]
+    #[error("the producer id is not assigned to this transactional id")]
     InvalidProducerIdMapping,
     /// INVALID_TRANSACTION_TIMEOUT (50).
     #[error("the timeout is not within the broker's limits")]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{
     error::TxnError,
     record,
-    shard::{At, TxnShard, Written, weight},
+    shard::{OperationContext, TxnShard, Written, weight},
     transaction::Transaction,
 };
 
@@ -15,11 +15,11 @@ const TOMBSTONES_MAX: usize = 1000;
 /// An id that was used within this time is never evicted.
 const IDLE_MS_MIN: i64 = 60_000;
 /// The minimum time between two evictions.
-const CROWDED_MS: u64 = 1000;
+const EVICTION_INTERVAL_MS: u64 = 1000;
 
 impl TxnShard {
     /// Deletes the ids that have been idle for longer than the expiration time.
-    pub(super) fn expire(&mut self, at: At<'_>, now_ms: i64) {
+    pub(super) fn expire(&mut self, at: OperationContext<'_>, now_ms: i64) {
         let config = &at.config.config;
         self.expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
         let until_ms = now_ms.saturating_sub(config.id_expiration_ms);
@@ -30,7 +30,7 @@ impl TxnShard {
                 ids = expired.len(),
                 "transactional ids have expired"
             );
-            self.bury(&expired, at);
+            self.write_tombstones(&expired, at);
         }
     }
 
@@ -44,13 +44,13 @@ impl TxnShard {
     ///
     /// # Errors
     /// Fails if too many ids may still be in use.
-    pub(super) fn make_room(&mut self, id: &str, at: At<'_>) -> Result<(), TxnError> {
+    pub(super) fn evict_for(&mut self, id: &str, at: OperationContext<'_>) -> Result<(), TxnError> {
         let max = at.config.config.shard_bytes_max;
         if self.bytes + id.len() <= max {
             return Ok(());
         }
-        if self.crowded_ms <= at.now.mono_ms {
-            self.crowded_ms = at.now.mono_ms + CROWDED_MS;
+        if self.next_eviction_ms <= at.now.mono_ms {
+            self.next_eviction_ms = at.now.mono_ms + EVICTION_INTERVAL_MS;
             let idle = self.idle_until(at.now.wall_ms.saturating_sub(IDLE_MS_MIN));
             let mut idle: Vec<_> = idle
                 .map(|(id, transaction)| {
@@ -66,19 +66,19 @@ impl TxnShard {
             };
             let gone: Vec<Arc<str>> = idle.into_iter().map_while(goes).collect();
             let (partition, ids) = (self.log.partition_index(), gone.len());
-            tracing::warn!(partition, ids, "too many transactional ids: those that are longest idle are forgotten");
-            self.bury(&gone, at);
+            tracing::warn!(partition, ids, "too many transactional ids; evicting the longest idle ones");
+            self.write_tombstones(&gone, at);
         }
         Err(TxnError::CoordinatorNotAvailable)
     }
 
     /// Writes tombstones; the ids are gone once these are committed.
-    fn bury(&mut self, ids: &[Arc<str>], at: At<'_>) {
+    fn write_tombstones(&mut self, ids: &[Arc<str>], at: OperationContext<'_>) {
         for chunk in ids.chunks(TOMBSTONES_MAX) {
             let keys = chunk.iter().filter_map(|id| record::encode_key(id).ok());
             let records: Vec<_> = keys.map(|key| (key, None)).collect();
             if let Err(error) = self.log.append(at.now.wall_ms, &records, Written::Forgotten(chunk.to_vec())) {
-                tracing::warn!(%error, "transactional ids could not be deleted; it is tried again later");
+                tracing::warn!(%error, "failed to delete transactional ids; retrying later");
                 return;
             }
             for id in chunk {

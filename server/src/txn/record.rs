@@ -83,7 +83,8 @@ pub(super) fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
     let (mut reader, _) = Reader::of_value(bytes, VALUE, NEWEST, FLEXIBLE_SINCE)?;
     let producer = ProducerIdentity { id: reader.i64()?, epoch: reader.i16()? };
     let timeout_ms = reader.i32()?;
-    let state = TransactionState::of_id(reader.i8()?).ok_or(RecordError::Impossible("there is no such state"))?;
+    let state =
+        TransactionState::of_id(reader.i8()?).ok_or(RecordError::Impossible("the transaction state is unknown"))?;
     let mut partitions = TopicPartitions::new();
     for _ in 0..reader.nullable_count()?.unwrap_or(0) {
         let topic = reader.string()?;

@@ -45,7 +45,7 @@ impl Shared {
 }
 
 /// The context of an operation.
-pub(super) type At<'a> = coordinator::At<'a, Shared>;
+pub(super) type OperationContext<'a> = coordinator::OperationContext<'a, Shared>;
 
 /// A transactional id in memory.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ pub(super) struct TxnShard {
     /// The time of the next check for expired ids.
     pub(super) expiry_ms: u64,
     /// The earliest time for the next eviction.
-    pub(super) crowded_ms: u64,
+    pub(super) next_eviction_ms: u64,
 }
 
 /// The content of a pending write.
@@ -101,7 +101,7 @@ impl TxnShard {
         &mut self,
         request: &InitProducerId,
         new_id: Option<i64>,
-        at: At<'_>,
+        at: OperationContext<'_>,
     ) -> Result<Step<Result<ProducerIdentity, TxnError>>, TxnError> {
         let id = &*request.transactional_id;
         let now_ms = at.now.wall_ms;
@@ -110,7 +110,7 @@ impl TxnShard {
             Some(entry) => entry.transaction.init(request, new_id, at.config.level(), now_ms)?,
             None => {
                 let Some(new_id) = new_id else { return Ok(Step::NeedsProducerId) };
-                self.make_room(id, at)?;
+                self.evict_for(id, at)?;
                 Transaction::new(new_id, now_ms).init(request, Some(new_id), at.config.level(), now_ms)?
             }
         };
@@ -123,7 +123,7 @@ impl TxnShard {
     }
 
     /// See [`Transaction::add`].
-    pub fn add(&mut self, request: &AddPartitions, at: At<'_>) -> Result<Step<()>, TxnError> {
+    pub fn add(&mut self, request: &AddPartitions, at: OperationContext<'_>) -> Result<Step<()>, TxnError> {
         let id = &*request.transactional_id;
         let entry = self.entry(id)?;
         if entry.is_changing {
@@ -145,12 +145,12 @@ impl TxnShard {
         &mut self,
         request: &EndTransaction,
         new_id: Option<i64>,
-        at: At<'_>,
+        at: OperationContext<'_>,
     ) -> Result<Step<ProducerIdentity>, TxnError> {
         let id = &*request.transactional_id;
         let entry = self.entry(id)?;
         let verdict = entry.transaction.end(request, new_id, at.now.wall_ms);
-        if entry.is_changing && !is_anothers(&verdict, request.version) {
+        if entry.is_changing && !is_ownership_error(&verdict, request.version) {
             return Err(TxnError::ConcurrentTransactions);
         }
         let verdict = verdict?;
@@ -163,7 +163,7 @@ impl TxnShard {
         id: &str,
         producer: ProducerIdentity,
         new_id: Option<i64>,
-        at: At<'_>,
+        at: OperationContext<'_>,
     ) -> Result<Step<()>, TxnError> {
         let entry = self.entry(id)?;
         let Entry { transaction, is_changing } = entry;
@@ -183,7 +183,7 @@ impl TxnShard {
     }
 
     /// Completes a transaction after all its markers are written.
-    pub fn complete(&mut self, id: &str, marker: &Marker, at: At<'_>) -> Result<(), TxnError> {
+    pub fn complete(&mut self, id: &str, marker: &Marker, at: OperationContext<'_>) -> Result<(), TxnError> {
         if self.is_ending(id, marker) {
             let next = self.entry(id)?.transaction.completed(at.now.wall_ms);
             self.write(id, next, at)?;
@@ -196,7 +196,7 @@ impl TxnShard {
         id: &str,
         verdict: Verdict,
         answer: impl FnOnce(&Transaction) -> A,
-        at: At<'_>,
+        at: OperationContext<'_>,
     ) -> Result<Step<A>, TxnError> {
         match verdict {
             Verdict::NeedsProducerId => Ok(Step::NeedsProducerId),
@@ -209,11 +209,16 @@ impl TxnShard {
     }
 
     /// Appends the next state of a transactional id, which takes effect once it is committed.
-    fn write(&mut self, id: &str, next: Transaction, at: At<'_>) -> Result<oneshot::Receiver<()>, TxnError> {
+    fn write(
+        &mut self,
+        id: &str,
+        next: Transaction,
+        at: OperationContext<'_>,
+    ) -> Result<oneshot::Receiver<()>, TxnError> {
         let record =
             record::encode_key(id).and_then(|key| Ok((key, Some(record::encode_value(&next, at.config.level())?))));
         let record = record.map_err(|error| {
-            tracing::warn!(transactional_id = id, %error, "transaction cannot be written");
+            tracing::warn!(transactional_id = id, %error, "cannot encode a transaction record");
             TxnError::Unknown
         })?;
         let id: Arc<str> = self.by_id.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
@@ -272,7 +277,7 @@ impl TxnShard {
 }
 
 /// Whether the error says that another producer owns the id. Before transaction version 2, that error takes precedence.
-fn is_anothers(verdict: &Result<Verdict, TxnError>, version: TransactionVersion) -> bool {
+fn is_ownership_error(verdict: &Result<Verdict, TxnError>, version: TransactionVersion) -> bool {
     let refused = matches!(verdict, Err(TxnError::InvalidProducerIdMapping | TxnError::ProducerFenced));
     refused && !version.bumps_epoch()
 }
@@ -305,16 +310,16 @@ impl Machine for TxnShard {
         Ok(())
     }
 
-    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: At<'_>) -> Self {
+    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
         let (by_id, config) = (HashMap::with_capacity(loading.len()), &at.config.config);
         let abort_ms = at.now.mono_ms + config.abort_interval_ms;
         let expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
-        let mut led = Self { by_id, log, bytes: 0, abort_ms, expiry_ms, crowded_ms: 0 };
+        let mut led = Self { by_id, log, bytes: 0, abort_ms, expiry_ms, next_eviction_ms: 0 };
         loading.into_iter().for_each(|(id, transaction)| led.becomes(&id, transaction, at.config));
         led
     }
 
-    fn settle(&mut self, written: Written, at: At<'_>) {
+    fn settle(&mut self, written: Written, at: OperationContext<'_>) {
         match written {
             Written::Becomes { id, next, done } => {
                 self.becomes(&id, *next, at.config);
@@ -329,7 +334,7 @@ impl Machine for TxnShard {
         self.abort_ms.min(self.expiry_ms)
     }
 
-    fn tick(&mut self, at: At<'_>, expiry_ms: i64) {
+    fn tick(&mut self, at: OperationContext<'_>, expiry_ms: i64) {
         let Now { mono_ms, wall_ms } = at.now;
         if self.abort_ms <= mono_ms {
             self.abort_ms = mono_ms + at.config.config.abort_interval_ms;

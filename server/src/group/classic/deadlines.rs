@@ -15,7 +15,7 @@ impl Group {
     /// Handles the deadlines that have expired.
     pub fn tick(&mut self, step: &mut Step<'_>) {
         if self.wakes_ms <= step.now.mono_ms {
-            self.give_up_stores(step);
+            self.expire_stores(step);
             self.end_rebalance(step);
             self.end_sync(step);
             self.end_sessions(step);
@@ -66,9 +66,9 @@ impl Group {
         if late.is_empty() {
             return;
         }
-        tracing::info!(group = self.id, members = late.len(), "members did not ask for their assignment in time");
-        late.iter().for_each(|member_id| self.put_out(member_id, step));
-        self.rebalance_or_complete("members did not ask for their assignment in time", step);
+        tracing::info!(group = self.id, members = late.len(), "members did not send SyncGroup in time");
+        late.iter().for_each(|member_id| self.evict(member_id, step));
+        self.rebalance_or_complete("members did not send SyncGroup in time", step);
     }
 
     fn end_sessions(&mut self, step: &mut Step<'_>) {
@@ -88,13 +88,15 @@ impl Group {
                 continue;
             }
             member.session_ends_ms = None;
-            if member.is_excused() {
+            if member.is_awaiting_response() {
                 continue;
             }
-            tracing::info!(group = self.id, member = member_id, "member's session has ended");
-            self.put_out(&member_id, step);
+            tracing::info!(group = self.id, member = member_id, "removing a member whose session expired");
+            self.evict(&member_id, step);
             match self.state {
-                GroupState::Stable | GroupState::CompletingRebalance => self.rebalance("a session has ended", step),
+                GroupState::Stable | GroupState::CompletingRebalance => {
+                    self.rebalance("a member's session expired", step)
+                }
                 _ => self.complete_if_all_joined(step),
             }
         }

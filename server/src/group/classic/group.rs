@@ -8,8 +8,8 @@ use bytes::Bytes;
 use super::{
     effects::{Now, Step, StoreId, Token, UNASSIGNED},
     member::{Member, distinct},
-    protocols::{CONSUMER, Supported, subscribed},
-    stored::Storing,
+    protocols::{CONSUMER, ProtocolSupport, subscribed},
+    stored::PendingStore,
 };
 use crate::group::{
     error::GroupError,
@@ -38,13 +38,13 @@ pub struct Group {
     pub(super) pending_syncs: HashSet<String>,
     /// The number of members that are waiting for a JoinGroup response.
     pub(super) joining: usize,
-    pub(super) supported: Supported,
+    pub(super) supported: ProtocolSupport,
     /// The topics that the consumers subscribe to, if known.
     pub(super) subscribed: Option<HashSet<String>>,
     pub(super) join_deadline: Option<JoinDeadline>,
     /// The deadline for members to send SyncGroup.
     pub(super) sync_ends_ms: Option<u64>,
-    pub(super) storing: Vec<Storing>,
+    pub(super) storing: Vec<PendingStore>,
     pub(super) next_store: u64,
     /// The earliest possible deadline.
     pub(super) wakes_ms: u64,
@@ -84,7 +84,7 @@ impl Group {
             pending_joins: BTreeMap::new(),
             pending_syncs: HashSet::new(),
             joining: 0,
-            supported: Supported::default(),
+            supported: ProtocolSupport::default(),
             subscribed: None,
             join_deadline: None,
             sync_ends_ms: None,
@@ -179,7 +179,7 @@ impl Group {
 
     /// Fails a member's waiting requests and removes it. The client may not know its id yet, so it is told to join as a
     /// new member.
-    pub(super) fn put_out(&mut self, member_id: &str, step: &mut Step<'_>) {
+    pub(super) fn evict(&mut self, member_id: &str, step: &mut Step<'_>) {
         if let Some(member) = self.members.get_mut(member_id) {
             let (joining, syncing) = (member.joining.take(), member.syncing.take());
             self.joining -= usize::from(joining.is_some());

@@ -6,7 +6,7 @@ use super::{
     group::{Group, JoinDeadline},
     member::Member,
     protocols::bytes_of,
-    stored::{StaticMember, StoringWhat},
+    stored::{StaticMember, StorePurpose},
 };
 use crate::group::{
     error::GroupError,
@@ -20,7 +20,7 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: u64 = 5 * 60 * 1000;
 const PENDING_JOINS_MAX: usize = 10_000;
 /// The limit on the members' metadata for all protocols, as a multiple of the maximum record size. The metadata for the
 /// selected protocol must fit into one record, or the group never becomes stable.
-const SAID_RECORDS_MAX: usize = 8;
+const METADATA_RECORDS_MAX: usize = 8;
 
 impl Group {
     /// Handles JoinGroup. `new_id` generates the suffix of a new member id.
@@ -30,7 +30,7 @@ impl Group {
             return step.refuse_join(token, GroupError::GroupMaxSizeReached, "");
         }
         let refused = match self.state {
-            _ if !self.has_room_for(&request, step) => Some(GroupError::GroupMaxSizeReached),
+            _ if !self.metadata_fits(&request, step) => Some(GroupError::GroupMaxSizeReached),
             GroupState::Dead => Some(GroupError::CoordinatorNotAvailable),
             _ if !self.supports(&request.protocol_type, &request.protocols) => {
                 Some(GroupError::InconsistentGroupProtocol)
@@ -66,18 +66,18 @@ impl Group {
     }
 
     /// Whether the group's protocol metadata stays within its limit with this member.
-    fn has_room_for(&self, request: &JoinGroup, step: &Step<'_>) -> bool {
+    fn metadata_fits(&self, request: &JoinGroup, step: &Step<'_>) -> bool {
         let known = request.group_instance_id.as_ref().and_then(|instance_id| self.statics.get(instance_id));
         let before = self.members.get(known.unwrap_or(&request.member_id));
         let before = before.map_or(0, |member| bytes_of(&member.protocols));
         let bytes = self.supported.bytes - before + bytes_of(&request.protocols);
-        bytes <= SAID_RECORDS_MAX * step.config.batch_bytes_max
+        bytes <= METADATA_RECORDS_MAX * step.config.batch_bytes_max
     }
 
     fn join_new(&mut self, request: JoinGroup, member_id: String, token: Token, step: &mut Step<'_>) {
         let known = request.group_instance_id.as_ref().and_then(|instance_id| self.statics.get(instance_id).cloned());
         match known {
-            Some(old_id) => self.take_place(request, &old_id, member_id, token, step),
+            Some(old_id) => self.replace_static_member(request, &old_id, member_id, token, step),
             None if request.group_instance_id.is_none() && request.requires_known_member_id => {
                 if self.pending_joins.len() >= PENDING_JOINS_MAX {
                     return step.refuse_join(token, GroupError::GroupMaxSizeReached, "");
@@ -104,7 +104,7 @@ impl Group {
         member.session_ends_ms = Some(ends_ms);
         self.add(member, &protocol_type, Some(token));
         self.wake_by(ends_ms);
-        self.rebalance_or_complete(&format!("a new member; {reason}"), step);
+        self.rebalance_or_complete(&format!("a new member joined; {reason}"), step);
     }
 
     fn join_known(&mut self, request: JoinGroup, token: Token, step: &mut Step<'_>) {
@@ -131,7 +131,7 @@ impl Group {
             }
             // A rejoining leader triggers a rebalance, because the inputs of its assignment may have changed.
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
-                let reason = format!("member {member_id} joins again; {}", reason(&request));
+                let reason = format!("member {member_id} rejoined; {}", reason(&request));
                 self.update(request, &member_id, token, step);
                 self.rebalance_or_complete(&reason, step);
             }
@@ -140,10 +140,17 @@ impl Group {
     }
 
     /// Handles a static member that rejoins with a new id, and fences the requests of its old id.
-    fn take_place(&mut self, request: JoinGroup, old_id: &str, new_id: String, token: Token, step: &mut Step<'_>) {
+    fn replace_static_member(
+        &mut self,
+        request: JoinGroup,
+        old_id: &str,
+        new_id: String,
+        token: Token,
+        step: &mut Step<'_>,
+    ) {
         let leader_before = self.leader.clone().unwrap_or_default();
         let Some(former) = self.rename(old_id, &new_id, step) else { return };
-        let reason = format!("static member {new_id} is back; {}", reason(&request));
+        let reason = format!("static member {new_id} rejoined; {}", reason(&request));
         let supports_skipping = request.supports_skipping_assignment;
         self.update(request, &new_id, token, step);
         self.touch(&new_id, step);
@@ -151,7 +158,7 @@ impl Group {
             GroupState::Stable if self.supported.choose(self.members.values()) == self.protocol_name => {
                 let place = StaticMember { new_id, former: Box::new(former), leader_before, supports_skipping };
                 let assignments = self.assignments();
-                self.store(&assignments, StoringWhat::StaticMember(place), step);
+                self.store(&assignments, StorePurpose::StaticMember(place), step);
             }
             // The leader may know only the old id and would assign partitions to that.
             GroupState::Stable | GroupState::CompletingRebalance => self.rebalance(&reason, step),
@@ -190,7 +197,7 @@ impl Group {
         self.join_deadline = None;
         let late = self.members.values().filter(|member| member.joining.is_none() && member.instance_id.is_none());
         let late: Vec<String> = late.map(|member| member.id.clone()).collect();
-        late.iter().for_each(|member_id| self.put_out(member_id, step));
+        late.iter().for_each(|member_id| self.evict(member_id, step));
         if !self.members.is_empty() && !self.elect_joined_leader() {
             // No member has rejoined and only static ones remain. Wait until their sessions expire.
             return self.await_rejoins(step);
@@ -202,7 +209,7 @@ impl Group {
             self.note_subscriptions();
             self.transition(GroupState::Empty, step.now);
             tracing::info!(group = self.id, generation = self.generation_id, "group is empty now");
-            return self.store(&std::collections::HashMap::new(), StoringWhat::Empty, step);
+            return self.store(&std::collections::HashMap::new(), StorePurpose::Empty, step);
         }
         self.protocol_name = self.supported.choose(self.members.values());
         self.note_subscriptions();
@@ -242,7 +249,11 @@ impl Group {
         let mut come = self.members.values().filter(|member| member.joining.is_some());
         match come.next().map(|member| member.id.clone()) {
             Some(member_id) => {
-                tracing::info!(group = self.id, leader = member_id, "the leader did not join in time; another leads");
+                tracing::info!(
+                    group = self.id,
+                    leader = member_id,
+                    "the group leader did not rejoin in time; elected another member"
+                );
                 self.leader = Some(member_id);
                 true
             }

@@ -109,7 +109,7 @@ impl Member {
     }
 
     /// Whether the member is waiting for a response and therefore need not send heartbeats.
-    pub fn is_excused(&self) -> bool {
+    pub fn is_awaiting_response(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
 }

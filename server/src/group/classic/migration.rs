@@ -60,7 +60,7 @@ impl Group {
     pub fn begin_as_classic(&mut self, has_to_rebalance: bool, step: &mut Step<'_>) {
         self.begin(step);
         if has_to_rebalance && self.state == GroupState::Stable {
-            self.rebalance("it was a consumer group", step);
+            self.rebalance("the group was downgraded from the consumer protocol", step);
         }
     }
 

@@ -11,7 +11,7 @@ pub(super) const CONSUMER: &str = "consumer";
 
 /// How many members support each protocol.
 #[derive(Debug, Default)]
-pub(super) struct Supported {
+pub(super) struct ProtocolSupport {
     members: HashMap<String, usize>,
     /// The memory used by all members' protocol metadata.
     pub bytes: usize,
@@ -22,7 +22,7 @@ pub(super) fn bytes_of(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, metadata)| size_of::<(String, Bytes)>() + name.len() + metadata.len()).sum()
 }
 
-impl Supported {
+impl ProtocolSupport {
     pub fn add(&mut self, protocols: &[(String, Bytes)]) {
         self.bytes += bytes_of(protocols);
         for (name, _) in protocols {

@@ -13,16 +13,16 @@ use crate::group::{error::GroupError, message::GroupState, record::GroupMetadata
 
 /// A pending write.
 #[derive(Debug)]
-pub(super) struct Storing {
+pub(super) struct PendingStore {
     id: StoreId,
-    what: StoringWhat,
+    what: StorePurpose,
     /// The deadline after which the write counts as failed.
     at_ms: u64,
 }
 
 /// The purpose of a pending write.
 #[derive(Debug)]
-pub(super) enum StoringWhat {
+pub(super) enum StorePurpose {
     /// The leader's assignment for a generation.
     Assignment { generation_id: i32, assignments: HashMap<String, Bytes> },
     /// The new id of a static member of a stable group.
@@ -43,12 +43,12 @@ pub(super) struct StaticMember {
 
 impl Group {
     /// Requests a write of the group with these assignments.
-    pub(super) fn store(&mut self, assignments: &HashMap<String, Bytes>, what: StoringWhat, step: &mut Step<'_>) {
+    pub(super) fn store(&mut self, assignments: &HashMap<String, Bytes>, what: StorePurpose, step: &mut Step<'_>) {
         let (id, value) = (self.next_store_id(), self.value(assignments));
         step.out.stores.push(Store { id, value });
-        if !matches!(what, StoringWhat::Empty) {
+        if !matches!(what, StorePurpose::Empty) {
             let at_ms = step.now.mono_ms.saturating_add(step.config.commit_timeout_ms);
-            self.storing.push(Storing { id, what, at_ms });
+            self.storing.push(PendingStore { id, what, at_ms });
             self.wake_by(at_ms);
         }
     }
@@ -57,7 +57,7 @@ impl Group {
     pub fn stored(&mut self, id: StoreId, result: Result<(), GroupError>, step: &mut Step<'_>) {
         let Some(at) = self.storing.iter().position(|storing| storing.id == id) else { return };
         match self.storing.remove(at).what {
-            StoringWhat::Assignment { generation_id, assignments } => {
+            StorePurpose::Assignment { generation_id, assignments } => {
                 // Another rebalance may have begun meanwhile.
                 if self.state == GroupState::CompletingRebalance && self.generation_id == generation_id {
                     match result {
@@ -66,13 +66,13 @@ impl Group {
                     }
                 }
             }
-            StoringWhat::StaticMember(place) => self.place_stored(place, result, step),
-            StoringWhat::Empty => {}
+            StorePurpose::StaticMember(place) => self.place_stored(place, result, step),
+            StorePurpose::Empty => {}
         }
     }
 
     /// Fails the requests whose writes timed out, even though the writes may still be committed.
-    pub(super) fn give_up_stores(&mut self, step: &mut Step<'_>) {
+    pub(super) fn expire_stores(&mut self, step: &mut Step<'_>) {
         let late = self.storing.iter().filter(|storing| storing.at_ms <= step.now.mono_ms);
         let late: Vec<StoreId> = late.map(|storing| storing.id).collect();
         late.into_iter().for_each(|id| self.stored(id, Err(GroupError::CoordinatorNotAvailable), step));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{
     effects::{Step, Token},
     group::Group,
-    stored::StoringWhat,
+    stored::StorePurpose,
 };
 use crate::group::{
     error::GroupError,
@@ -66,7 +66,7 @@ impl Group {
             if missing > 0 {
                 tracing::warn!(group = self.id, generation, missing, "the leader assigned nothing to some members");
             }
-            let what = StoringWhat::Assignment { generation_id: generation, assignments: assignments.clone() };
+            let what = StorePurpose::Assignment { generation_id: generation, assignments: assignments.clone() };
             self.store(&assignments, what, step);
         }
     }

@@ -33,7 +33,7 @@ impl Group {
                 if group.members.contains_key(&value.member_id)
                     || value.group_instance_id.as_ref().is_some_and(is_known)
                 {
-                    return Err(RecordError::Impossible("a group has a member twice"));
+                    return Err(RecordError::Impossible("a group has a duplicate member id"));
                 }
                 group.add(Member::loaded(value, protocol), &protocol_type, None);
             }
@@ -52,7 +52,7 @@ impl Group {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         ids.iter().for_each(|member_id| self.touch(member_id, step));
         if i32::try_from(self.members.len()).unwrap_or(i32::MAX) > step.config.group_size_max {
-            self.rebalance("it has more members than it may have", step);
+            self.rebalance("the group exceeds group.max.size", step);
         }
     }
 

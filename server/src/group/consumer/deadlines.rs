@@ -72,7 +72,7 @@ impl Group {
 
     /// Activates a loaded group and renews all sessions.
     pub fn begin(&mut self, step: &mut Step<'_>) {
-        self.mend(step);
+        self.repair(step);
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             self.touch(&id, step);
@@ -112,18 +112,16 @@ impl Group {
             // A member that has moved to another epoch has completed its revocation.
             deadlines.revoke_ms = deadlines.revoke_ms.filter(|(_, epoch)| self.current(id).epoch == *epoch);
             let reason = match deadlines {
-                _ if is_due(deadlines.session_ms) => "its session has ended",
-                _ if is_due(deadlines.revoke_ms.map(|(at_ms, _)| at_ms)) => {
-                    "it did not give back its partitions in time"
-                }
-                _ if is_due(deadlines.join_ms) => "it did not join again in time",
-                _ if is_due(deadlines.sync_ms) => "it did not ask for its assignment in time",
+                _ if is_due(deadlines.session_ms) => "its session expired",
+                _ if is_due(deadlines.revoke_ms.map(|(at_ms, _)| at_ms)) => "it did not revoke its partitions in time",
+                _ if is_due(deadlines.join_ms) => "it did not rejoin in time",
+                _ if is_due(deadlines.sync_ms) => "it did not send SyncGroup in time",
                 _ => {
                     wakes_ms = wakes_ms.into_iter().chain(deadlines.first_ms()).min();
                     continue;
                 }
             };
-            tracing::info!(group = self.id, member = %id, reason, "member is out");
+            tracing::info!(group = self.id, member = %id, reason, "removing a member from the consumer group");
             late.push(id.clone());
         }
         (self.deadlines.members, self.deadlines.wakes_ms) = (members, wakes_ms);

@@ -32,7 +32,7 @@ impl Changes {
         match &self.unwritable {
             None => Ok(()),
             Some(error) => {
-                tracing::warn!(%error, "consumer group cannot be written");
+                tracing::warn!(%error, "cannot encode a consumer group record");
                 Err(GroupError::Unknown)
             }
         }

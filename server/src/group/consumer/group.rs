@@ -1,5 +1,5 @@
-//! One group: what its records say, and what follows from them. Not here: what is asked of it (`heartbeat`, `leave`,
-//! `classic_member`).
+//! The state of a consumer group: its records and the data derived from them. `heartbeat`, `leave` and `classic_member`
+//! handle requests.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -32,28 +32,28 @@ pub struct Group {
     pub(super) epoch: Option<GroupEpoch>,
     pub(super) target_epoch: Option<TargetEpoch>,
     pub(super) members: BTreeMap<Arc<str>, Box<ConsumerMember>>,
-    /// What members have.
+    /// The current assignment of each member.
     pub(super) current: HashMap<Arc<str>, CurrentAssignment>,
-    /// What they shall have.
+    /// The target assignment of each member.
     pub(super) targets: HashMap<Arc<str>, Arc<Partitions>>,
     pub(super) regexes: BTreeMap<String, ResolvedRegex>,
-    /// Kafka before 4.1 wrote what it knew of the topics.
+    /// The log has a partition metadata record, which Kafka wrote before 4.1.
     pub(super) has_partition_metadata: bool,
 
-    /// Follows from the members.
+    /// Counts derived from the members.
     pub(super) tally: Tally,
-    /// Static names and the members that have them.
+    /// The member ids of static members, by instance id.
     pub(super) statics: HashMap<String, Arc<str>>,
-    /// Who has a partition, or has not given it back yet.
+    /// The owner of each partition, including partitions that are being revoked.
     pub(super) owners: HashMap<(Uuid, i32), Arc<str>>,
 
-    /// Not in the records.
+    /// The timers, which are not persisted.
     pub(super) deadlines: Deadlines,
-    /// Under which version of the topics the epoch was looked at last.
+    /// The version of the topic metadata at the last epoch check.
     pub(super) seen_topics: u64,
     /// The filter of the latest heartbeat. As in Kafka, one member's permissions decide what expressions match.
     pub(super) describable_topics: Option<TopicFilter>,
-    /// It is being deleted.
+    /// The group is being deleted.
     pub(super) is_dead: bool,
 }
 
@@ -63,7 +63,8 @@ impl Group {
         Self { id: id.to_owned(), ..Self::default() }
     }
 
-    /// Takes in a record, and gives the one that takes it back. Deadlines stay: whose member is gone means nothing.
+    /// Applies a record and returns the record that reverts it. Deadlines are kept, since those of removed members are
+    /// ignored.
     pub fn apply(&mut self, record: ConsumerGroupRecord) -> ConsumerGroupRecord {
         use ConsumerGroupRecord as Record;
         match record {
@@ -131,7 +132,7 @@ impl Group {
         former
     }
 
-    /// Changes the state, and has the change written.
+    /// Applies a record and adds it to the step's output.
     pub(super) fn put(&mut self, record: ConsumerGroupRecord, step: &mut Step<'_>) {
         match record.encode(&self.id) {
             Ok(bytes) => step.out.records.push(bytes),
@@ -141,7 +142,7 @@ impl Group {
         step.out.former.push(former);
     }
 
-    /// Takes a step back whose records were not written.
+    /// Reverts a step whose records were not written.
     pub fn revert(&mut self, changes: Changes, now: Now) {
         changes.former.into_iter().rev().for_each(|record| drop(self.apply(record)));
         self.seen_topics = 0;
@@ -158,13 +159,13 @@ impl Group {
         self.target_epoch.map_or(FIRST_EPOCH, |target| target.epoch)
     }
 
-    /// What a member has; nothing yet, if it is new.
+    /// A member's current assignment, which is empty for a new member.
     pub(super) fn current(&self, member_id: &str) -> &CurrentAssignment {
         static NEW: CurrentAssignment = CurrentAssignment::NEW;
         self.current.get(member_id).unwrap_or(&NEW)
     }
 
-    /// Raises the epoch if there is a reason, or if the topics that are subscribed to are others than before.
+    /// Bumps the group epoch if `has_reason` is set or the subscribed topics have changed.
     pub(super) fn renew_epoch(&mut self, has_reason: bool, step: &mut Step<'_>) {
         self.seen_topics = step.topics.version();
         let topics_hash = self.topics_hash(step.topics);
@@ -180,7 +181,7 @@ impl Group {
 }
 
 impl CurrentAssignment {
-    /// Of a member that has just come.
+    /// The assignment of a member that has just joined.
     const NEW: Self = Self {
         epoch: 0,
         previous_epoch: -1,
@@ -189,20 +190,20 @@ impl CurrentAssignment {
         revoking: BTreeMap::new(),
     };
 
-    /// What it has, or has not given back yet.
+    /// The assigned partitions and those that are being revoked.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (Uuid, i32)> {
         let both = self.assigned.iter().chain(&self.revoking);
         both.flat_map(|(topic_id, partitions)| partitions.keys().map(|partition| (*topic_id, *partition)))
     }
 
-    /// Whether it has all that this epoch gives it.
+    /// Whether the member has reached its target for this epoch.
     pub(super) fn is_reconciled_to(&self, assignment_epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == assignment_epoch
     }
 }
 
 impl ConsumerMember {
-    /// The regular expression that it reads by, if any.
+    /// The member's subscribed regular expression, if any.
     pub(super) fn regex(&self) -> Option<&str> {
         self.regex.as_deref().filter(|regex| !regex.is_empty())
     }

@@ -1,5 +1,4 @@
-//! A member's heartbeat: it joins, says what has changed, and learns what it shall read. Not here: who gets what (`target`),
-//! the way there (`reconcile`).
+//! Handles ConsumerGroupHeartbeat. `target` computes the assignment, and `reconcile` moves each member towards it.
 
 use std::sync::Arc;
 
@@ -14,20 +13,20 @@ use crate::group::{
     record::{ConsumerGroupRecord, ConsumerMember, CurrentAssignment, Owned, Partitions},
 };
 
-/// What of a member's subscription has changed.
+/// How a member's subscription has changed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SubscriptionChange {
-    /// Anything.
+    /// The subscription has changed.
     pub is_other: bool,
-    /// It counts at once: there are no topics to be looked for first.
+    /// The change takes effect immediately, because no regular expression has to be resolved first.
     pub is_resolved: bool,
 }
 
 impl Group {
-    /// A member lives, joins or leaves.
+    /// Handles a heartbeat, which may also join or leave the group.
     ///
     /// # Errors
-    /// See [`GroupError`]. What has changed must be taken back then.
+    /// See [`GroupError`]. The caller must then revert the changes.
     pub fn heartbeat(
         &mut self,
         request: ConsumerHeartbeat,
@@ -67,8 +66,8 @@ impl Group {
         })
     }
 
-    /// Whether there is room for a member that is not in the group yet. A static one that was restarted has its room under its
-    /// former id (KAFKA-20601).
+    /// Checks the group size limit for a new member. A restarted static member already counts under its old id
+    /// (KAFKA-20601).
     pub(super) fn check_room(
         &self,
         member_id: &str,
@@ -84,8 +83,8 @@ impl Group {
         }
     }
 
-    /// A member that comes, or comes back after it was fenced. A static one takes the place of its former self, which must have
-    /// left for that if both speak the consumer protocol.
+    /// Admits a new or previously fenced member. A static member replaces its previous instance, which must have left
+    /// if both use the consumer protocol.
     pub(super) fn admit(
         &mut self,
         member_id: &str,
@@ -105,7 +104,7 @@ impl Group {
         Ok(id)
     }
 
-    /// A static member is back under another id, and has what its former self had.
+    /// Moves a static member's state and assignment to its new id.
     fn replace(&mut self, former: &Arc<str>, id: &Arc<str>, step: &mut Step<'_>) {
         let (member, target) = (self.members.get(former).cloned(), self.targets.get(former).cloned());
         let current = CurrentAssignment { epoch: 0, previous_epoch: 0, ..self.current(former).clone() };
@@ -115,7 +114,7 @@ impl Group {
         self.put(ConsumerGroupRecord::Current(id.clone(), Some(current)), step);
     }
 
-    /// A member is as far as the group thinks, or one epoch behind: the answer that told it may have been lost.
+    /// Validates the member epoch. The previous epoch is accepted too, because the last response may have been lost.
     fn check_epoch(&self, request: &ConsumerHeartbeat) -> Result<Arc<str>, GroupError> {
         let id = self.known(&request.member_id, request.instance_id.as_deref())?;
         let current = self.current(&id);
@@ -127,7 +126,7 @@ impl Group {
         }
     }
 
-    /// A member as it is after this heartbeat; `None`: as before.
+    /// The member's metadata after this heartbeat, or `None` if it is unchanged.
     fn said(&self, id: &Arc<str>, request: ConsumerHeartbeat) -> Option<ConsumerMember> {
         let known = self.members.get(id);
         let says_nothing = request.rack_id.is_none()
@@ -158,7 +157,7 @@ impl Group {
         })
     }
 
-    /// Takes over what a member says of itself.
+    /// Stores a member's new metadata.
     pub(super) fn update(
         &mut self,
         id: &Arc<str>,
@@ -199,12 +198,12 @@ impl Group {
     }
 }
 
-/// A member that has said nothing yet, as Kafka writes it.
+/// The default metadata of a new member, as Kafka writes it.
 fn unsaid() -> ConsumerMember {
     ConsumerMember { regex: Some(String::new()), rebalance_timeout_ms: -1, ..ConsumerMember::default() }
 }
 
-/// Without epochs.
+/// The owned partitions without their epochs.
 pub(super) fn partitions(owned: &Owned) -> Partitions {
     owned.iter().map(|(topic_id, partitions)| (*topic_id, partitions.keys().copied().collect())).collect()
 }

@@ -1,4 +1,4 @@
-//! What a consumer group is asked and what it answers, in Kafka's fields and without its wire. Not here: versions of requests.
+//! The requests and responses of the consumer protocol, independent of the wire format and API version.
 
 use uuid::Uuid;
 
@@ -9,18 +9,18 @@ use crate::group::{record::Partitions, topic_filter::TopicFilter};
 pub enum ConsumerGroupState {
     /// No members; there may be offsets.
     Empty,
-    /// Partitions are to be shared out anew.
+    /// A new target assignment is pending.
     Assigning,
-    /// Members are on their way to what they shall have.
+    /// Some members have not reached their target yet.
     Reconciling,
-    /// Each has all that it shall have.
+    /// All members have reached their target.
     Stable,
-    /// Gone.
+    /// The group is being deleted.
     Dead,
 }
 
 impl ConsumerGroupState {
-    /// As ConsumerGroupDescribe and ListGroups say it.
+    /// The name used by ConsumerGroupDescribe and ListGroups.
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -32,52 +32,52 @@ impl ConsumerGroupState {
     }
 }
 
-/// Member epoch of one that leaves.
+/// The member epoch that a leaving member sends.
 pub const LEAVES: i32 = -1;
 /// Member epoch of a static member that leaves and will be back.
 pub const LEAVES_FOR_NOW: i32 = -2;
 
-/// A member's sign of life, and what has changed since the last.
+/// A ConsumerGroupHeartbeat request. Fields that are `None` have not changed since the last heartbeat.
 #[derive(Debug, Clone)]
 pub struct ConsumerHeartbeat {
-    /// The group; not empty.
+    /// The group id, which is never empty.
     pub group_id: String,
-    /// Not empty: the member has chosen it, or it was made for it.
+    /// The member id, chosen by the client or generated for it. It is never empty.
     pub member_id: String,
-    /// As last told; 0: it joins; or [`LEAVES`], or [`LEAVES_FOR_NOW`].
+    /// The last received epoch, 0 to join, [`LEAVES`] or [`LEAVES_FOR_NOW`].
     pub member_epoch: i32,
-    /// A static member's name, which it keeps over restarts.
+    /// The instance id of a static member, which it keeps across restarts.
     pub instance_id: Option<String>,
-    /// Where it runs; `None` here and below: as before.
+    /// The member's rack.
     pub rack_id: Option<String>,
-    /// So long may it take to give partitions back.
+    /// How long the member may take to revoke partitions.
     pub rebalance_timeout_ms: Option<i32>,
-    /// Topics that it reads.
+    /// The subscribed topics.
     pub topics: Option<Vec<String>>,
-    /// Topics that it reads, by a regular expression; empty: by none.
+    /// The subscribed regular expression. An empty string removes it.
     pub regex: Option<String>,
-    /// The assignor that it likes best.
+    /// The preferred assignor.
     pub assignor: Option<String>,
-    /// What it has.
+    /// The partitions that the member owns.
     pub owned: Option<Partitions>,
     /// The topics that a regular expression may match for this client, or `None` for all.
     pub describable_topics: Option<TopicFilter>,
-    /// As the request's header says.
+    /// The client id from the request header.
     pub client_id: String,
-    /// As Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
 }
 
-/// What a member is told.
+/// A ConsumerGroupHeartbeat response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerHeartbeatAnswer {
-    /// Its id.
+    /// The id.
     pub member_id: String,
-    /// What it says next time.
+    /// The epoch to send in the next heartbeat.
     pub member_epoch: i32,
-    /// When that is.
+    /// The time until the next heartbeat.
     pub heartbeat_interval_ms: i32,
-    /// All that it shall read now; `None`: as before.
+    /// The member's full assignment, or `None` if it is unchanged.
     pub assignment: Option<Partitions>,
 }
 
@@ -86,15 +86,15 @@ pub struct ConsumerHeartbeatAnswer {
 pub struct ConsumerGroupDescription {
     /// The group.
     pub group_id: String,
-    /// Its state.
+    /// The state.
     pub state: ConsumerGroupState,
-    /// Its epoch.
+    /// The epoch.
     pub epoch: i32,
     /// The epoch that the targets are for.
     pub assignment_epoch: i32,
-    /// Who shares out its partitions.
+    /// The name of the assignor.
     pub assignor: &'static str,
-    /// Its members.
+    /// The members.
     pub members: Vec<ConsumerMemberDescription>,
 }
 
@@ -104,26 +104,26 @@ pub type NamedPartitions = (Uuid, String, Vec<i32>);
 /// A member as ConsumerGroupDescribe shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerMemberDescription {
-    /// Its id.
+    /// The id.
     pub member_id: String,
-    /// Its static name.
+    /// The instance id of a static member.
     pub instance_id: Option<String>,
-    /// Where it runs.
+    /// The member's rack.
     pub rack_id: Option<String>,
-    /// Its epoch.
+    /// The epoch.
     pub epoch: i32,
-    /// As its client called itself.
+    /// The client id.
     pub client_id: String,
-    /// Where it is.
+    /// The client's address.
     pub client_host: String,
-    /// Topics that it reads by name.
+    /// The subscribed topics.
     pub topics: Vec<String>,
-    /// Topics that it reads by a regular expression.
+    /// The subscribed regular expression.
     pub regex: Option<String>,
-    /// What it has, or has not given back yet.
+    /// The assigned partitions, including those that are being revoked.
     pub assigned: Vec<NamedPartitions>,
-    /// What it shall have.
+    /// The target assignment.
     pub target: Vec<NamedPartitions>,
-    /// It speaks the classic protocol.
+    /// Whether the member uses the classic protocol.
     pub is_classic: bool,
 }

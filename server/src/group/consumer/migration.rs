@@ -36,7 +36,12 @@ impl Group {
         group.put(ConsumerGroupRecord::TargetEpoch(Some(TargetEpoch { epoch, assigned_ms: 0 })), step);
         let ids: Vec<Arc<str>> = group.members.keys().cloned().collect();
         ids.iter().for_each(|id| group.touch(id, step));
-        tracing::info!(group = group.id, epoch, members = ids.len(), "classic group becomes a consumer group");
+        tracing::info!(
+            group = group.id,
+            epoch,
+            members = ids.len(),
+            "upgrading a classic group to the consumer protocol"
+        );
         Some(group)
     }
 
@@ -112,7 +117,7 @@ impl Group {
             group = self.id,
             epoch = self.epoch(),
             members = members.len(),
-            "consumer group becomes a classic one"
+            "downgrading a consumer group to the classic protocol"
         );
         Some(classic::Group::of_members(&self.id, CONSUMER, self.epoch(), members, now))
     }

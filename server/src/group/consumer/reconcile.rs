@@ -12,7 +12,7 @@ use crate::group::{
 };
 
 /// The input for reconciling one member.
-struct Way<'a, Reads, Free> {
+struct Reconciliation<'a, Reads, Free> {
     current: &'a CurrentAssignment,
     target: &'a Partitions,
     target_epoch: i32,
@@ -37,7 +37,7 @@ impl Group {
         if !reads_other_topics && current.is_reconciled_to(target_epoch) {
             return Ok(false);
         }
-        let way = Way {
+        let way = Reconciliation {
             current,
             target: self.targets.get(id).map_or(&nothing, |target| target),
             target_epoch,
@@ -56,7 +56,7 @@ impl Group {
     }
 }
 
-impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Way<'_, Reads, Free> {
+impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Reconciliation<'_, Reads, Free> {
     fn next(&self, reads_other_topics: bool) -> Result<Option<CurrentAssignment>, GroupError> {
         let current = self.current;
         Ok(match current.state {

@@ -1,5 +1,5 @@
-//! Subscriptions by regular expression: the topics that they match are looked for here and written down, so that every member
-//! and every leader goes by the same. Not here: who gets the topics.
+//! Resolves subscriptions by regular expression. The matching topics are persisted, so that all members and later
+//! coordinators use the same result.
 
 use super::{effects::Step, group::Group};
 use crate::group::{
@@ -8,10 +8,10 @@ use crate::group::{
     record::{ConsumerGroupRecord, ResolvedRegex},
 };
 
-/// Between two looks at topics that have changed.
+/// The minimum time between two refreshes after topic changes.
 const REFRESH_MIN_MS: i64 = 10_000;
 
-/// Whether it can be matched.
+/// Checks that a regular expression is valid.
 ///
 /// # Errors
 /// [`GroupError::InvalidRegularExpression`].
@@ -20,7 +20,7 @@ pub(super) fn check_regex(regex: &str) -> Result<(), GroupError> {
 }
 
 impl Group {
-    /// Has expressions matched: new ones at once, known ones from time to time where there are other topics.
+    /// Schedules matching: immediately for new expressions, and rate-limited for known ones after topic changes.
     pub(super) fn watch_regexes(&mut self, step: &Step<'_>) {
         let is_new = self.tally.regexes.keys().any(|regex| !self.regexes.contains_key(regex));
         let resolved = self.regexes.values().map(|regex| (regex.resolved_ms, regex.version)).min();
@@ -33,7 +33,7 @@ impl Group {
         }
     }
 
-    /// Looks which topics each expression matches now. If that has changed, the group has a new epoch.
+    /// Matches all expressions against the topics, and bumps the group epoch if a result changed.
     pub(super) fn match_regexes(&mut self, step: &mut Step<'_>) {
         let mut is_other = false;
         let wanted: Vec<String> = self.tally.regexes.keys().cloned().collect();

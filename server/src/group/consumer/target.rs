@@ -54,7 +54,7 @@ impl Group {
                 self.put(ConsumerGroupRecord::Target(id, Some(Arc::new(target))), step);
             }
         }
-        tracing::info!(group = self.id, epoch, members, assignor = assignor.name(), "partitions are shared out anew");
+        tracing::info!(group = self.id, epoch, members, assignor = assignor.name(), "computed a new target assignment");
         let target_epoch = TargetEpoch { epoch, assigned_ms: step.now.wall_ms };
         self.put(ConsumerGroupRecord::TargetEpoch(Some(target_epoch)), step);
         Ok(())

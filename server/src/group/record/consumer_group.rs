@@ -149,7 +149,9 @@ impl ConsumerGroupRecord {
         let value = match self {
             Self::Group(value) => value.map(GroupEpoch::encode),
             Self::PartitionMetadata(false) => None,
-            Self::PartitionMetadata(true) => return Err(RecordError::Impossible("topics of a group are not written")),
+            Self::PartitionMetadata(true) => {
+                return Err(RecordError::Impossible("partition metadata records are obsolete and cannot be written"));
+            }
             Self::Member(_, value) => value.as_ref().map(|value| value.encode()).transpose()?,
             Self::TargetEpoch(value) => value.map(TargetEpoch::encode),
             Self::Target(_, value) => value.as_ref().map(|value| encode_target(value)).transpose()?,

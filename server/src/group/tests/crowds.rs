@@ -1,10 +1,10 @@
-//! Groups of very many members, and members that say very much.
+//! Tests groups with very many members or very large metadata.
 
 use super::*;
 use crate::group::{consumer::ConsumerHeartbeat, record::Partitions as Owned};
 
-/// So many classic members join and ask for what their leader assigned; what each was told. The group waits for the next as long as
-/// Kafka's does by default: a busy machine takes its time from one to another.
+/// Joins and syncs classic members, and returns their results. The group uses Kafka's default initial delay, because
+/// joins can be far apart on a busy machine.
 async fn gather(fixture: &Fixture, members: usize) -> Vec<Result<Synced, GroupError>> {
     let requests = (0..members).map(|_| fixture.join("a", ""));
     let joined: Vec<Joined> = futures_util::future::join_all(requests).await.into_iter().map(Result::unwrap).collect();
@@ -83,7 +83,7 @@ async fn ten_thousand_consumers_share_what_there_is() {
                 *owned = answer.assignment.unwrap_or_else(|| std::mem::take(owned));
             }
         }
-        // the assignment interval
+        // Let the assignment interval pass.
         fixture.clock.set(fixture.clock.wall_ms() + 1000);
     }
     let mut partitions: Vec<i32> = held.iter().flat_map(|(_, owned)| owned.values().flatten().copied()).collect();
@@ -105,7 +105,7 @@ async fn members_that_say_too_much_are_refused_and_the_others_stay() {
     let again = JoinGroup { member_id: first.member_id.clone(), ..says(4 * record) };
     assert_eq!(fixture.coordinator.join(again).await.unwrap_err().error, GroupError::GroupMaxSizeReached);
     assert_eq!(fixture.heartbeat("a", &first), Ok(()), "nothing of that has touched the group");
-    // what fits is let in
+    // A member whose metadata fits is admitted.
     let (other, again) = tokio::join!(fixture.coordinator.join(says(record)), fixture.join("a", &first.member_id));
     assert_eq!(again.unwrap().generation_id, other.unwrap().generation_id);
 }

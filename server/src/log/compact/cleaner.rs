@@ -11,9 +11,9 @@ use super::{
     offset_map::OffsetMap,
     output::Output,
     plan::CompactionPlan,
-    retain::{Judged, Kept, Rules, holds_keys},
+    retain::{FilterResult, Remainder, Rules, holds_keys},
     source::{Pace, Source},
-    swap::Cleaned,
+    swap::CleanedSegment,
     transactions::Transactions,
 };
 use crate::os::random::Random;
@@ -88,7 +88,10 @@ impl<'a> Pass<'a> {
     ///
     /// # Errors
     /// See [`CompactionError`].
-    pub fn next_cleaned(&mut self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Option<Cleaned>, CompactionError> {
+    pub fn next_cleaned(
+        &mut self,
+        pace: &mut dyn FnMut(u64) -> bool,
+    ) -> Result<Option<CleanedSegment>, CompactionError> {
         while let Some(group) = self.next_group() {
             let cleaned = self.clean(group, pace);
             match cleaned {
@@ -97,10 +100,10 @@ impl<'a> Pass<'a> {
                     self.stats.segments_after += 1;
                     return Ok(Some(cleaned));
                 }
-                Ok(None) => Cleaned::discard_written(self.plan, group[0].base_offset)?,
+                Ok(None) => CleanedSegment::discard_written(self.plan, group[0].base_offset)?,
                 Err(error) => {
                     // The next startup removes anything that is left.
-                    let _ = Cleaned::discard_written(self.plan, group[0].base_offset);
+                    let _ = CleanedSegment::discard_written(self.plan, group[0].base_offset);
                     return Err(error);
                 }
             }
@@ -147,7 +150,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Rewrites a group of segments into one. Returns `None` if nothing would change.
-    fn clean(&mut self, group: &[Source], pace: Pace<'_>) -> Result<Option<Cleaned>, CompactionError> {
+    fn clean(&mut self, group: &[Source], pace: Pace<'_>) -> Result<Option<CleanedSegment>, CompactionError> {
         let [first, ..] = group else { return Ok(None) };
         let last = &group[group.len() - 1];
         let clean_offset = match last.compacted {
@@ -175,20 +178,20 @@ impl<'a> Pass<'a> {
                 }
                 let judged = match header.attributes.is_control() && !header.is_internal() {
                     // Keep a marker unless all records of its transaction have been examined.
-                    true if !self.plan.maps || self.transactions.is_needed(&header) => Judged::whole(),
-                    true => rules.judge_marker(&header, frame),
-                    false if self.transactions.is_aborted(&header) => rules.judge_aborted(&header),
+                    true if !self.plan.maps || self.transactions.is_needed(&header) => FilterResult::whole(),
+                    true => rules.filter_marker(&header, frame),
+                    false if self.transactions.is_aborted(&header) => rules.filter_aborted(&header),
                     false => rules.judge(&header, frame),
                 };
-                let Judged { kept, horizon_ms } = judged;
-                changed |= kept != Kept::Whole;
-                if kept != Kept::Nothing {
+                let FilterResult { kept, horizon_ms } = judged;
+                changed |= kept != Remainder::Whole;
+                if kept != Remainder::Nothing {
                     self.transactions.stays(&header);
                 }
                 let (kept, frame): (BatchHeader, Bytes) = match kept {
-                    Kept::Nothing => continue,
-                    Kept::Whole => (header, Bytes::copy_from_slice(frame)),
-                    Kept::Rewritten(frame) => (BatchHeader::parse(&frame).map_err(|_| source.damaged())?, frame),
+                    Remainder::Nothing => continue,
+                    Remainder::Whole => (header, Bytes::copy_from_slice(frame)),
+                    Remainder::Rewritten(frame) => (BatchHeader::parse(&frame).map_err(|_| source.damaged())?, frame),
                 };
                 self.stats.bytes_written += frame.len() as u64;
                 output.take(&kept, &frame, horizon_ms, &mut *pace)?;

@@ -15,7 +15,7 @@ pub struct CompactionConfig {
 
 /// The position below which the log is never truncated and no frame is needed by its Raft index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Settled {
+pub struct SettledMark {
     /// The high watermark.
     pub offset: i64,
     /// The Raft index that follows the last settled frame.

@@ -12,19 +12,19 @@ pub enum CompactionError {
         segment: i64,
     },
     /// A segment cannot be verified because its index is missing or corrupt. The next startup rebuilds it.
-    #[error("segment {segment} has no index that it could be checked with")]
+    #[error("segment {segment} cannot be verified because its index is missing or damaged")]
     Unchecked {
         /// Base offset of the segment.
         segment: i64,
     },
     /// A compacted segment would exceed the maximum segment size.
-    #[error("segment {segment} would become larger than a segment may be")]
+    #[error("segment {segment} would exceed the maximum segment size")]
     TooLarge {
         /// Base offset of the segment.
         segment: i64,
     },
     /// The pass was cancelled, or the log has been replaced.
-    #[error("the pass was given up")]
+    #[error("the compaction was cancelled")]
     Abandoned,
     /// An I/O operation failed.
     #[error(transparent)]

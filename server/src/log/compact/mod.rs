@@ -40,8 +40,8 @@ mod transactions;
 mod tests;
 
 pub use cleaner::{CompactionStats, Pass};
-pub use config::{CompactionConfig, Settled};
+pub use config::{CompactionConfig, SettledMark};
 pub use error::CompactionError;
 pub use plan::CompactionPlan;
 pub use state::CompactionState;
-pub use swap::Cleaned;
+pub use swap::CleanedSegment;

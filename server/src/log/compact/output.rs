@@ -16,7 +16,7 @@ use super::{
     error::CompactionError,
     plan::CompactionPlan,
     source::{Pace, Source},
-    swap::{CLEANED, Cleaned},
+    swap::{CLEANED, CleanedSegment},
 };
 use crate::os::{
     checksum,
@@ -105,7 +105,7 @@ impl Output {
         last: &Source,
         clean_offset: i64,
         replaced: Vec<(i64, u32)>,
-    ) -> Result<Cleaned, CompactionError> {
+    ) -> Result<CleanedSegment, CompactionError> {
         let compacted = Compacted { position: self.segment.size.into(), ..last.reach(clean_offset, self.horizon_ms) };
         self.segment.compacted = Some(compacted);
         self.push(&compacted.frame())?;
@@ -118,7 +118,7 @@ impl Output {
             at(&self.index_path, index.sync_data())?;
         }
         self.segment.close_files();
-        Ok(Cleaned::new(plan, self.segment, replaced))
+        Ok(CleanedSegment::new(plan, self.segment, replaced))
     }
 
     fn write(&mut self) -> Result<(), LogError> {

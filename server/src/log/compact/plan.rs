@@ -4,7 +4,7 @@ use std::{collections::HashMap, path::PathBuf, sync::Arc};
 
 use super::{
     super::{error::ReadError, index::COMPACTED, log::Log, txn_index::AbortedTransaction},
-    config::{CompactionConfig, Settled},
+    config::{CompactionConfig, SettledMark},
     error::CompactionError,
     source::Source,
 };
@@ -43,7 +43,7 @@ impl CompactionPlan {
     }
 
     /// The additional disk space that one output segment may need.
-    pub fn room_bytes(&self) -> u64 {
+    pub fn space_needed_bytes(&self) -> u64 {
         let largest = self.sources.iter().map(|source| u64::from(source.size)).max().unwrap_or(0);
         let all: u64 = self.sources.iter().map(|source| u64::from(source.size)).sum();
         all.min(largest.max(self.segment_bytes.into()))
@@ -63,7 +63,7 @@ impl Log {
     pub fn plan_compaction(
         &self,
         config: &CompactionConfig,
-        settled: Settled,
+        settled: SettledMark,
         now_ms: i64,
     ) -> Result<Option<CompactionPlan>, CompactionError> {
         let state = self.compaction_state(config, settled, now_ms).map_err(unreadable)?;

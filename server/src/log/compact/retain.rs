@@ -34,7 +34,7 @@ pub(super) struct Rules<'a> {
 
 /// The part of a batch that is kept.
 #[derive(Debug, PartialEq)]
-pub(super) enum Kept {
+pub(super) enum Remainder {
     Whole,
     Rewritten(Bytes),
     Nothing,
@@ -42,16 +42,16 @@ pub(super) enum Kept {
 
 /// The result of filtering a batch.
 #[derive(Debug)]
-pub(super) struct Judged {
-    pub kept: Kept,
+pub(super) struct FilterResult {
+    pub kept: Remainder,
     /// When the retained tombstones may be removed. `None` unless they were compacted together with all earlier
     /// records.
     pub horizon_ms: Option<i64>,
 }
 
-impl Judged {
+impl FilterResult {
     pub(super) fn whole() -> Self {
-        Self { kept: Kept::Whole, horizon_ms: None }
+        Self { kept: Remainder::Whole, horizon_ms: None }
     }
 }
 
@@ -68,17 +68,17 @@ pub(super) fn holds_keys(header: &BatchHeader) -> bool {
 }
 
 impl Rules<'_> {
-    pub fn judge(&self, header: &BatchHeader, batch: &[u8]) -> Judged {
+    pub fn judge(&self, header: &BatchHeader, batch: &[u8]) -> FilterResult {
         // If the batch extends past the map, the next pass handles its tombstones.
         let reaches_beyond = header.next_offset() > self.covered;
         if !holds_keys(header) || header.base_offset >= self.covered {
-            return Judged::whole();
+            return FilterResult::whole();
         }
         // Keep an unreadable batch whole. Its compressed data may be invalid or exceed the decompression limit.
-        let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return Judged::whole() };
-        let Some(tally) = self.tally(header, &payload) else { return Judged::whole() };
+        let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return FilterResult::whole() };
+        let Some(tally) = self.tally(header, &payload) else { return FilterResult::whole() };
         if tally.kept == 0 {
-            return self.judge_aborted(header);
+            return self.filter_aborted(header);
         }
         let begins = tally.tombstones && !reaches_beyond && !header.attributes.has_delete_horizon();
         let base_timestamp = match begins {
@@ -87,37 +87,37 @@ impl Rules<'_> {
         };
         let horizon_ms = (tally.tombstones && !reaches_beyond).then_some(base_timestamp);
         if tally.kept == header.records_count && !begins {
-            return Judged { kept: Kept::Whole, horizon_ms };
+            return FilterResult { kept: Remainder::Whole, horizon_ms };
         }
         match rewritten(header, &payload, (&tally, base_timestamp, begins), |record| self.keeps(header, record)) {
-            Some(batch) => Judged { kept: Kept::Rewritten(batch), horizon_ms },
-            None => Judged::whole(),
+            Some(batch) => FilterResult { kept: Remainder::Rewritten(batch), horizon_ms },
+            None => FilterResult::whole(),
         }
     }
 
     /// Handles a batch that keeps no records.
-    pub fn judge_aborted(&self, header: &BatchHeader) -> Judged {
-        let kept = if self.is_last_of_producer(header) { Self::emptied(header) } else { Kept::Nothing };
-        Judged { kept, horizon_ms: None }
+    pub fn filter_aborted(&self, header: &BatchHeader) -> FilterResult {
+        let kept = if self.is_last_of_producer(header) { Self::emptied(header) } else { Remainder::Nothing };
+        FilterResult { kept, horizon_ms: None }
     }
 
     /// Handles a marker whose transaction has no records left. No horizon is reported, because markers alone never
     /// trigger a pass.
-    pub fn judge_marker(&self, header: &BatchHeader, batch: &[u8]) -> Judged {
+    pub fn filter_marker(&self, header: &BatchHeader, batch: &[u8]) -> FilterResult {
         // The marker preserves the producer's epoch.
         if self.is_last_of_producer(header) {
-            return Judged::whole();
+            return FilterResult::whole();
         }
         if header.attributes.has_delete_horizon() {
-            let kept = if header.base_timestamp <= self.now_ms { Kept::Nothing } else { Kept::Whole };
-            return Judged { kept, horizon_ms: None };
+            let kept = if header.base_timestamp <= self.now_ms { Remainder::Nothing } else { Remainder::Whole };
+            return FilterResult { kept, horizon_ms: None };
         }
         let tally = Tally { kept: header.records_count, tombstones: false, max_timestamp: header.max_timestamp };
         let horizon_ms = self.now_ms.saturating_add(self.delete_retention_ms);
         let payload = batch.get(HEADER_LEN..).unwrap_or_default();
-        let kept =
-            rewritten(header, payload, (&tally, horizon_ms, true), |_| true).map_or(Kept::Whole, Kept::Rewritten);
-        Judged { kept, horizon_ms: None }
+        let kept = rewritten(header, payload, (&tally, horizon_ms, true), |_| true)
+            .map_or(Remainder::Whole, Remainder::Rewritten);
+        FilterResult { kept, horizon_ms: None }
     }
 
     /// Summarises the records to keep. Returns `None` if they are malformed.
@@ -153,13 +153,13 @@ impl Rules<'_> {
     }
 
     /// The batch without its records (Kafka `DefaultRecordBatch.writeEmptyHeader`).
-    fn emptied(header: &BatchHeader) -> Kept {
+    fn emptied(header: &BatchHeader) -> Remainder {
         if header.records_count == 0 {
-            return Kept::Whole;
+            return Remainder::Whole;
         }
         let attributes = Attributes(header.attributes.0 & !(CODEC | DELETE_HORIZON));
         let emptied = BatchHeader { attributes, base_timestamp: -1, records_count: 0, ..*header };
-        Kept::Rewritten(builder::sealed(emptied, &[]))
+        Remainder::Rewritten(builder::sealed(emptied, &[]))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     super::{error::ReadError, log::Log, walk::FrameWalk},
-    config::{CompactionConfig, Settled},
+    config::{CompactionConfig, SettledMark},
 };
 
 /// How much of a log is waiting to be compacted.
@@ -36,7 +36,7 @@ impl Log {
     pub fn compaction_state(
         &self,
         config: &CompactionConfig,
-        settled: Settled,
+        settled: SettledMark,
         now_ms: i64,
     ) -> Result<CompactionState, ReadError> {
         let end = self.cleanable_count(config, settled, now_ms)?;
@@ -62,7 +62,7 @@ impl Log {
     pub(super) fn cleanable_count(
         &self,
         config: &CompactionConfig,
-        settled: Settled,
+        settled: SettledMark,
         now_ms: i64,
     ) -> Result<usize, ReadError> {
         let stable = self.producers.first_unstable(settled.offset).unwrap_or(settled.offset).min(settled.offset);
@@ -79,7 +79,7 @@ impl Log {
     }
 
     /// Whether Raft may still need a frame in this or an earlier segment by its index.
-    fn is_addressed(&self, place: usize, settled: Settled) -> Result<bool, ReadError> {
+    fn is_addressed(&self, place: usize, settled: SettledMark) -> Result<bool, ReadError> {
         if settled.next_index >= self.next_index {
             return Ok(false);
         }

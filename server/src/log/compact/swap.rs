@@ -29,7 +29,7 @@ const SWAP: &str = ".swap";
 
 /// A compacted segment that is ready to be swapped in.
 #[derive(Debug)]
-pub struct Cleaned {
+pub struct CleanedSegment {
     disk: SharedDisk,
     dir: PathBuf,
     history: Arc<()>,
@@ -46,7 +46,7 @@ fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     if disk.exists(path) { at(path, disk.remove_file(path)) } else { Ok(()) }
 }
 
-impl Cleaned {
+impl CleanedSegment {
     pub(super) fn new(plan: &CompactionPlan, segment: Segment, replaced: Vec<(i64, u32)>) -> Self {
         Self { disk: plan.disk.clone(), dir: plan.dir.clone(), history: plan.history.clone(), replaced, segment }
     }
@@ -112,7 +112,7 @@ impl Log {
     ///
     /// # Errors
     /// After an I/O error, the log must not be used any more.
-    pub fn swap_in(&mut self, cleaned: Cleaned) -> Result<Option<Cleaned>, LogError> {
+    pub fn swap_in(&mut self, cleaned: CleanedSegment) -> Result<Option<CleanedSegment>, LogError> {
         let (first, count) = (cleaned.segment.base_offset, cleaned.replaced.len());
         let place = self.segments.partition_point(|segment| segment.base_offset < first);
         let there = self.segments.iter().skip(place).map(|segment| (segment.base_offset, segment.size));

@@ -36,8 +36,8 @@ fn config(delete_retention_ms: i64) -> CompactionConfig {
     CompactionConfig { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms }
 }
 
-fn settled(log: &Log) -> Settled {
-    Settled { offset: log.log_end_offset(), next_index: log.next_index() }
+fn settled(log: &Log) -> SettledMark {
+    SettledMark { offset: log.log_end_offset(), next_index: log.next_index() }
 }
 
 /// One record as it was written, or is found.
@@ -390,18 +390,18 @@ fn a_batch_that_keeps_its_records_is_kept_byte_for_byte() {
 fn what_is_not_settled_or_too_young_stays() {
     let story = filled(4, 60);
     let (log, all) = (&story.log, settled(&story.log));
-    let end = |config: &CompactionConfig, settled: Settled| {
+    let end = |config: &CompactionConfig, settled: SettledMark| {
         let plan = log.plan_compaction(config, settled, story.now_ms).unwrap();
         plan.map_or(0, |plan| plan.end_offset())
     };
     let active = log.active().base_offset;
     assert_eq!(end(&config(0), all), active);
-    assert!(end(&config(0), Settled { offset: active - 1, ..all }) < active);
+    assert!(end(&config(0), SettledMark { offset: active - 1, ..all }) < active);
     let place = log.segments.len() / 2;
     let first_index = log.segments[place].read_header(&*log.disk, &log.dir).unwrap().first_index;
     let base = log.segments[place].base_offset;
-    assert_eq!(end(&config(0), Settled { next_index: first_index, ..all }), base);
-    assert!(end(&config(0), Settled { next_index: first_index - 1, ..all }) < base);
+    assert_eq!(end(&config(0), SettledMark { next_index: first_index, ..all }), base);
+    assert!(end(&config(0), SettledMark { next_index: first_index - 1, ..all }) < base);
     let young = CompactionConfig { min_lag_ms: 300, ..config(0) };
     let (end_of_old, oldest) = (end(&young, all), story.now_ms - 300);
     assert!(end_of_old > 0 && end_of_old < active);

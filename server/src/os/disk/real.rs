@@ -45,7 +45,7 @@ struct RealFileSystem(fs::File);
 /// Parts that one vectored write takes; the kernel's own bound is 1024 (IOV_MAX).
 const PARTS_MAX: usize = 1024;
 
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 impl Disk for RealDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         let mut options = fs::OpenOptions::new();
@@ -92,7 +92,7 @@ impl Disk for RealDisk {
 
     fn file_system(&self, path: &Path) -> io::Result<SharedFileSystem> {
         let dir = fs::File::open(path)?;
-        match tells_failed_writes() && syncs_all_it_says(rustix::fs::fstatfs(&dir)?.f_type as u64) {
+        match reports_failed_writes() && has_reliable_syncfs(rustix::fs::fstatfs(&dir)?.f_type as u64) {
             true => Ok(Arc::new(RealFileSystem(dir))),
             false => Err(io::ErrorKind::Unsupported.into()),
         }
@@ -124,7 +124,7 @@ impl Disk for RealDisk {
 }
 
 /// Whether syncfs(2) reports writeback errors, which it does since Linux 5.8.
-fn tells_failed_writes() -> bool {
+fn reports_failed_writes() -> bool {
     let system = rustix::system::uname();
     let mut numbers = system.release().to_str().unwrap_or_default().split('.').map(|part| part.parse::<u32>());
     match (numbers.next(), numbers.next()) {
@@ -135,7 +135,7 @@ fn tells_failed_writes() -> bool {
 
 /// Whether syncfs(2) on this type of file system is known to wait for all writes and report every failure. FUSE and
 /// overlayfs, for example, do not. The numbers come from `linux/magic.h`.
-fn syncs_all_it_says(file_system: u64) -> bool {
+fn has_reliable_syncfs(file_system: u64) -> bool {
     const EXT4: u64 = 0xef53;
     const XFS: u64 = 0x5846_5342;
     const BTRFS: u64 = 0x9123_683e;
@@ -234,7 +234,7 @@ mod tests {
             (0x6969, false),
             (0x0102_1994, false),
         ] {
-            assert_eq!(syncs_all_it_says(file_system), trusted, "{file_system:#x}");
+            assert_eq!(has_reliable_syncfs(file_system), trusted, "{file_system:#x}");
         }
         let refused = RealDisk.file_system(Path::new("/proc")).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::Unsupported);

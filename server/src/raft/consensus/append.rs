@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{
     config::LogId,
-    entry::{BatchOrder, Effect, Entry, Frame, Order, Payload},
+    entry::{BatchCommand, Effect, Entry, Frame, Order, Payload},
     member::{RaftMember, epoch_of},
     membership,
 };
@@ -24,7 +24,7 @@ use crate::{
     raft::{
         condition::Condition,
         error::ReplicaError,
-        replica::{Appending, Durability, Held, Replica},
+        replica::{Appending, Durability, LockedState, Replica},
     },
 };
 
@@ -32,14 +32,14 @@ use crate::{
 type OnDurable = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Returns the result of the leader's append to the proposer.
-type Told = oneshot::Sender<Result<Appending, ReplicaError>>;
+type AppendResponder = oneshot::Sender<Result<Appending, ReplicaError>>;
 
 /// An entry that has been appended to the log.
-struct Taken {
+struct AppendedEntry {
     id: LogId,
     frame: Frame,
     appended: Appended,
-    told: Option<Told>,
+    told: Option<AppendResponder>,
 }
 
 impl Replica {
@@ -58,7 +58,7 @@ impl Replica {
         // paths below saw different values.
         let journaled = self.durability() == Durability::Journaled;
         while let Some(entry) = entries.next() {
-            let taken = self.take_entries(&mut held, entry, &mut entries)?;
+            let taken = self.store_entries(&mut held, entry, &mut entries)?;
             if journaled {
                 let last = entries.peek().is_none();
                 self.journal_entries(&mut held, &taken, if last { on_durable.take() } else { None })?;
@@ -70,7 +70,7 @@ impl Replica {
                 self.note(&mut held, taken)?;
             }
         }
-        let Held { state, member } = &mut *held;
+        let LockedState { state, member } = &mut *held;
         if let (Ok(log), Some(member)) = (state.log_mut(), member) {
             log.settle(member.high_watermark());
         }
@@ -87,15 +87,15 @@ impl Replica {
     }
 
     /// Appends one entry to the log. If it is a frame from the leader, the frames that follow it are appended too.
-    fn take_entries(
+    fn store_entries(
         &self,
-        held: &mut Held,
+        held: &mut LockedState,
         entry: Entry,
         more: &mut Peekable<impl Iterator<Item = Entry>>,
-    ) -> io::Result<Vec<Taken>> {
+    ) -> io::Result<Vec<AppendedEntry>> {
         let id = entry.log_id();
         if i32::try_from(id.leader_id.term).is_err() {
-            return Err(io::Error::other("the Raft term is above what a leader epoch can be"));
+            return Err(io::Error::other("the Raft term exceeds the maximum leader epoch"));
         }
         if id.index != held.state.log().map_err(io::Error::other)?.next_index() {
             self.skip_to(held, &id)?;
@@ -103,44 +103,55 @@ impl Replica {
         match entry.payload {
             Payload::Frame(frame) => {
                 let more = iter::from_fn(|| next_frame(more));
-                self.take_frames(held, &id, iter::once((id, frame)).chain(more).collect())
+                self.store_frames(held, &id, iter::once((id, frame)).chain(more).collect())
             }
-            Payload::Order(Order::Batch(order)) => self.take_batch(held, id, *order),
+            Payload::Order(Order::Batch(order)) => self.store_batch(held, id, *order),
             Payload::Order(Order::LogStart(offset)) => {
-                self.take_internal(held, id, InternalKind::Command, &Effect::log_start_words(offset))
+                self.store_internal(held, id, InternalKind::Command, &Effect::log_start_payload(offset))
             }
             Payload::Membership(members) => {
-                self.take_internal(held, id, InternalKind::Membership, &membership::encode(&members))
+                self.store_internal(held, id, InternalKind::Membership, &membership::encode(&members))
             }
-            Payload::Blank => self.take_internal(held, id, InternalKind::Blank, &[]),
+            Payload::Blank => self.store_internal(held, id, InternalKind::Blank, &[]),
         }
     }
 
     /// Appends frames that already have their final bytes.
-    fn take_frames(&self, held: &mut Held, first: &LogId, frames: Vec<(LogId, Frame)>) -> io::Result<Vec<Taken>> {
+    fn store_frames(
+        &self,
+        held: &mut LockedState,
+        first: &LogId,
+        frames: Vec<(LogId, Frame)>,
+    ) -> io::Result<Vec<AppendedEntry>> {
         let appended = append_frames(held.state.log_mut().map_err(io::Error::other)?, &frames);
         let appended = appended.map_err(|error| self.not_taken(held, first, error))?;
         let taken = frames.into_iter().zip(appended);
-        Ok(taken.map(|((id, frame), appended)| Taken { id, frame, appended, told: None }).collect())
+        Ok(taken.map(|((id, frame), appended)| AppendedEntry { id, frame, appended, told: None }).collect())
     }
 
     /// Builds an internal frame and appends it.
-    fn take_internal(&self, held: &mut Held, id: LogId, kind: InternalKind, words: &[u8]) -> io::Result<Vec<Taken>> {
+    fn store_internal(
+        &self,
+        held: &mut LockedState,
+        id: LogId,
+        kind: InternalKind,
+        words: &[u8],
+    ) -> io::Result<Vec<AppendedEntry>> {
         let log = held.state.log().map_err(io::Error::other)?;
         let bytes = log.internal_frame(kind, words, epoch_of(&id));
         let header = BatchHeader::parse(&bytes).map_err(io::Error::other)?;
-        self.take_frames(held, &id, vec![(id, Frame::new(&header, bytes))])
+        self.store_frames(held, &id, vec![(id, Frame::new(&header, bytes))])
     }
 
     /// Appends a client's batch, or a void frame if the batch is rejected.
-    fn take_batch(&self, held: &mut Held, id: LogId, order: BatchOrder) -> io::Result<Vec<Taken>> {
-        let Held { state, member } = &mut *held;
+    fn store_batch(&self, held: &mut LockedState, id: LogId, order: BatchCommand) -> io::Result<Vec<AppendedEntry>> {
+        let LockedState { state, member } = &mut *held;
         let log = state.log_mut().map_err(io::Error::other)?;
         if let Err(refused) = judge(log, member.as_deref_mut(), &order) {
             tell(order.appended, refused);
-            return self.take_internal(held, id, InternalKind::Void, &[]);
+            return self.store_internal(held, id, InternalKind::Void, &[]);
         }
-        let BatchOrder { batch, header, condition, now_ms, appended: told, unappended } = order;
+        let BatchCommand { batch, header, condition, now_ms, appended: told, unappended } = order;
         let epoch = epoch_of(&id);
         let appended = match condition {
             Condition::EndsAt(end) => log.append_at(&batch, &header, epoch, end, now_ms),
@@ -149,11 +160,11 @@ impl Replica {
         drop(unappended);
         let appended = appended.map_err(|error| self.not_taken(held, &id, error))?;
         let header = BatchHeader { base_offset: appended.base_offset, ..header };
-        Ok(vec![Taken { id, frame: Frame::new(&header, batch), appended, told }])
+        Ok(vec![AppendedEntry { id, frame: Frame::new(&header, batch), appended, told }])
     }
 
     /// Handles a failed append of the entries from `first` on.
-    fn not_taken(&self, held: &mut Held, first: &LogId, error: AppendError) -> io::Error {
+    fn not_taken(&self, held: &mut LockedState, first: &LogId, error: AppendError) -> io::Error {
         match error {
             AppendError::Log(error) => {
                 let refused = self.append_failed(&mut held.state, AppendError::Log(error));
@@ -164,8 +175,13 @@ impl Replica {
     }
 
     /// Writes entries to the journal after the log has accepted them.
-    fn journal_entries(&self, held: &mut Held, taken: &[Taken], on_durable: Option<OnDurable>) -> io::Result<()> {
-        let frames = taken.iter().map(|Taken { frame, appended, .. }| {
+    fn journal_entries(
+        &self,
+        held: &mut LockedState,
+        taken: &[AppendedEntry],
+        on_durable: Option<OnDurable>,
+    ) -> io::Result<()> {
+        let frames = taken.iter().map(|AppendedEntry { frame, appended, .. }| {
             [IoSlice::new(&appended.prefix), IoSlice::new(&frame.bytes[PATCHED_LEN..])]
         });
         let frames: Vec<[IoSlice<'_>; 2]> = frames.collect();
@@ -177,8 +193,8 @@ impl Replica {
     }
 
     /// Updates the member's state for an appended entry and notifies the proposer.
-    fn note(&self, held: &mut Held, taken: Taken) -> io::Result<()> {
-        let Taken { id, frame, appended, told } = taken;
+    fn note(&self, held: &mut LockedState, taken: AppendedEntry) -> io::Result<()> {
+        let AppendedEntry { id, frame, appended, told } = taken;
         if let Some(member) = &mut held.member {
             // A client's batch is replicated next, so keep it in memory.
             let kept = if told.is_some() { self.shared.kept.keep(&appended.prefix, &frame.bytes) } else { None };
@@ -191,7 +207,7 @@ impl Replica {
     }
 
     /// Handles an entry whose index does not follow the end of the log. Only an empty log may start at any index.
-    fn skip_to(&self, held: &mut Held, id: &LogId) -> io::Result<()> {
+    fn skip_to(&self, held: &mut LockedState, id: &LogId) -> io::Result<()> {
         let log = held.state.log().map_err(io::Error::other)?;
         let empty = log.first_index().map_err(io::Error::other)? == log.next_index();
         if !empty || id.index < log.next_index() {
@@ -202,9 +218,10 @@ impl Replica {
 
     /// Reports that this log differs from the leader's within their common prefix. That must never be repaired
     /// silently.
-    fn diverged(&self, held: &mut Held, id: &LogId, what: &str) -> io::Error {
+    fn diverged(&self, held: &mut LockedState, id: &LogId, what: &str) -> io::Error {
         let (next_index, end) = held.state.log().map_or((0, -1), |log| (log.next_index(), log.log_end_offset()));
-        let reason = format!("entry {id} does not fit the log, which ends at index {next_index}, offset {end}: {what}");
+        let reason =
+            format!("entry {id} conflicts with the log, which ends at index {next_index}, offset {end}: {what}");
         self.give_up(held, &reason);
         io::Error::other(reason)
     }
@@ -239,7 +256,7 @@ fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appende
 fn judge(
     log: &Log,
     member: Option<&mut RaftMember>,
-    order: &BatchOrder,
+    order: &BatchCommand,
 ) -> Result<(), Result<Appending, ReplicaError>> {
     let end = log.log_end_offset();
     let terms = match order.condition {
@@ -271,7 +288,7 @@ fn judge(
     }
 }
 
-fn tell(told: Option<Told>, what: Result<Appending, ReplicaError>) {
+fn tell(told: Option<AppendResponder>, what: Result<Appending, ReplicaError>) {
     if let Some(told) = told {
         // The proposer may have stopped waiting.
         let _ = told.send(what);

@@ -32,9 +32,9 @@ pub enum CarrierError {
     #[error("broker is not reachable: {0}")]
     Unreachable(String),
     /// The connection closed before the response arrived, or the peer rejected the request.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     Lost(String),
     /// The request timed out.
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     Timeout,
 }

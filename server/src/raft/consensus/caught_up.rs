@@ -19,7 +19,7 @@ const TOO_FEW_GOOD_MS: u64 = 20;
 
 /// The times at which a leader's followers were last caught up.
 #[derive(Debug, Default)]
-pub(super) struct CaughtUp {
+pub(super) struct CatchUpTimes {
     /// The leader epoch. The state is reset when it changes.
     epoch: i32,
     /// The time of the last sample and the commit index at that time.
@@ -27,7 +27,7 @@ pub(super) struct CaughtUp {
     at_ms: BTreeMap<NodeId, u64>,
 }
 
-impl CaughtUp {
+impl CatchUpTimes {
     /// Records the followers' progress relative to the commit index.
     pub fn note(&mut self, (epoch, now_ms): (i32, u64), committed: Option<u64>, followers: &[FollowerStatus]) {
         if epoch != self.epoch {
@@ -92,14 +92,14 @@ mod tests {
 
     const NODE: NodeId = NodeId::new(2, 0);
 
-    fn note(caught_up: &mut CaughtUp, epoch: i32, now_ms: u64, committed: u64, matched: u64) {
+    fn note(caught_up: &mut CatchUpTimes, epoch: i32, now_ms: u64, committed: u64, matched: u64) {
         let follower = FollowerStatus { node: NODE, matched_index: Some(matched), last_contact_ms: Some(0) };
         caught_up.note((epoch, now_ms), Some(committed), &[follower]);
     }
 
     #[test]
     fn who_is_always_a_little_behind_is_in_sync_and_who_stands_still_is_not() {
-        let mut caught_up = CaughtUp::default();
+        let mut caught_up = CatchUpTimes::default();
         for round in 0..100 {
             // The follower has the entries that were committed a second ago.
             note(&mut caught_up, 1, round * 1000, 10 + round * 10, round * 10);
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_new_leader_knows_nothing_of_who_was_in_sync() {
-        let mut caught_up = CaughtUp::default();
+        let mut caught_up = CatchUpTimes::default();
         note(&mut caught_up, 1, 0, 5, 5);
         assert!(caught_up.is_in_sync(NODE, 10, 100));
         note(&mut caught_up, 2, 20, 6, 5);

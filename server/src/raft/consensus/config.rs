@@ -7,7 +7,7 @@ use openraft::{Config, ConfigError, SnapshotPolicy, impls::leader_id_std};
 use super::{
     entry::{Entry, Order, Payload},
     machine::Machine,
-    proposal::Answer,
+    proposal::ProposalResponder,
 };
 use crate::raft::node_id::NodeId;
 
@@ -28,7 +28,7 @@ impl openraft::RaftTypeConfig for RaftTypes {
     type Entry = Entry;
     type AsyncRuntime = openraft::TokioRuntime;
     type Responder<T>
-        = Answer<T>
+        = ProposalResponder<T>
     where
         T: openraft::OptionalSend + 'static;
     type Batch<T>
@@ -51,7 +51,7 @@ const QUEUE_ENTRIES: u64 = 8192;
 /// Timeouts that trade fast failover against the cost of idle Raft groups.
 ///
 /// openraft adds two delays before an election. A follower honours its leader's lease for `election_ms_max` after the
-/// last contact, and then waits for an election timeout. If the leader's broker is known to be down (see `succession`),
+/// last contact, and then waits for an election timeout. If the leader's broker is known to be down (see `failover`),
 /// only the lease applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftGroupTiming {

@@ -16,9 +16,9 @@
 //! * *Without a leader.* A majority must still be able to elect one, or the group would never recover from a power cut
 //!   on all brokers. Once every voter has reported the end of its log, the member votes for any candidate whose log is
 //!   at least as long as the longest one reported. An entry therefore survives the corruption of one copy. After
-//!   [`PATIENCE`], reports from a majority suffice, and the broker logs this. That can lose an entry whose only copies
-//!   are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not tolerate
-//!   anyway.
+//!   [`ABSENT_VOTER_WAIT`], reports from a majority suffice, and the broker logs this. That can lose an entry whose
+//!   only copies are on an absent voter and, corrupted, on this member: a double fault, which three replicas do not
+//!   tolerate anyway.
 //! * *Remaining risk.* A truncated vote is forgotten unless its whole header survived. This matters only if the
 //!   candidate is still collecting votes for that term after this member has restarted.
 
@@ -43,7 +43,7 @@ use super::{
     config::LogId,
     groups::{RaftGroup, RaftGroups},
     member::log_id,
-    message::{self, Account, Head, Kind},
+    message::{self, Head, Kind, LogEndReport},
     sole::voters,
     status::metrics,
 };
@@ -61,13 +61,13 @@ use crate::{
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long to wait for unresponsive voters while there is no leader.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ABSENT_VOTER_WAIT: Duration = Duration::from_secs(10);
 
 /// Tracks whether a member may vote and acknowledge entries.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct Confirmation {
     whole: AtomicBool,
-    doubt: Mutex<Doubt>,
+    doubt: Mutex<ConfirmationState>,
     /// Signalled when a request arrives from a leader that has not been queried yet.
     called: Notify,
     callers: Mutex<BTreeSet<NodeId>>,
@@ -75,7 +75,7 @@ pub(super) struct Trust {
 
 /// How far the confirmation of the log has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doubt {
+enum ConfirmationState {
     /// Nothing is confirmed yet.
     Cut,
     /// The log must reach `last`, the last entry of the leader of `term`.
@@ -84,9 +84,9 @@ enum Doubt {
     Compared { last: Option<LogId> },
 }
 
-impl Trust {
+impl Confirmation {
     pub fn new(whole: bool) -> Self {
-        let (doubt, callers) = (Mutex::new(Doubt::Cut), Mutex::default());
+        let (doubt, callers) = (Mutex::new(ConfirmationState::Cut), Mutex::default());
         Self { whole: AtomicBool::new(whole), doubt, called: Notify::new(), callers }
     }
 
@@ -97,7 +97,9 @@ impl Trust {
 
     /// Whether appends from this leader may be acknowledged. If not, the leader is queried in the next round.
     pub fn takes(&self, leader: NodeId, term: u64) -> bool {
-        if self.is_whole() || matches!(*lock(&self.doubt), Doubt::LeaderKnown { term: known, .. } if term >= known) {
+        if self.is_whole()
+            || matches!(*lock(&self.doubt), ConfirmationState::LeaderKnown { term: known, .. } if term >= known)
+        {
             return true;
         }
         lock(&self.callers).insert(leader);
@@ -107,7 +109,8 @@ impl Trust {
 
     /// Whether this member may vote for a candidate, possibly itself, whose log ends with `last`.
     pub fn votes_for(&self, last: Option<&LogId>) -> bool {
-        self.is_whole() || matches!(*lock(&self.doubt), Doubt::Compared { last: longest } if last >= longest.as_ref())
+        self.is_whole()
+            || matches!(*lock(&self.doubt), ConfirmationState::Compared { last: longest } if last >= longest.as_ref())
     }
 }
 
@@ -133,14 +136,14 @@ enum Verdict {
 
 /// The local member and the end of its log.
 #[derive(Debug, Clone, Copy)]
-struct Own {
+struct LocalMember {
     node: NodeId,
-    account: Account,
+    account: LogEndReport,
 }
 
 /// Evaluates the reports of the other members. With `all`, every voter must have responded.
-fn judge(own: Own, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, Account>, all: bool) -> Verdict {
-    let leads = |account: &&Account| account.leads && account.term >= own.account.term;
+fn judge(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, LogEndReport>, all: bool) -> Verdict {
+    let leads = |account: &&LogEndReport| account.leads && account.term >= own.account.term;
     if let Some(leader) = accounts.values().filter(leads).max_by_key(|account| account.term) {
         return Verdict::LeaderKnown { term: leader.term, last: leader.last };
     }
@@ -172,7 +175,7 @@ impl Replica {
     }
 
     /// Reports the end of the log to another member. Returns `None` if the log is unusable.
-    pub(super) fn account(&self, group: &RaftGroup) -> Option<Account> {
+    pub(super) fn account(&self, group: &RaftGroup) -> Option<LogEndReport> {
         // Read the role first. The log may grow meanwhile, and the report must cover at least what it held as the
         // leader.
         let leads = metrics(&group.raft).state == ServerState::Leader;
@@ -183,7 +186,7 @@ impl Replica {
         let vote = member.vote.filter(|vote| vote.leader_id.voted_for == member.node);
         let term = member.vote.map_or(0, |vote| vote.leader_id.term);
         let whole = group.trust.is_whole() && log.quarantined().is_empty();
-        Some(Account { leads: leads && vote.is_some(), whole, term, last })
+        Some(LogEndReport { leads: leads && vote.is_some(), whole, term, last })
     }
 
     fn holds(&self, id: Option<LogId>) -> bool {
@@ -195,9 +198,9 @@ impl Replica {
 
 impl RaftGroups {
     /// Asks other members where their logs end, and returns the responses that arrive in time.
-    pub(super) async fn accounts(&self, key: ReplicaKey, members: BTreeSet<NodeId>) -> BTreeMap<NodeId, Account> {
+    pub(super) async fn accounts(&self, key: ReplicaKey, members: BTreeSet<NodeId>) -> BTreeMap<NodeId, LogEndReport> {
         let ask = |to: NodeId| {
-            let body = message::ask(Head { key, kind: Kind::Account, to });
+            let body = message::ask(Head { key, kind: Kind::LogEndReport, to });
             let answer = timeout(self.timing().lease(), self.carrier().call(to, Lane::Append, body));
             async move { Some((to, message::read_account(answer.await.ok()?.ok()?).ok()?)) }
         };
@@ -211,28 +214,29 @@ pub(super) fn begin(key: ReplicaKey, group: &Arc<RaftGroup>, replica: &Arc<Repli
         group.raft.runtime_config().elect(false);
         tasks::spawn(
             TaskKind::Confirm,
-            Confirming { key, group: Arc::clone(group), replica: Arc::clone(replica) }.run(),
+            ConfirmationTask { key, group: Arc::clone(group), replica: Arc::clone(replica) }.run(),
         );
     }
 }
 
 /// A member that is being confirmed.
-struct Confirming {
+struct ConfirmationTask {
     key: ReplicaKey,
     group: Arc<RaftGroup>,
     replica: Arc<Replica>,
 }
 
-impl Confirming {
+impl ConfirmationTask {
     async fn run(self) {
         let (mut since, mut pause) = (Instant::now(), PAUSE_MIN);
         tracing::warn!(
             replica = self.replica.id.0,
-            "the journal was torn: this member does not vote or acknowledge before its log is confirmed"
+            "the journal has a torn tail; this replica will not vote or acknowledge until other members confirm \
+                 its log"
         );
         while let (Some(groups), true) = (self.group.groups(), self.is_current()) {
             let before = *lock(&self.group.trust.doubt);
-            match self.round(&groups, since.elapsed() < PATIENCE).await {
+            match self.round(&groups, since.elapsed() < ABSENT_VOTER_WAIT).await {
                 None => return,
                 Some(Verdict::Wait { .. }) => {}
                 Some(_) => since = Instant::now(),
@@ -259,7 +263,7 @@ impl Confirming {
         asked.append(&mut lock(&self.group.trust.callers));
         asked.remove(&self.group.node);
         let accounts = groups.accounts(self.key, asked).await;
-        let own = Own { node: self.group.node, account: self.replica.account(&self.group)? };
+        let own = LocalMember { node: self.group.node, account: self.replica.account(&self.group)? };
         if own.account.leads {
             // The voters compared this log with their own when they elected it.
             self.confirm(own.node).await;
@@ -273,7 +277,7 @@ impl Confirming {
                 tracing::warn!(
                     replica = self.replica.id.0,
                     missing,
-                    "voters do not answer: an election goes on without them"
+                    "some voters are not responding; allowing an election without comparing their logs"
                 );
             }
         }
@@ -288,7 +292,7 @@ impl Confirming {
                 }
             }
             Verdict::Compared { last } => {
-                *lock(&self.group.trust.doubt) = Doubt::Compared { last };
+                *lock(&self.group.trust.doubt) = ConfirmationState::Compared { last };
                 self.group.raft.runtime_config().elect(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
@@ -299,15 +303,15 @@ impl Confirming {
     /// Records a leader. Only the entries that it had at the first query are required.
     fn follow(&self, term: u64, last: Option<LogId>) {
         let mut doubt = lock(&self.group.trust.doubt);
-        if !matches!(*doubt, Doubt::LeaderKnown { term: known, .. } if known == term) {
-            *doubt = Doubt::LeaderKnown { term, last };
+        if !matches!(*doubt, ConfirmationState::LeaderKnown { term: known, .. } if known == term) {
+            *doubt = ConfirmationState::LeaderKnown { term, last };
             self.group.raft.runtime_config().elect(false);
         }
     }
 
     /// Whether the log durably holds the leader's last reported entry.
     async fn is_filled(&self) -> bool {
-        let Doubt::LeaderKnown { last, .. } = *lock(&self.group.trust.doubt) else { return false };
+        let ConfirmationState::LeaderKnown { last, .. } = *lock(&self.group.trust.doubt) else { return false };
         if !self.replica.holds(last) {
             return false;
         }
@@ -321,7 +325,7 @@ impl Confirming {
         }
         self.group.trust.whole.store(true, Ordering::Release);
         self.group.raft.runtime_config().elect(true);
-        tracing::info!(replica = self.replica.id.0, %by, "this member's log is confirmed: it votes and acknowledges again");
+        tracing::info!(replica = self.replica.id.0, %by, "this replica's log is confirmed; it votes and acknowledges again");
     }
 }
 
@@ -331,8 +335,8 @@ mod tests {
 
     const VOTERS: [NodeId; 3] = [NodeId::new(1, 0), NodeId::new(2, 0), NodeId::new(3, 0)];
 
-    fn account(leads: bool, term: u64, last: (u64, u64)) -> Account {
-        Account { leads, whole: true, term, last: Some(LogId::new_term_index(last.0, last.1)) }
+    fn account(leads: bool, term: u64, last: (u64, u64)) -> LogEndReport {
+        LogEndReport { leads, whole: true, term, last: Some(LogId::new_term_index(last.0, last.1)) }
     }
 
     fn compared(last: (u64, u64)) -> Verdict {
@@ -341,7 +345,7 @@ mod tests {
 
     #[test]
     fn all_voters_are_compared_before_a_majority_is() {
-        let own = Own { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
         let voters = [VOTERS.to_vec()];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (3, 4)))]);
         assert_eq!(judge(own, &voters, &two, true), Verdict::Wait { missing: 1 });
@@ -354,7 +358,7 @@ mod tests {
 
     #[test]
     fn while_members_change_each_list_needs_its_own_answers() {
-        let own = Own { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
         let other = NodeId::new(4, 0);
         let voters = [VOTERS.to_vec(), vec![VOTERS[0], other]];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4)))]);
@@ -365,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_leader_of_an_older_term_than_its_vote_confirms_nothing() {
-        let own = Own { node: VOTERS[0], account: account(false, 3, (2, 9)) };
+        let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
         let voters = [VOTERS.to_vec()];
         let led = |term| BTreeMap::from([(VOTERS[1], account(true, term, (2, 7)))]);
         let last = Some(LogId::new_term_index(2, 7));
@@ -375,14 +379,14 @@ mod tests {
 
     #[test]
     fn what_is_in_doubt_is_neither_voted_nor_acknowledged_on() {
-        let (trust, last) = (Trust::new(false), |index| Some(LogId::new_term_index(2, index)));
+        let (trust, last) = (Confirmation::new(false), |index| Some(LogId::new_term_index(2, index)));
         assert!(!trust.takes(VOTERS[1], 9) && !trust.votes_for(last(9).as_ref()));
         assert!(lock(&trust.callers).contains(&VOTERS[1]), "who calls is asked");
-        *lock(&trust.doubt) = Doubt::LeaderKnown { term: 4, last: last(9) };
+        *lock(&trust.doubt) = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
         assert!(trust.takes(VOTERS[1], 4) && !trust.takes(VOTERS[1], 3) && !trust.votes_for(last(99).as_ref()));
-        *lock(&trust.doubt) = Doubt::Compared { last: last(9) };
+        *lock(&trust.doubt) = ConfirmationState::Compared { last: last(9) };
         assert!(trust.votes_for(last(9).as_ref()) && !trust.votes_for(last(8).as_ref()) && !trust.votes_for(None));
         assert!(!trust.takes(VOTERS[1], 9), "a leader that it voted for is asked too");
-        assert!(Trust::new(true).takes(VOTERS[1], 0) && Trust::new(true).votes_for(None));
+        assert!(Confirmation::new(true).takes(VOTERS[1], 0) && Confirmation::new(true).votes_for(None));
     }
 }

@@ -19,12 +19,12 @@ use crate::{
         commit::Visible,
         error::ReplicaError,
         node_id::NodeId,
-        replica::{Durability, Held, Replica},
+        replica::{Durability, LockedState, Replica},
         role::Role,
     },
 };
 
-pub(super) type Durable = oneshot::Receiver<Result<(), JournalFailed>>;
+pub(super) type SyncReceiver = oneshot::Receiver<Result<(), JournalFailed>>;
 
 impl RaftGroups {
     /// Makes a solo replica the only voter of a new Raft group and starts the group. Committed records stay committed,
@@ -45,17 +45,17 @@ impl RaftGroups {
     pub async fn into_solo(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let Role::Leader { .. } = replica.role() else { return Err(RaftGroupError::NotLeader { leader: None }) };
         if !replica.read().member.as_deref().is_some_and(is_alone) {
-            return Err(RaftGroupError::Refused("the group has other members".to_owned()));
+            return Err(RaftGroupError::Refused("the Raft group has other members".to_owned()));
         }
         self.stop(replica).await?;
         let (durable, epoch) = replica.leave().map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         written(durable).await?;
-        replica.be_alone(epoch);
+        replica.become_solo(epoch);
         Ok(())
     }
 }
 
-pub(super) async fn written(durable: Durable) -> Result<(), RaftGroupError> {
+pub(super) async fn written(durable: SyncReceiver) -> Result<(), RaftGroupError> {
     let storage = |error: &dyn std::fmt::Display| RaftGroupError::Storage(error.to_string());
     durable.await.map_err(|error| storage(&error))?.map_err(|error| storage(&error))
 }
@@ -66,7 +66,7 @@ fn is_alone(member: &RaftMember) -> bool {
 }
 
 /// Returns a journal callback and the receiver of its result.
-pub(super) fn told() -> (Completion, Durable) {
+pub(super) fn told() -> (Completion, SyncReceiver) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
     (Box::new(move |result| drop(sender.send(result))), receiver)
@@ -82,7 +82,7 @@ impl Replica {
 
     /// Joins a Raft group of one. Writes the membership frame first, and then one journal record with the node id and a
     /// vote in a term above all solo epochs.
-    pub(in crate::raft) fn join(&self, node: NodeId) -> Result<Durable, ReplicaError> {
+    pub(in crate::raft) fn join(&self, node: NodeId) -> Result<SyncReceiver, ReplicaError> {
         let Role::Solo { epoch } = self.role() else { return Err(self.not_leader()) };
         if self.durability() == Durability::Volatile {
             return Err(ReplicaError::Storage("a log in memory cannot be replicated".to_owned()));
@@ -109,7 +109,7 @@ impl Replica {
         self.set_role(Role::Solo { epoch });
     }
 
-    fn join_locked(&self, held: &mut Held, node: NodeId, epoch: i32, told: Completion) -> Result<(), String> {
+    fn join_locked(&self, held: &mut LockedState, node: NodeId, epoch: i32, told: Completion) -> Result<(), String> {
         let log = held.state.log_mut().map_err(|error| error.to_string())?;
         let (index, shared) = (log.next_index(), &self.shared);
         let committed = index.checked_sub(1).map(|last| (last, log.last_leader_epoch(), log.log_end_offset()));
@@ -143,10 +143,10 @@ impl Replica {
     }
 
     /// Leaves a Raft group that has no other member, and returns the new solo epoch.
-    fn leave(&self) -> Result<(Durable, i32), ReplicaError> {
+    fn leave(&self) -> Result<(SyncReceiver, i32), ReplicaError> {
         let (completion, durable) = told();
         let mut held = self.write();
-        let Held { state, member } = &mut *held;
+        let LockedState { state, member } = &mut *held;
         let log = state.log_mut()?;
         let Some(member) = member.as_deref() else { return Err(ReplicaError::Deleted) };
         if !is_alone(member) {
@@ -162,7 +162,7 @@ impl Replica {
     }
 
     /// Switches to the solo role. The whole log is durable at this point and therefore committed.
-    fn be_alone(&self, epoch: i32) {
+    fn become_solo(&self, epoch: i32) {
         let mut held = self.write();
         held.member = None;
         let end = held.state.log().map_or(0, crate::log::Log::log_end_offset);

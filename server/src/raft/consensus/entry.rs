@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::{
     config::{LogId, RaftMembership},
     membership,
-    pending::Unappended,
+    pending::UnappendedGuard,
 };
 use crate::{
     log::{ALONE, IndexedFrame, InternalKind},
@@ -28,14 +28,14 @@ const COMMAND_LOG_START: u8 = 1;
 #[derive(Debug)]
 pub enum Order {
     /// A client's batch.
-    Batch(Box<BatchOrder>),
+    Batch(Box<BatchCommand>),
     /// Records below this offset may be deleted.
     LogStart(i64),
 }
 
 /// A proposed batch with the condition that the leader checks again when it appends the batch.
 #[derive(Debug)]
-pub struct BatchOrder {
+pub struct BatchCommand {
     /// The complete, verified batch as the client sent it.
     pub batch: Bytes,
     /// The parsed header of `batch`.
@@ -47,7 +47,7 @@ pub struct BatchOrder {
     /// Receives the result of the leader's local append.
     pub appended: Option<oneshot::Sender<Result<Appending, ReplicaError>>>,
     /// Counts the batch as unappended until this is dropped.
-    pub unappended: Unappended,
+    pub unappended: UnappendedGuard,
 }
 
 impl Order {
@@ -137,7 +137,7 @@ impl Effect {
     }
 
     /// Encodes the payload of the command that advances the log start offset.
-    pub fn log_start_words(offset: i64) -> Vec<u8> {
+    pub fn log_start_payload(offset: i64) -> Vec<u8> {
         [&[COMMAND_LOG_START][..], &offset.to_be_bytes()].concat()
     }
 }

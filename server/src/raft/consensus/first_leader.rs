@@ -46,7 +46,7 @@ async fn elect(group: Arc<RaftGroup>, replica: Arc<Replica>, is_named: bool) {
             && known == epoch
             && let Err(error) = group.raft.trigger().elect(true).await
         {
-            tracing::debug!(%error, "no first election: the group stopped");
+            tracing::debug!(%error, "skipped the first election because the Raft group has stopped");
             return;
         }
         epoch = known;

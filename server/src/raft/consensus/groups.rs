@@ -10,17 +10,17 @@ use openraft::Config;
 
 use super::{
     carrier::Carrier,
-    caught_up::{CaughtUp, InSyncCount},
+    catch_up_limits::CatchUpLimits,
+    caught_up::{CatchUpTimes, InSyncCount},
     config::{self, Raft, RaftGroupTiming},
-    confirm::{self, Trust},
-    copies::Copies,
-    line::Line,
+    confirm::{self, Confirmation},
+    lease_queue::LeaseQueue,
     machine::Machine,
     peer::Network,
-    pending::Pending,
+    pending::PendingProposals,
     purge,
     store::LogStore,
-    transfer::Incoming,
+    transfer::IncomingSnapshot,
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey};
 
@@ -28,13 +28,13 @@ use crate::raft::{node_id::NodeId, replica::Replica, role::Role, storage::direct
 #[derive(Debug, thiserror::Error)]
 pub enum RaftGroupError {
     /// The replica is solo or has no log.
-    #[error("the replica is in no group")]
+    #[error("the replica is not a member of a Raft group")]
     NoMember,
     /// The Raft group is not running on this broker.
-    #[error("the group does not run here")]
+    #[error("the Raft group is not running on this broker")]
     NotRunning,
     /// This member is not the leader.
-    #[error("another member leads the group, or none")]
+    #[error("this broker is not the leader of the Raft group")]
     NotLeader {
         /// The current leader, if known.
         leader: Option<NodeId>,
@@ -43,7 +43,7 @@ pub enum RaftGroupError {
     #[error("{0}")]
     Refused(String),
     /// The operation timed out. It may still complete.
-    #[error("not done in time: {0}")]
+    #[error("timed out waiting for {0}")]
     Timeout(&'static str),
     /// The log or the journal failed.
     #[error("storage: {0}")]
@@ -54,18 +54,18 @@ pub enum RaftGroupError {
 pub struct RaftGroup {
     pub(super) node: NodeId,
     pub(super) raft: Raft,
-    pub(super) pending: Arc<Pending>,
-    pub(super) line: Line,
+    pub(super) pending: Arc<PendingProposals>,
+    pub(super) line: LeaseQueue,
     /// How long this leader may write after a quorum has answered it.
     pub(super) lease: Duration,
     /// The snapshot that is being received, or was received last.
-    pub(super) incoming: Mutex<Option<Incoming>>,
+    pub(super) incoming: Mutex<Option<IncomingSnapshot>>,
     pub(super) started: tokio::time::Instant,
-    pub(super) caught_up: Mutex<CaughtUp>,
+    pub(super) caught_up: Mutex<CatchUpTimes>,
     /// Set when openraft's core has stopped on its own or is about to.
     pub(super) ended: AtomicBool,
     /// Whether the local member may vote and acknowledge entries.
-    pub(super) trust: Trust,
+    pub(super) trust: Confirmation,
     groups: Weak<Shared>,
     pub(super) in_sync: InSyncCount,
 }
@@ -96,14 +96,14 @@ struct Shared {
     carrier: Arc<dyn Carrier>,
     config: Arc<Config>,
     timing: RaftGroupTiming,
-    copies: Arc<Copies>,
-    running: RwLock<HashMap<ReplicaKey, Running>>,
+    copies: Arc<CatchUpLimits>,
+    running: RwLock<HashMap<ReplicaKey, RunningGroup>>,
     /// Local members that are not running although a leader has sent them requests.
     missed: Mutex<HashMap<ReplicaKey, NodeId>>,
 }
 
 /// A Raft group and its local replica.
-pub(super) type Running = (Arc<RaftGroup>, Arc<Replica>);
+pub(super) type RunningGroup = (Arc<RaftGroup>, Arc<Replica>);
 
 impl std::fmt::Debug for RaftGroups {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -145,13 +145,13 @@ impl RaftGroups {
             node,
             raft,
             pending: Arc::default(),
-            line: Line::default(),
+            line: LeaseQueue::default(),
             lease: self.0.timing.lease(),
             incoming: Mutex::default(),
             started: tokio::time::Instant::now(),
             caught_up: Mutex::default(),
             ended: AtomicBool::new(false),
-            trust: Trust::new(!replica.is_unconfirmed()),
+            trust: Confirmation::new(!replica.is_unconfirmed()),
             groups: Arc::downgrade(&self.0),
             in_sync: InSyncCount::default(),
         });
@@ -214,7 +214,7 @@ impl RaftGroups {
     }
 
     /// All running Raft groups.
-    pub(super) fn all_running(&self) -> Vec<(ReplicaKey, Running)> {
+    pub(super) fn all_running(&self) -> Vec<(ReplicaKey, RunningGroup)> {
         let running = self.0.running.read().unwrap_or_else(PoisonError::into_inner);
         running.iter().map(|(key, running)| (*key, running.clone())).collect()
     }
@@ -229,11 +229,11 @@ impl RaftGroups {
         self.0.missed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn group(&self, key: &ReplicaKey) -> Option<Running> {
+    pub(super) fn group(&self, key: &ReplicaKey) -> Option<RunningGroup> {
         self.0.running.read().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
-    fn running(&self) -> std::sync::RwLockWriteGuard<'_, HashMap<ReplicaKey, Running>> {
+    fn running(&self) -> std::sync::RwLockWriteGuard<'_, HashMap<ReplicaKey, RunningGroup>> {
         self.0.running.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -32,7 +32,8 @@ impl RaftStateMachine<RaftTypes> for Machine {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let held = self.0.read();
-        let member = held.member.as_ref().ok_or_else(|| io::Error::other("the replica is in no group"))?;
+        let member =
+            held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
         Ok((member.applied, member.applied_membership.clone()))
     }
 

@@ -8,14 +8,14 @@ use openraft::impls::leader_id_std::LeaderId;
 use tokio::sync::oneshot;
 
 use super::{
+    batch_cache::CachedBatch,
     config::{LogId, RaftMembership, StoredMembership, Vote},
     entry::{Effect, Frame},
-    kept::Kept,
     membership,
     unknown_producers::UnknownProducers,
 };
 use crate::{
-    journal::{Installed, MemberCheckpoint},
+    journal::{InstalledSnapshot, MemberCheckpoint},
     log::{FrameBytes, Log, LogError},
     raft::node_id::NodeId,
 };
@@ -53,7 +53,7 @@ impl RecoveredMember {
     }
 
     /// The membership in the log's first frame, or `None` for a log that is copied from a leader.
-    pub fn first_words(&self) -> Option<&[u8]> {
+    pub fn first_membership(&self) -> Option<&[u8]> {
         self.kept.memberships.first().filter(|(index, _, _)| *index == 0).map(|(_, _, words)| &**words)
     }
 
@@ -74,7 +74,7 @@ impl RecoveredMember {
     }
 
     /// Records that a snapshot has replaced the log. The whole snapshot is committed.
-    pub fn note_installed(&mut self, installed: &Installed) {
+    pub fn note_installed(&mut self, installed: &InstalledSnapshot) {
         let end = &installed.end;
         self.kept.committed = end.next_index.checked_sub(1).map(|last| (last, end.last_leader_epoch, end.next_offset));
         self.kept.memberships = installed.membership.clone().into_iter().collect();
@@ -100,7 +100,7 @@ pub struct RaftMember {
     /// The last frame that openraft has purged.
     pub purged: Option<LogId>,
     /// The unapplied frames of the log, contiguous from `applied` on.
-    unapplied: VecDeque<Unapplied>,
+    unapplied: VecDeque<UnappliedFrame>,
     /// Whether a snapshot is available.
     pub snapshot: bool,
     /// The member must never vote or acknowledge again. See `Replica::give_up`.
@@ -108,18 +108,18 @@ pub struct RaftMember {
     /// The log may have lost its tail. See [`confirm`](super::confirm).
     pub unconfirmed: bool,
     /// Callers that wait for a proposed log start offset to become durable here.
-    pub log_start_told: Vec<(i64, oneshot::Sender<()>)>,
+    pub log_start_waiters: Vec<(i64, oneshot::Sender<()>)>,
     /// The batches of unknown producers that this member rejected as the leader.
     pub unknown_producers: UnknownProducers,
 }
 
 /// A frame of the log that is not applied.
 #[derive(Debug)]
-struct Unapplied {
+struct UnappliedFrame {
     log_id: LogId,
     /// The frame without its bytes.
     frame: Frame,
-    kept: Option<Kept>,
+    kept: Option<CachedBatch>,
 }
 
 impl RaftMember {
@@ -148,7 +148,7 @@ impl RaftMember {
             snapshot: purged.is_some(),
             given_up: recovered.kept.given_up,
             unconfirmed: recovered.kept.unconfirmed,
-            log_start_told: Vec::new(),
+            log_start_waiters: Vec::new(),
             unknown_producers: UnknownProducers::default(),
         };
         for (index, epoch, words) in &recovered.kept.memberships {
@@ -221,14 +221,14 @@ impl RaftMember {
     }
 
     /// Records an appended frame and, optionally, its cached bytes.
-    pub fn note_appended(&mut self, log_id: LogId, frame: Frame, kept: Option<Kept>) {
+    pub fn note_appended(&mut self, log_id: LogId, frame: Frame, kept: Option<CachedBatch>) {
         if let Effect::Membership(members) = &frame.effect
             && self.memberships.last().is_none_or(|(id, _)| *id < log_id)
         {
             self.memberships.push((log_id, members.clone()));
         }
         let frame = Frame { bytes: bytes::Bytes::new(), ..frame };
-        self.unapplied.push_back(Unapplied { log_id, frame, kept });
+        self.unapplied.push_back(UnappliedFrame { log_id, frame, kept });
     }
 
     /// Records that the frames from `next_index` on were truncated.
@@ -307,7 +307,7 @@ fn applied_at_open(recovered: &RecoveredMember, log: &Log) -> Result<Option<(Log
     let Some(index) = last.map(|last| index.min(last)) else { return Ok(None) };
     let Some(header) = log.header_at(index)? else { return Ok(None) };
     if header.partition_leader_epoch > epoch {
-        tracing::error!(log = %log.dir().display(), index, "the log holds another frame than the one that was committed");
+        tracing::error!(log = %log.dir().display(), index, "the frame at the commit index differs from the committed one");
         return Ok(None);
     }
     Ok(Some((log_id(header.partition_leader_epoch, index), header.next_offset())))

@@ -9,9 +9,9 @@
 //!   transfer  vote, new leader u64, last log id
 //!   begin     vote, last log id, membership log id, membership length u32, membership, log start i64,
 //!             file count u16, and per file: name length u8, name, length u64
-//!   piece     last log id, file u16, offset u64, data
+//!   chunk     last log id, file u16, offset u64, data
 //!   end       vote, last log id; response: vote, or empty while the snapshot is not installed
-//!   account   empty; response: is leader u8, is complete u8, term u64, last log id
+//!   log end   empty; response: is leader u8, is complete u8, term u64, last log id
 //! vote        term u64, node u64, committed u8
 //! log id      present u8, term u64, index u64
 //! ```
@@ -52,7 +52,7 @@ pub(super) enum Kind {
     SnapshotBegin = 5,
     SnapshotPiece = 6,
     SnapshotEnd = 7,
-    Account = 8,
+    LogEndReport = 8,
 }
 
 impl Kind {
@@ -65,7 +65,7 @@ impl Kind {
             5 => Self::SnapshotBegin,
             6 => Self::SnapshotPiece,
             7 => Self::SnapshotEnd,
-            8 => Self::Account,
+            8 => Self::LogEndReport,
             _ => return None,
         })
     }
@@ -81,7 +81,7 @@ pub(super) struct Head {
 
 /// A message that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("malformed request or answer: {0}")]
+#[error("malformed Raft message: {0}")]
 pub struct Malformed(pub(super) &'static str);
 
 /// Reads fields from the front of a buffer.
@@ -112,7 +112,7 @@ impl Fields {
     /// Reads a term that fits into a leader epoch. A larger one would stop the Raft group.
     fn term(&mut self) -> Result<u64, Malformed> {
         let term = self.u64()?;
-        i32::try_from(term).map(|_| term).map_err(|_| Malformed("a term is above what a leader epoch can be"))
+        i32::try_from(term).map(|_| term).map_err(|_| Malformed("a term exceeds the maximum leader epoch"))
     }
     fn vote(&mut self) -> Result<Vote, Malformed> {
         let leader_id = LeaderId { term: self.term()?, voted_for: NodeId::from(self.u64()?) };
@@ -132,7 +132,7 @@ impl Fields {
         Ok(self.0.split_to(len))
     }
     pub fn end(&self) -> Result<(), Malformed> {
-        if self.0.is_empty() { Ok(()) } else { Err(Malformed("something follows its end")) }
+        if self.0.is_empty() { Ok(()) } else { Err(Malformed("it has trailing bytes")) }
     }
 }
 
@@ -188,15 +188,15 @@ pub(super) fn read_append(fields: &mut Fields) -> Result<AppendEntriesRequest<Ra
     let (vote, prev_log_id, leader_commit) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let count = fields.u32()?;
     if count > ENTRIES_MAX || count as usize > fields.0.len() / tidemark_record::HEADER_LEN {
-        return Err(Malformed("it claims more entries than there are bytes").into());
+        return Err(Malformed("the entry count exceeds the message size").into());
     }
     let mut entries = Vec::with_capacity(count as usize);
     let mut index = prev_log_id.map_or(0, |id| id.index + 1);
     let mut last_term = prev_log_id.map_or(0, |id| id.leader_id.term);
     for _ in 0..count {
-        let header = BatchHeader::parse(&fields.0).map_err(|_| Malformed("an entry is no frame"))?;
+        let header = BatchHeader::parse(&fields.0).map_err(|_| Malformed("an entry is not a valid frame"))?;
         if header.size_in_bytes() > fields.0.len() {
-            return Err(Malformed("a frame is cut off").into());
+            return Err(Malformed("a frame is truncated").into());
         }
         let frame = fields.0.split_to(header.size_in_bytes());
         tidemark_record::batch::verify(&frame).map_err(|_| ServeError::DamagedFrame { index })?;
@@ -226,7 +226,7 @@ pub(super) fn append_answer(answer: &AppendEntriesResponse<RaftTypes>) -> Result
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
-        AppendEntriesResponse::PartialSuccess(_) => return Err(Malformed("an append was taken in part")),
+        AppendEntriesResponse::PartialSuccess(_) => return Err(Malformed("an append was accepted only partially")),
     }
     Ok(out.freeze())
 }
@@ -319,7 +319,7 @@ pub(super) fn read_transfer_answer(bytes: Bytes) -> Result<TransferLeaderRespons
 
 /// A member's report of where its log ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Account {
+pub(super) struct LogEndReport {
     /// Whether the member is the leader of `term`. Otherwise `term` is the term of its last vote.
     pub leads: bool,
     /// Whether the member is known to hold every entry that it has acknowledged.
@@ -333,7 +333,7 @@ pub(super) fn ask(head: Head) -> Vec<Bytes> {
     vec![head.encode(0).freeze()]
 }
 
-pub(super) fn account(account: &Account) -> Bytes {
+pub(super) fn account(account: &LogEndReport) -> Bytes {
     let mut out = BytesMut::with_capacity(27);
     out.put_u8(account.leads.into());
     out.put_u8(account.whole.into());
@@ -342,10 +342,10 @@ pub(super) fn account(account: &Account) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_account(bytes: Bytes) -> Result<Account, Malformed> {
+pub(super) fn read_account(bytes: Bytes) -> Result<LogEndReport, Malformed> {
     let mut fields = Fields(bytes);
     let (leads, whole) = (fields.flag()?, fields.flag()?);
-    let account = Account { leads, whole, term: fields.term()?, last: fields.log_id()? };
+    let account = LogEndReport { leads, whole, term: fields.term()?, last: fields.log_id()? };
     fields.end()?;
     Ok(account)
 }
@@ -362,14 +362,14 @@ pub(super) struct Begin {
 
 /// The response to the start of a snapshot transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BeginAnswer {
+pub(super) enum BeginResponse {
     GoOn,
     HigherVote(Vote),
 }
 
 /// A chunk of one snapshot file.
 #[derive(Debug)]
-pub(super) struct Piece {
+pub(super) struct Chunk {
     pub last: Option<LogId>,
     pub file: u16,
     pub offset: u64,
@@ -399,29 +399,29 @@ pub(super) fn read_begin(fields: &mut Fields) -> Result<Begin, Malformed> {
     let (vote, last_log_id, members_id) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let len = fields.u32()? as usize;
     let words = fields.bytes(len)?;
-    let members = membership::decode(&words).ok_or(Malformed("its members cannot be read"))?;
+    let members = membership::decode(&words).ok_or(Malformed("the membership cannot be decoded"))?;
     let log_start_offset = fields.u64()? as i64;
     let count = u16::from_be_bytes(fields.take()?);
     let mut files = Vec::new();
     for _ in 0..count {
         let len = usize::from(fields.u8()?);
         let name = fields.bytes(len)?;
-        let name = std::str::from_utf8(&name).map_err(|_| Malformed("a name is no text"))?.to_owned();
+        let name = std::str::from_utf8(&name).map_err(|_| Malformed("a file name is not valid UTF-8"))?.to_owned();
         files.push((name, fields.u64()?));
     }
     fields.end()?;
     if last_log_id.is_none_or(|last| last.leader_id.term > vote.leader_id.term || members_id > Some(last)) {
-        return Err(Malformed("it is of a later term than its leader, or of nothing"));
+        return Err(Malformed("the snapshot is empty or has a later term than its leader"));
     }
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(members_id, members) };
     Ok(Begin { vote, meta, log_start_offset, files })
 }
 
-pub(super) fn begin_answer(answer: BeginAnswer) -> Bytes {
+pub(super) fn begin_answer(answer: BeginResponse) -> Bytes {
     let mut out = BytesMut::with_capacity(18);
     match answer {
-        BeginAnswer::GoOn => out.put_u8(0),
-        BeginAnswer::HigherVote(vote) => {
+        BeginResponse::GoOn => out.put_u8(0),
+        BeginResponse::HigherVote(vote) => {
             out.put_u8(1);
             put_vote(&mut out, &vote);
         }
@@ -429,14 +429,14 @@ pub(super) fn begin_answer(answer: BeginAnswer) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_begin_answer(bytes: Bytes) -> Result<BeginAnswer, Malformed> {
+pub(super) fn read_begin_answer(bytes: Bytes) -> Result<BeginResponse, Malformed> {
     let mut fields = Fields(bytes);
-    let answer = if fields.flag()? { BeginAnswer::HigherVote(fields.vote()?) } else { BeginAnswer::GoOn };
+    let answer = if fields.flag()? { BeginResponse::HigherVote(fields.vote()?) } else { BeginResponse::GoOn };
     fields.end()?;
     Ok(answer)
 }
 
-pub(super) fn piece(head: Head, piece: Piece) -> Vec<Bytes> {
+pub(super) fn piece(head: Head, piece: Chunk) -> Vec<Bytes> {
     let mut out = head.encode(32);
     put_log_id(&mut out, piece.last.as_ref());
     out.put_u16(piece.file);
@@ -444,10 +444,10 @@ pub(super) fn piece(head: Head, piece: Piece) -> Vec<Bytes> {
     vec![out.freeze(), piece.bytes]
 }
 
-pub(super) fn read_piece(fields: &mut Fields) -> Result<Piece, Malformed> {
+pub(super) fn read_piece(fields: &mut Fields) -> Result<Chunk, Malformed> {
     let (last, file, offset) = (fields.log_id()?, u16::from_be_bytes(fields.take()?), fields.u64()?);
     let bytes = fields.bytes(fields.0.len())?;
-    Ok(Piece { last, file, offset, bytes })
+    Ok(Chunk { last, file, offset, bytes })
 }
 
 pub(super) fn end(head: Head, vote: &Vote, last: Option<&LogId>) -> Vec<Bytes> {

@@ -21,10 +21,10 @@ use openraft::{
 
 use super::{
     carrier::{Carrier, CarrierError, Lane},
+    catch_up_limits::CatchUpLimits,
     config::{LogId, RaftTypes, Vote},
-    copies::Copies,
     entry::Payload,
-    message::{self, Begin, BeginAnswer, Head, Kind, Malformed, Piece},
+    message::{self, Begin, BeginResponse, Chunk, Head, Kind, Malformed},
     snapshot::Snapshot,
     store::REQUEST_BYTES_MAX,
     transfer::streaming,
@@ -37,7 +37,7 @@ const APPENDS_AT_ONCE: usize = 8;
 /// An append of committed entries of at least this size counts as catch-up traffic.
 const FILLING_BYTES: usize = REQUEST_BYTES_MAX / 2;
 
-type Streamed<T> = Result<T, StreamingError<RaftTypes>>;
+type StreamResult<T> = Result<T, StreamingError<RaftTypes>>;
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 
@@ -46,7 +46,7 @@ pub struct Network {
     pub(super) carrier: Arc<dyn Carrier>,
     pub(super) key: ReplicaKey,
     pub(super) own: NodeId,
-    pub(super) copies: Arc<Copies>,
+    pub(super) copies: Arc<CatchUpLimits>,
 }
 
 impl RaftNetworkFactory<RaftTypes> for Network {
@@ -65,7 +65,7 @@ pub struct Peer {
     key: ReplicaKey,
     own: NodeId,
     pub(super) target: NodeId,
-    pub(super) copies: Arc<Copies>,
+    pub(super) copies: Arc<CatchUpLimits>,
 }
 
 impl Peer {
@@ -116,7 +116,7 @@ impl Peer {
         answer.map(move |answer| {
             let answer = message::read_append_answer(answer.map_err(failed)?).map_err(malformed)?;
             if answer.is_conflict() && before.is_none() {
-                return Err(malformed(Malformed("nothing can conflict with an empty log")));
+                return Err(malformed(Malformed("the peer reported a conflict for an append at the start of the log")));
             }
             Ok(answer.into_stream_result(before, last))
         })
@@ -203,12 +203,12 @@ impl RaftNetworkV2<RaftTypes> for Peer {
 
 /// The three requests that carry a snapshot.
 impl Peer {
-    pub(super) async fn begin_snapshot(&self, begin: &Begin, within: Duration) -> Streamed<BeginAnswer> {
+    pub(super) async fn begin_snapshot(&self, begin: &Begin, within: Duration) -> StreamResult<BeginResponse> {
         let answer = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
         message::read_begin_answer(answer).map_err(malformed_stream)
     }
 
-    pub(super) async fn send_piece(&self, piece: Piece, within: Duration) -> Streamed<()> {
+    pub(super) async fn send_piece(&self, piece: Chunk, within: Duration) -> StreamResult<()> {
         self.call_bulk(message::piece(self.head(Kind::SnapshotPiece), piece), within).await.map(drop)
     }
 
@@ -218,12 +218,12 @@ impl Peer {
         vote: Vote,
         last: Option<LogId>,
         within: Duration,
-    ) -> Streamed<Option<Vote>> {
+    ) -> StreamResult<Option<Vote>> {
         let body = message::end(self.head(Kind::SnapshotEnd), &vote, last.as_ref());
         message::read_end_answer(self.call_bulk(body, within).await?).map_err(malformed_stream)
     }
 
-    async fn call_bulk(&self, body: Vec<Bytes>, within: Duration) -> Streamed<Bytes> {
+    async fn call_bulk(&self, body: Vec<Bytes>, within: Duration) -> StreamResult<Bytes> {
         match tokio::time::timeout(within, self.carrier.call(self.target, Lane::Bulk, body)).await {
             Ok(answer) => answer.map_err(|error| streaming(&error)),
             Err(_) => Err(streaming(&CarrierError::Timeout)),

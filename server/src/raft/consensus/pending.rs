@@ -19,7 +19,7 @@ const PENDING_MAX: usize = 4096;
 
 /// The uncommitted proposals of one Raft group.
 #[derive(Debug, Default)]
-pub(super) struct Pending {
+pub(super) struct PendingProposals {
     /// Proposals that were sent to openraft but are not appended yet.
     unappended: AtomicUsize,
     count: AtomicUsize,
@@ -27,7 +27,7 @@ pub(super) struct Pending {
     less: Notify,
 }
 
-impl Pending {
+impl PendingProposals {
     /// Whether every proposal sent to openraft has been appended.
     pub(super) fn all_appended(&self) -> bool {
         self.unappended.load(Ordering::Acquire) == 0
@@ -53,10 +53,10 @@ impl Pending {
 
 /// One proposal's share of the limits, released on drop.
 #[derive(Debug)]
-pub struct Admitted(Arc<Pending>, u64);
+pub struct ProposalPermit(Arc<PendingProposals>, u64);
 
-impl Admitted {
-    pub(super) fn new(pending: &Arc<Pending>, bytes: u64) -> Result<Self, ReplicaError> {
+impl ProposalPermit {
+    pub(super) fn new(pending: &Arc<PendingProposals>, bytes: u64) -> Result<Self, ReplicaError> {
         let count = pending.count.fetch_add(1, Ordering::AcqRel);
         let before = pending.bytes.fetch_add(bytes, Ordering::AcqRel);
         let admitted = Self(Arc::clone(pending), bytes);
@@ -68,7 +68,7 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for ProposalPermit {
     fn drop(&mut self) {
         self.0.count.fetch_sub(1, Ordering::AcqRel);
         self.0.bytes.fetch_sub(self.1, Ordering::AcqRel);
@@ -78,16 +78,16 @@ impl Drop for Admitted {
 
 /// Counts a proposal from when it is sent to openraft until it is appended.
 #[derive(Debug)]
-pub struct Unappended(Arc<Pending>);
+pub struct UnappendedGuard(Arc<PendingProposals>);
 
-impl Unappended {
-    pub(super) fn new(pending: &Arc<Pending>) -> Self {
+impl UnappendedGuard {
+    pub(super) fn new(pending: &Arc<PendingProposals>) -> Self {
         pending.unappended.fetch_add(1, Ordering::AcqRel);
         Self(Arc::clone(pending))
     }
 }
 
-impl Drop for Unappended {
+impl Drop for UnappendedGuard {
     fn drop(&mut self) {
         self.0.unappended.fetch_sub(1, Ordering::AcqRel);
     }

@@ -18,9 +18,9 @@ use tokio::sync::oneshot;
 
 use super::{
     config::RaftTypes,
-    entry::{BatchOrder, Order},
+    entry::{BatchCommand, Order},
     groups::RaftGroup,
-    pending::{Admitted, Unappended},
+    pending::{ProposalPermit, UnappendedGuard},
 };
 use crate::{
     log::SequenceCheck,
@@ -43,12 +43,12 @@ pub enum Proposed {
 
 /// Receives openraft's response to one proposal.
 #[derive(Debug)]
-pub struct Answer<T> {
+pub struct ProposalResponder<T> {
     to: oneshot::Sender<T>,
-    _admitted: Option<Admitted>,
+    _admitted: Option<ProposalPermit>,
 }
 
-impl<T: Send + 'static> Responder<RaftTypes, T> for Answer<T> {
+impl<T: Send + 'static> Responder<RaftTypes, T> for ProposalResponder<T> {
     fn on_complete(self, result: T) {
         // The proposer may have stopped waiting.
         let _ = self.to.send(result);
@@ -57,7 +57,7 @@ impl<T: Send + 'static> Responder<RaftTypes, T> for Answer<T> {
 
 /// A batch in flight. Dropping this does not cancel the proposal.
 #[derive(Debug)]
-#[must_use = "whether the batch was taken is known after this"]
+#[must_use = "the proposal reports whether the batch was accepted"]
 pub struct Proposal {
     replica: Arc<Replica>,
     appended: oneshot::Receiver<Result<Appending, ReplicaError>>,
@@ -93,16 +93,16 @@ impl Replica {
         // While other proposals are unappended, the final state of the log is unknown, so only the append can check the
         // condition.
         if group.pending.all_appended()
-            && let Some(duplicate) = self.judge_early(&batch, header, condition)?
+            && let Some(duplicate) = self.check_early(&batch, header, condition)?
         {
             return Ok(Proposed::Appended(duplicate));
         }
-        let admitted = Admitted::new(&group.pending, batch.len() as u64)?;
+        let admitted = ProposalPermit::new(&group.pending, batch.len() as u64)?;
         let (to_appended, appended) = oneshot::channel();
         let (to, answer) = oneshot::channel();
-        let unappended = Unappended::new(&group.pending);
-        let order = BatchOrder { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
-        let (to, epoch) = (Answer { to, _admitted: Some(admitted) }, self.role().epoch());
+        let unappended = UnappendedGuard::new(&group.pending);
+        let order = BatchCommand { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
+        let (to, epoch) = (ProposalResponder { to, _admitted: Some(admitted) }, self.role().epoch());
         let sent = group.propose(Order::Batch(Box::new(order)), to, epoch);
         if let Err(ReplicaError::Storage(reason)) = &sent
             && self.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group))
@@ -124,7 +124,7 @@ impl Replica {
     }
 
     /// Checks the condition before proposing. A duplicate of a committed batch is answered immediately.
-    fn judge_early(
+    fn check_early(
         &self,
         batch: &[u8],
         header: &BatchHeader,
@@ -159,8 +159,8 @@ impl Replica {
             let start = before.max(offset.min(self.high_watermark()));
             match &mut held.member {
                 Some(member) if start > before => {
-                    member.log_start_told.retain(|(_, waits)| !waits.is_closed());
-                    member.log_start_told.push((start, sender));
+                    member.log_start_waiters.retain(|(_, waits)| !waits.is_closed());
+                    member.log_start_waiters.push((start, sender));
                 }
                 _ => {
                     // The log already starts at or after this offset.
@@ -171,7 +171,7 @@ impl Replica {
             start
         };
         let (to, _) = oneshot::channel();
-        group.propose(Order::LogStart(start), Answer { to, _admitted: None }, self.role().epoch())?;
+        group.propose(Order::LogStart(start), ProposalResponder { to, _admitted: None }, self.role().epoch())?;
         Ok((start, receiver))
     }
 }
@@ -182,7 +182,7 @@ impl RaftGroup {
     pub(super) fn send(
         &self,
         order: Order,
-        answer: Answer<ClientWriteResult<RaftTypes>>,
+        answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: Option<i32>,
     ) -> Result<(), ReplicaError> {
         let mut writing = self.raft.write(order).responder(answer);

@@ -20,7 +20,7 @@ pub(super) fn begin(replica: &Arc<Replica>) {
     let replica = Arc::clone(replica);
     tasks::spawn(TaskKind::Purge, async move {
         if let Err(reason) = purge(&replica).await {
-            tracing::warn!(reason, "segments below the log start stay for now");
+            tracing::warn!(reason, "cannot delete the segments below the log start offset yet");
         }
     });
 }
@@ -36,12 +36,12 @@ async fn purge(replica: &Replica) -> Result<(), String> {
 
 /// Makes openraft purge all frames up to `upto` and waits for it. The files stay. Compaction needs this because
 /// compacted frames lose their Raft indexes.
-pub(in crate::raft) async fn give_up_frames(replica: &Replica, upto: u64) -> Result<(), String> {
+pub(in crate::raft) async fn purge_for_compaction(replica: &Replica, upto: u64) -> Result<(), String> {
     let purged = replica.read().member.as_ref().and_then(|member| member.purged);
     if purged.is_some_and(|purged| purged.index >= upto) {
         return Ok(());
     }
-    let group = replica.group.load_full().ok_or("the group does not run here")?;
+    let group = replica.group.load_full().ok_or("the Raft group is not running on this broker")?;
     trigger_purge(&group, upto).await?;
     let gone = |metrics: &RaftMetrics<RaftTypes>| metrics.purged.is_some_and(|purged| purged.index >= upto);
     let wait = group.raft.wait(Some(SNAPSHOT_WITHIN));

@@ -6,7 +6,7 @@ use openraft::ChangeMembers;
 
 use super::{
     groups::{RaftGroupError, RaftGroups},
-    status::{CHANGE_WITHIN, leading, refused, told_of},
+    status::{CHANGE_WITHIN, await_membership, leading, refused},
 };
 use crate::raft::{node_id::NodeId, replica::Replica};
 
@@ -45,9 +45,9 @@ impl RaftGroups {
     ) -> Result<(), RaftGroupError> {
         let group = leading(replica)?;
         let changed = tokio::time::timeout(CHANGE_WITHIN, group.raft.change_membership(change, true)).await;
-        let changed = changed.map_err(|_| RaftGroupError::Timeout("change of members"))?;
+        let changed = changed.map_err(|_| RaftGroupError::Timeout("the membership change"))?;
         let changed = changed.map_err(|error| refused(error.into_api_error()))?.log_id;
-        told_of(&group, changed).await
+        await_membership(&group, changed).await
     }
 }
 

@@ -103,7 +103,11 @@ impl Replica {
     async fn become_sole(self: &Arc<Self>) -> Result<(), RaftGroupError> {
         let storage = |error: std::io::Error| RaftGroupError::Storage(error.to_string());
         let epoch = self.leader_epoch().saturating_add(1);
-        tracing::warn!(replica = self.id.0, epoch, "all others of the group are gone: this member goes on alone");
+        tracing::warn!(
+            replica = self.id.0,
+            epoch,
+            "all other voters of the Raft group were removed; this replica continues as the only voter"
+        );
         self.flush_unjournaled().await.map_err(storage)?;
         // Write the vote first, because a frame is invalid without a vote in its epoch.
         written(sole::vote_for_itself(self, epoch).map_err(storage)?).await?;

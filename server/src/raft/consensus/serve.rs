@@ -23,42 +23,42 @@ pub enum ServeError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// An entry is corrupt because the leader's log is damaged. Other Raft groups on the connection are unaffected.
-    #[error("the checksum of the frame with index {index} does not hold: the leader's log is damaged there")]
+    #[error("the frame with index {index} has an invalid checksum: the leader's log is damaged")]
     DamagedFrame {
         /// The Raft index of the entry.
         index: u64,
     },
     /// An entry was written by a newer version. This member lags until its broker is upgraded.
-    #[error("this version does not know what the frame with index {index} says: upgrade this broker")]
+    #[error("the frame with index {index} was written by a newer version: upgrade this broker")]
     UnknownFrame {
         /// The Raft index of the entry.
         index: u64,
     },
     /// This broker does not host the addressed member.
-    #[error("there is no such member of such a group here")]
+    #[error("this broker does not host the addressed Raft member")]
     NoSuchMember,
     /// The member's log may have lost its tail and is not confirmed yet.
     #[error("this member's log is not confirmed yet")]
     Unconfirmed,
     /// The Raft group has stopped.
-    #[error("the group stopped: {0}")]
+    #[error("the Raft group has stopped: {0}")]
     Stopped(String),
 }
 
 /// The future response to a request.
-pub type Serving = BoxFuture<'static, Result<Vec<Bytes>, ServeError>>;
+pub type ResponseFuture = BoxFuture<'static, Result<Vec<Bytes>, ServeError>>;
 
 impl RaftGroups {
     /// Serves a request from a member on the broker of `from`. The request is queued in openraft before this returns,
     /// so each Raft group processes requests in the order of the calls.
-    pub fn serve(&self, from: NodeId, body: Bytes) -> Serving {
+    pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
         match self.begin(from, body) {
-            Ok(serving) => under_way(serving),
+            Ok(serving) => poll_once(serving),
             Err(error) => std::future::ready(Err(error)).boxed(),
         }
     }
 
-    fn begin(&self, from: NodeId, body: Bytes) -> Result<Serving, ServeError> {
+    fn begin(&self, from: NodeId, body: Bytes) -> Result<ResponseFuture, ServeError> {
         let mut fields = Fields(body);
         let head = Head::decode(&mut fields)?;
         // A member that was given up counts as missing. An append shows that a leader exists that can fill a
@@ -120,7 +120,7 @@ impl RaftGroups {
                 let ending = group.end_receiving(&replica, vote, last)?;
                 Ok(async move { Ok(vec![message::end_answer(ending.await?.as_ref())]) }.boxed())
             }
-            Kind::Account => {
+            Kind::LogEndReport => {
                 fields.end()?;
                 let account = replica.account(&group).ok_or_else(|| stopped("its log cannot be used"))?;
                 Ok(ready(message::account(&account)))
@@ -129,7 +129,7 @@ impl RaftGroups {
     }
 }
 
-fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> Serving {
+fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> ResponseFuture {
     async move {
         let answer = raft.handle_transfer_leader(request).await.map_err(stopped)?;
         Ok(vec![message::transfer_answer(&answer)])
@@ -137,26 +137,30 @@ fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::co
     .boxed()
 }
 
-fn ready(answer: Bytes) -> Serving {
+fn ready(answer: Bytes) -> ResponseFuture {
     std::future::ready(Ok(vec![answer])).boxed()
 }
 
 /// Checks that a request names a member on the broker that sent it.
 fn claimed_by(from: NodeId, member: NodeId) -> Result<(), ServeError> {
-    if from.broker() == member.broker() { Ok(()) } else { Err(Malformed("it speaks for another broker").into()) }
+    if from.broker() == member.broker() {
+        Ok(())
+    } else {
+        Err(Malformed("the sender claims to be a member on another broker").into())
+    }
 }
 
 fn unless_unconfirmed(may: bool) -> Result<(), ServeError> {
     if may { Ok(()) } else { Err(ServeError::Unconfirmed) }
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+#[allow(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn stopped(error: impl ToString) -> ServeError {
     ServeError::Stopped(error.to_string())
 }
 
 /// Polls the future once. That puts the request into openraft's queue, which always has capacity.
-fn under_way(serving: Serving) -> Serving {
+fn poll_once(serving: ResponseFuture) -> ResponseFuture {
     let mut serving: Pin<Box<_>> = Box::pin(tokio::task::unconstrained(serving));
     match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(answer) => std::future::ready(answer).boxed(),

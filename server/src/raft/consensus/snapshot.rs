@@ -18,12 +18,12 @@ use super::{
     membership,
 };
 use crate::{
-    journal::{Installed, JournalError, Record},
+    journal::{InstalledSnapshot, JournalError, Record},
     log::{Log, LogIdentity, PinnedFile},
     os::disk::{Disk, OpenMode, SharedDisk, lacks_descriptors, with_ending},
     raft::{
         commit::Visible,
-        replica::{Held, Replica, State},
+        replica::{LockedState, Replica, State},
         storage::directory::Shared,
     },
 };
@@ -32,7 +32,7 @@ type RaftSnapshot = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot
 pub(super) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<RaftTypes>;
 
 /// Bytes copied at once.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// A log up to its last applied frame.
 #[derive(Debug)]
@@ -61,15 +61,15 @@ pub trait Source: std::fmt::Debug + Send + Sync {
     fn cannot_fill(&self, reason: &str);
 
     /// Starts scanning the log for corruption. The receiver is notified when the scan ends.
-    fn search_for_rot(self: Arc<Self>) -> oneshot::Receiver<()>;
+    fn scan_for_corruption(self: Arc<Self>) -> oneshot::Receiver<()>;
 }
 
 impl Source for Replica {
     fn cannot_fill(&self, reason: &str) {
-        self.say_unfit(reason);
+        self.log_unreplicable(reason);
     }
 
-    fn search_for_rot(self: Arc<Self>) -> oneshot::Receiver<()> {
+    fn scan_for_corruption(self: Arc<Self>) -> oneshot::Receiver<()> {
         self.scrub_sealed()
     }
 }
@@ -87,31 +87,31 @@ pub enum Withheld {
 #[derive(Debug)]
 pub struct ReceivedLog {
     log: Option<Log>,
-    site: Site,
+    staging: StagingDir,
 }
 
 impl Drop for ReceivedLog {
     fn drop(&mut self) {
         if self.log.take().is_some() {
             // The next startup removes anything that is left.
-            let _ = self.site.disk.remove_dir_all(&self.site.dir);
+            let _ = self.staging.disk.remove_dir_all(&self.staging.dir);
         }
     }
 }
 
 /// The staging directory for a snapshot from another broker.
 #[derive(Debug, Clone)]
-pub struct Site {
+pub struct StagingDir {
     pub disk: SharedDisk,
     pub dir: PathBuf,
     pub identity: LogIdentity,
     pub config: crate::log::LogConfig,
 }
 
-impl Site {
+impl StagingDir {
     /// Opens the received files as a log. This is slow, because it reads and syncs every byte.
     pub fn finish(&self, meta: &SnapshotMeta, log_start_offset: i64) -> io::Result<ReceivedLog> {
-        let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
+        let last = meta.last_log_id.ok_or_else(|| io::Error::other("the snapshot has no last log id"))?;
         let opened = Log::open_received(self.disk.clone(), &self.dir, self.identity, self.config);
         let mut log = opened.map_err(io::Error::other)?;
         if log.next_index() == 0 {
@@ -120,13 +120,16 @@ impl Site {
             log.capture().and_then(|capture| capture.sync()).map_err(io::Error::other)?;
         }
         if log.next_index() != last.index + 1 || log.last_leader_epoch() != epoch_of(&last) {
-            return Err(io::Error::other(format!("it ends before index {}, not behind {last}", log.next_index())));
+            return Err(io::Error::other(format!(
+                "the received log ends before index {}, but its last entry should be {last}",
+                log.next_index()
+            )));
         }
         log.restore_log_start(log_start_offset);
         if let Some(above) = self.dir.parent() {
             self.disk.sync_dir(above)?;
         }
-        Ok(ReceivedLog { log: Some(log), site: self.clone() })
+        Ok(ReceivedLog { log: Some(log), staging: self.clone() })
     }
 }
 
@@ -135,7 +138,8 @@ impl Replica {
     pub(super) fn take_snapshot(self: &Arc<Self>) -> io::Result<RaftSnapshot> {
         let held = self.read();
         let log = held.state.log().map_err(io::Error::other)?;
-        let member = held.member.as_ref().ok_or_else(|| io::Error::other("the replica is in no group"))?;
+        let member =
+            held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
         let meta = SnapshotMeta { last_log_id: member.applied, last_membership: member.applied_membership.clone() };
         let (log_start_offset, of) = (log.log_start_offset(), Arc::clone(self) as Arc<dyn Source>);
         let damaged = |what: String| Snapshot::Withheld(Withheld::Damaged(Arc::clone(&of), what));
@@ -154,28 +158,28 @@ impl Replica {
     }
 
     /// Chooses a new staging directory. Each attempt gets its own, because an earlier attempt may still be cleaning up.
-    pub(super) fn new_site(&self) -> io::Result<Site> {
+    pub(super) fn new_staging_dir(&self) -> io::Result<StagingDir> {
         let held = self.read();
         let log = held.state.log().map_err(io::Error::other)?;
         let name = log.dir().file_name().unwrap_or_default().to_string_lossy().into_owned();
         let number = self.shared.installs.fetch_add(1, Ordering::Relaxed);
         let dir = log.dir().with_file_name(with_ending(&name, &format!(".{number}-install")));
-        Ok(Site { disk: self.shared.disk.clone(), dir, identity: log.identity(), config: log.config() })
+        Ok(StagingDir { disk: self.shared.disk.clone(), dir, identity: log.identity(), config: log.config() })
     }
 
     /// Replaces the log with a snapshot, unless the log already contains the snapshot's last frame. Blocks for one
     /// journal sync.
     pub(super) fn install_snapshot(&self, meta: &SnapshotMeta, snapshot: Snapshot) -> io::Result<()> {
-        let last = meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing"))?;
+        let last = meta.last_log_id.ok_or_else(|| io::Error::other("the snapshot has no last log id"))?;
         if self.keeps_log(&last)? {
             return Ok(());
         }
         let received = match snapshot {
             Snapshot::Received(received) => *received,
             Snapshot::Pinned(pinned) => {
-                let site = self.new_site()?;
-                copy(&site, &pinned)?;
-                site.finish(meta, pinned.log_start_offset)?
+                let staging = self.new_staging_dir()?;
+                copy(&staging, &pinned)?;
+                staging.finish(meta, pinned.log_start_offset)?
             }
             Snapshot::Withheld(_) => return Err(io::Error::other("the snapshot was withheld")),
         };
@@ -184,11 +188,11 @@ impl Replica {
         let mut held = self.write();
         let (high_watermark, to_delete) = self.put_in_place(&mut held, &last, &meta.last_membership, received)?;
         drop(held);
-        tracing::info!(index = last.index, high_watermark, "log was replaced by the leader's");
+        tracing::info!(index = last.index, high_watermark, "replaced the log with a snapshot from the leader");
         if let Some(to_delete) = to_delete
             && let Err(error) = self.shared.disk.remove_dir_all(&to_delete)
         {
-            tracing::warn!(dir = %to_delete.display(), %error, "an old log's files stay until the next start");
+            tracing::warn!(dir = %to_delete.display(), %error, "failed to delete the replaced log; the next startup will remove it");
         }
         // The snapshot may contain a transaction marker.
         self.commit(high_watermark, Visible { bytes: 0, ends_transaction: true });
@@ -205,17 +209,18 @@ impl Replica {
             if found.is_none_or(|header| header.partition_leader_epoch != epoch_of(last)) {
                 return Ok(false);
             }
-            let member = held.member.as_ref().ok_or_else(|| io::Error::other("the replica is in no group"))?;
+            let member =
+                held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
             let first = log.first_index().map_err(io::Error::other)?;
             let next = member.applied.map_or(first, |applied| first.max(applied.index + 1));
             let frames = member.unapplied(next, last.index + 1);
-            frames.ok_or_else(|| io::Error::other("frames before a snapshot's last one are not known"))?
+            frames.ok_or_else(|| io::Error::other("the frames before the snapshot's last entry are not available"))?
         };
         self.apply_frames(&frames)?;
         if let Some(member) = &mut self.write().member {
             member.snapshot = true;
         }
-        tracing::info!(index = last.index, "log has all that the leader's snapshot has, and stays");
+        tracing::info!(index = last.index, "keeping the log because it already contains the leader's snapshot");
         Ok(true)
     }
 
@@ -223,17 +228,17 @@ impl Replica {
     /// the old directory. A failure before the journal write keeps the old log, and a later one stops the broker.
     fn put_in_place(
         &self,
-        held: &mut Held,
+        held: &mut LockedState,
         last: &LogId,
         members: &StoredMembership,
         mut received: ReceivedLog,
     ) -> io::Result<(i64, Option<PathBuf>)> {
-        let dir = received.site.dir.clone();
+        let dir = received.staging.dir.clone();
         let place = held.state.log().map_err(io::Error::other)?.dir().to_path_buf();
         let words =
             members.log_id().as_ref().map(|id| (id.index, epoch_of(id), membership::encode(members.membership())));
         let log = received.log.as_ref().ok_or_else(|| io::Error::other("the snapshot is gone"))?;
-        let installed = Installed {
+        let installed = InstalledSnapshot {
             dir: dir.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             log_start_offset: log.log_start_offset(),
             end: log.end(),
@@ -274,7 +279,7 @@ fn sync_names(shared: &Shared) -> io::Result<()> {
 }
 
 /// Renames `from` to `place`. An existing directory at `place` is renamed for deletion, and its new path is returned.
-pub(in crate::raft) fn take_place(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
+pub(in crate::raft) fn replace_dir(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
     let to_delete = rename_into_place(disk, from, place)?;
     if let Some(above) = place.parent() {
         disk.sync_dir(above)?;
@@ -299,13 +304,13 @@ fn rename_into_place(disk: &dyn Disk, from: &Path, place: &Path) -> io::Result<O
 }
 
 /// Copies pinned files into a directory of this broker.
-pub(super) fn copy(site: &Site, pinned: &PinnedLog) -> io::Result<()> {
-    site.disk.create_dir_all(&site.dir)?;
+pub(super) fn copy(staging: &StagingDir, pinned: &PinnedLog) -> io::Result<()> {
+    staging.disk.create_dir_all(&staging.dir)?;
     for PinnedFile { name, file, len } in &pinned.files {
-        let to = site.disk.open(&site.dir.join(name), OpenMode::Create)?;
+        let to = staging.disk.open(&staging.dir.join(name), OpenMode::Create)?;
         let mut at = 0;
         while at < *len {
-            let mut piece = vec![0; PIECE.min(usize::try_from(len - at).unwrap_or(PIECE))];
+            let mut piece = vec![0; CHUNK_BYTES.min(usize::try_from(len - at).unwrap_or(CHUNK_BYTES))];
             file.read_exact_at(&mut piece, at)?;
             to.write_all_at(&[IoSlice::new(&piece)], at)?;
             at += piece.len() as u64;

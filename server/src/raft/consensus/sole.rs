@@ -10,7 +10,7 @@ use tidemark_record::BatchHeader;
 
 use super::{
     config::Vote,
-    convert::Durable,
+    convert::SyncReceiver,
     entry::{Effect, Entry, Frame, Payload},
     member::log_id,
     membership::of_voters,
@@ -26,9 +26,12 @@ pub fn voters(replica: &Replica) -> Vec<Vec<NodeId>> {
 }
 
 /// Writes the member's vote for itself in a new term. The receiver is notified when the vote is durable.
-pub fn vote_for_itself(replica: &Replica, epoch: i32) -> io::Result<Durable> {
+pub fn vote_for_itself(replica: &Replica, epoch: i32) -> io::Result<SyncReceiver> {
     if let Some(member) = replica.write().member.as_mut().filter(|member| member.unconfirmed) {
-        tracing::warn!(replica = replica.id.0, "the journal was torn, and who could confirm this log is gone");
+        tracing::warn!(
+            replica = replica.id.0,
+            "the journal has a torn tail, and no other member is left to confirm this log"
+        );
         member.unconfirmed = false;
     }
     replica.write_vote(&Vote::new(term(epoch)?, node_of(replica)?))
@@ -59,7 +62,7 @@ pub fn append_sole(replica: &Arc<Replica>, epoch: i32, batch: Option<&[u8]>) -> 
 }
 
 fn node_of(replica: &Replica) -> io::Result<NodeId> {
-    replica.node().ok_or_else(|| io::Error::other("the replica is in no group"))
+    replica.node().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))
 }
 
 fn term(epoch: i32) -> io::Result<u64> {

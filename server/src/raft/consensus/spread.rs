@@ -9,7 +9,7 @@ use super::groups::{RaftGroup, RaftGroups};
 use crate::raft::{replica::Replica, role::Role};
 
 /// The polling interval. No event signals that a follower has dropped out of sync.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why an entry is not known to be on enough replicas. The entry is committed regardless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -57,7 +57,7 @@ impl RaftGroups {
                 return Err(SpreadError::TooFew { in_sync, needed });
             }
             // Use a timeout, because a Raft group that stops sends no notification.
-            let _ = tokio::time::timeout(LOOK_EVERY, moved.changed()).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, moved.changed()).await;
         }
     }
 }

@@ -122,7 +122,7 @@ impl RaftGroups {
         let group = leading(replica)?;
         let known = metrics(&group.raft);
         if !known.membership_config.voter_ids().any(|voter| voter == to) {
-            return Err(RaftGroupError::Refused(format!("{to} is no voter of the group")));
+            return Err(RaftGroupError::Refused(format!("{to} is not a voter of the Raft group")));
         }
         let committed = known.local_committed.map(|committed| committed.index);
         let has_it = |metrics: &RaftMetrics<RaftTypes>| to == group.node || has_matched(metrics, to, committed);
@@ -144,7 +144,7 @@ impl RaftGroups {
     /// Fails if this member is not the leader, another change is in progress, or the change times out.
     pub async fn change(&self, replica: &Replica, voters: &[NodeId]) -> Result<(), RaftGroupError> {
         let changed = tokio::time::timeout(CHANGE_WITHIN, self.change_in_time(replica, voters));
-        changed.await.map_err(|_| RaftGroupError::Timeout("change of members"))?
+        changed.await.map_err(|_| RaftGroupError::Timeout("the membership change"))?
     }
 
     /// Adds a learner.
@@ -175,13 +175,13 @@ impl RaftGroups {
             metrics.state != ServerState::Leader || added.all(|node| has_matched(metrics, *node, end))
         };
         let wait = group.raft.wait(Some(CHANGE_WITHIN));
-        wait.metrics(filled, "logs of new members")
+        wait.metrics(filled, "the new members to catch up")
             .await
-            .map_err(|_| RaftGroupError::Timeout("logs of new members"))?;
+            .map_err(|_| RaftGroupError::Timeout("the new members to catch up"))?;
         let voters: BTreeSet<NodeId> = voters.iter().copied().collect();
         let changed = group.raft.change_membership(voters, false).await;
         let changed = changed.map_err(|error| refused(error.into_api_error()))?.log_id;
-        told_of(&group, changed).await
+        await_membership(&group, changed).await
     }
 
     /// The voters, including the leader, that are known to have been caught up within `within_ms`.
@@ -222,10 +222,10 @@ impl RaftGroups {
 }
 
 /// Waits until openraft's metrics show a committed membership change, so that the next status query sees it.
-pub(super) async fn told_of(group: &RaftGroup, changed: LogId) -> Result<(), RaftGroupError> {
+pub(super) async fn await_membership(group: &RaftGroup, changed: LogId) -> Result<(), RaftGroupError> {
     let told = |metrics: &RaftMetrics<RaftTypes>| *metrics.committed_membership_config.log_id() >= Some(changed);
     let wait = group.raft.wait(Some(CHANGE_WITHIN));
-    wait.metrics(told, "change of members").await.map_err(|_| RaftGroupError::Timeout("change of members"))?;
+    wait.metrics(told, "the membership change").await.map_err(|_| RaftGroupError::Timeout("the membership change"))?;
     Ok(())
 }
 
@@ -256,6 +256,6 @@ pub(super) fn refused(error: Option<ClientWriteError<RaftTypes>>) -> RaftGroupEr
     match error {
         Some(ClientWriteError::ForwardToLeader(other)) => RaftGroupError::NotLeader { leader: other.leader_id },
         Some(error) => RaftGroupError::Refused(error.to_string()),
-        None => RaftGroupError::Refused("the group stopped".to_owned()),
+        None => RaftGroupError::Refused("the Raft group has stopped".to_owned()),
     }
 }

@@ -105,8 +105,8 @@ impl RaftLogReader<RaftTypes> for LogStore {
             return Ok(kept);
         }
         let read = self.frames(start, end, FrameBytes::Whole(REQUEST_BYTES_MAX))?;
-        if let Some(reason) = self.0.keeps_back(&read) {
-            self.0.say_unfit(&reason);
+        if let Some(reason) = self.0.reason_to_withhold(&read) {
+            self.0.log_unreplicable(&reason);
             tokio::time::sleep(UNREADABLE_PAUSE).await;
             // On an empty result openraft sends a heartbeat and retries. An error would stop the Raft group.
             return Ok(Vec::new());

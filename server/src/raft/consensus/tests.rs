@@ -14,10 +14,10 @@ use crate::{
     raft::{NodeId, Replica, ReplicaKey, ReplicaKind, Storage, StorageConfig},
 };
 
+mod backpressure;
 mod cluster;
 mod confirm;
 mod crash;
-mod crowded;
 mod descriptors;
 mod ends;
 mod gated_disk;

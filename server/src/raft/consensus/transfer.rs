@@ -2,7 +2,7 @@
 //!
 //! The leader announces the snapshot and sends it in rate-limited chunks. The receiver assembles it next to the old
 //! log, verifies and syncs it on a separate thread, and then passes it to openraft. That takes time proportional to the
-//! size of the log, so the leader polls for the result. `snapshot` installs it, and `copies` limits concurrent
+//! size of the log, so the leader polls for the result. `snapshot` installs it, and `catch_up_limits` limits concurrent
 //! transfers.
 
 use std::{
@@ -27,10 +27,10 @@ use super::{
     carrier::CarrierError,
     config::{LogId, RaftTypes, Vote},
     groups::RaftGroup,
-    message::{Begin, BeginAnswer, Malformed, Piece},
+    message::{Begin, BeginResponse, Chunk, Malformed},
     peer::Peer,
     serve::ServeError,
-    snapshot::{PinnedLog, ReceivedLog, Site, Snapshot, SnapshotMeta, Withheld},
+    snapshot::{PinnedLog, ReceivedLog, Snapshot, SnapshotMeta, StagingDir, Withheld},
     store::UNREADABLE_PAUSE,
 };
 use crate::{
@@ -44,9 +44,9 @@ use crate::{
 };
 
 /// The size of one chunk.
-const PIECE: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 /// The timeout for one chunk.
-const PIECE_WITHIN: Duration = Duration::from_secs(30);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time allowed for the receiver to verify and sync the snapshot, plus one second per [`END_PACE`] bytes.
 const END_WITHIN: Duration = Duration::from_secs(600);
 const END_PACE: u64 = 16 << 20;
@@ -56,7 +56,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 pub(super) const FILES_MAX: usize = 65_535;
 
 type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
-type Sent<T> = Result<T, StreamingError<RaftTypes>>;
+type SendResult<T> = Result<T, StreamingError<RaftTypes>>;
 
 impl Peer {
     /// Sends a snapshot and waits until it is installed or `cancel` resolves.
@@ -65,7 +65,7 @@ impl Peer {
         vote: Vote,
         snapshot: Snapshots,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
-    ) -> Sent<SnapshotResponse<RaftTypes>> {
+    ) -> SendResult<SnapshotResponse<RaftTypes>> {
         let mut cancel = pin!(cancel);
         let sending = pin!(async {
             match snapshot.snapshot {
@@ -74,7 +74,9 @@ impl Peer {
                     self.send_pinned(vote, snapshot.meta, pinned).await
                 }
                 Snapshot::Withheld(why) => Err(withheld(&why).await),
-                Snapshot::Received(_) => Err(NetworkError::from_string("a received snapshot is not sent on").into()),
+                Snapshot::Received(_) => {
+                    Err(NetworkError::from_string("a received snapshot cannot be forwarded").into())
+                }
             }
         });
         tokio::select! {
@@ -88,36 +90,36 @@ impl Peer {
         vote: Vote,
         meta: SnapshotMeta,
         pinned: PinnedLog,
-    ) -> Sent<SnapshotResponse<RaftTypes>> {
+    ) -> SendResult<SnapshotResponse<RaftTypes>> {
         let PinnedLog { files, log_start_offset, of } = pinned;
         let named = files.iter().map(|file| (file.name.clone(), file.len)).collect();
         let last = meta.last_log_id;
         let begin = Begin { vote, meta, log_start_offset, files: named };
-        if let BeginAnswer::HigherVote(vote) = self.begin_snapshot(&begin, PIECE_WITHIN).await? {
+        if let BeginResponse::HigherVote(vote) = self.begin_snapshot(&begin, CHUNK_TIMEOUT).await? {
             return Ok(SnapshotResponse::new(vote));
         }
         let mut sent = 0;
         for (number, PinnedFile { file, len, .. }) in files.iter().enumerate() {
             let mut offset = 0;
             while offset < *len {
-                let mut bytes = vec![0; PIECE.min(len - offset) as usize];
+                let mut bytes = vec![0; CHUNK_BYTES.min(len - offset) as usize];
                 file.read_exact_at(&mut bytes, offset).map_err(|error| NetworkError::new(&error))?;
                 let read = bytes.len() as u64;
-                let piece = Piece { last, file: number as u16, offset, bytes: Bytes::from(bytes) };
-                self.send_piece(piece, PIECE_WITHIN).await?;
+                let piece = Chunk { last, file: number as u16, offset, bytes: Bytes::from(bytes) };
+                self.send_piece(piece, CHUNK_TIMEOUT).await?;
                 (offset, sent) = (offset + read, sent + read);
                 self.copies.pace(self.target, read).await;
             }
         }
         let deadline = Instant::now() + END_WITHIN + Duration::from_secs(sent / END_PACE);
         while Instant::now() < deadline {
-            match self.end_snapshot(vote, last, PIECE_WITHIN).await {
+            match self.end_snapshot(vote, last, CHUNK_TIMEOUT).await {
                 Ok(Some(vote)) => return Ok(SnapshotResponse::new(vote)),
                 Ok(None) => {}
                 Err(error) => {
                     if matches!(error, StreamingError::Network(_)) {
                         // The receiver may have found corruption, which must not be sent again.
-                        let _ = of.search_for_rot().await;
+                        let _ = of.scan_for_corruption().await;
                     }
                     return Err(error);
                 }
@@ -131,7 +133,7 @@ impl Peer {
 async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
     let reason = match why {
         Withheld::Lacking(reason) => {
-            tracing::warn!(reason, "a log is not copied to another broker now");
+            tracing::warn!(reason, "cannot send a snapshot to another broker at the moment");
             reason
         }
         Withheld::Damaged(of, reason) => {
@@ -145,16 +147,16 @@ async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
 
 /// A snapshot that comes from another broker.
 #[derive(Debug)]
-pub enum Incoming {
+pub enum IncomingSnapshot {
     /// Chunks are still arriving.
-    Pieces(Receiving),
+    Chunks(Download),
     /// The snapshot is complete and is being installed.
-    Whole(Installing),
+    Whole(Installation),
 }
 
 /// An installation in progress. It continues whether or not the sender polls.
 #[derive(Debug)]
-pub struct Installing {
+pub struct Installation {
     /// The sending broker.
     from: i32,
     last: Option<LogId>,
@@ -164,57 +166,60 @@ pub struct Installing {
 
 /// A snapshot that is being received.
 #[derive(Debug)]
-pub struct Receiving {
+pub struct Download {
     /// The sending broker.
     from: i32,
     meta: SnapshotMeta,
     log_start_offset: i64,
-    site: Site,
-    files: Vec<ReceivingFile>,
+    staging: StagingDir,
+    files: Vec<DownloadFile>,
     finished: bool,
 }
 
 #[derive(Debug)]
-struct ReceivingFile {
+struct DownloadFile {
     file: SharedFile,
     len: u64,
     received: u64,
 }
 
-impl Drop for Receiving {
+impl Drop for Download {
     fn drop(&mut self) {
         if !self.finished {
             // The next startup removes anything that is left.
-            let _ = self.site.disk.remove_dir_all(&self.site.dir);
+            let _ = self.staging.disk.remove_dir_all(&self.staging.dir);
         }
     }
 }
 
-impl Receiving {
+impl Download {
     fn begin(replica: &Replica, from: NodeId, begin: Begin) -> Result<Self, ServeError> {
         if begin.meta.last_log_id.is_none() {
-            return Err(Malformed("a snapshot of nothing").into());
+            return Err(Malformed("the snapshot has no last log id").into());
         }
         if begin.files.iter().any(|(name, _)| !Log::is_pinned_name(name)) {
-            return Err(Malformed("a file has a name that no log has").into());
+            return Err(Malformed("the snapshot has an invalid file name").into());
         }
-        let site = replica.new_site().map_err(failed)?;
-        site.disk.create_dir_all(&site.dir).map_err(failed)?;
+        let staging = replica.new_staging_dir().map_err(failed)?;
+        staging.disk.create_dir_all(&staging.dir).map_err(failed)?;
         let open = |(name, len): &(String, u64)| {
-            let file = site.disk.open(&site.dir.join(name), OpenMode::Create)?;
-            Ok(ReceivingFile { file, len: *len, received: 0 })
+            let file = staging.disk.open(&staging.dir.join(name), OpenMode::Create)?;
+            Ok(DownloadFile { file, len: *len, received: 0 })
         };
-        let files: io::Result<Vec<ReceivingFile>> = begin.files.iter().map(open).collect();
+        let files: io::Result<Vec<DownloadFile>> = begin.files.iter().map(open).collect();
         let files = files.map_err(failed)?;
         let Begin { meta, log_start_offset, .. } = begin;
-        Ok(Self { from: from.broker(), meta, log_start_offset, site, files, finished: false })
+        Ok(Self { from: from.broker(), meta, log_start_offset, staging, files, finished: false })
     }
 
-    fn take(&mut self, replica: &Replica, piece: &Piece) -> Result<(), ServeError> {
-        let file = self.files.get_mut(usize::from(piece.file)).ok_or(Malformed("a piece of no file"))?;
+    fn take(&mut self, replica: &Replica, piece: &Chunk) -> Result<(), ServeError> {
+        let file = self
+            .files
+            .get_mut(usize::from(piece.file))
+            .ok_or(Malformed("a snapshot chunk refers to an unknown file"))?;
         let len = piece.bytes.len() as u64;
         if piece.last != self.meta.last_log_id || piece.offset != file.received || len > file.len - file.received {
-            return Err(ServeError::Stopped("a piece does not follow the one before".to_owned()));
+            return Err(ServeError::Stopped("a snapshot chunk is out of order".to_owned()));
         }
         replica.check_room(piece.bytes.len()).map_err(failed)?;
         file.file.write_all_at(&[IoSlice::new(&piece.bytes)], piece.offset).map_err(failed)?;
@@ -226,10 +231,10 @@ impl Receiving {
     /// Verifies and syncs the received files, which is slow.
     fn finish(mut self) -> io::Result<(SnapshotMeta, ReceivedLog)> {
         if self.files.iter().any(|file| file.received != file.len) {
-            return Err(io::Error::other("pieces of it are missing"));
+            return Err(io::Error::other("the snapshot is incomplete"));
         }
         self.files.iter().try_for_each(|file| file.file.sync_data())?;
-        let received = self.site.finish(&self.meta, self.log_start_offset)?;
+        let received = self.staging.finish(&self.meta, self.log_start_offset)?;
         self.finished = true;
         Ok((self.meta.clone(), received))
     }
@@ -242,26 +247,28 @@ impl RaftGroup {
         replica: &Replica,
         from: NodeId,
         begin: Begin,
-    ) -> Result<BeginAnswer, ServeError> {
+    ) -> Result<BeginResponse, ServeError> {
         let known = replica.read().member.as_ref().and_then(|member| member.vote);
         if let Some(known) = known.filter(|known| *known > begin.vote) {
-            return Ok(BeginAnswer::HigherVote(known));
+            return Ok(BeginResponse::HigherVote(known));
         }
         let mut incoming = self.incoming();
         // Delete the files of the previous transfer first.
         drop(incoming.take());
-        *incoming = Some(Incoming::Pieces(Receiving::begin(replica, from, begin)?));
-        Ok(BeginAnswer::GoOn)
+        *incoming = Some(IncomingSnapshot::Chunks(Download::begin(replica, from, begin)?));
+        Ok(BeginResponse::GoOn)
     }
 
-    fn incoming(&self) -> MutexGuard<'_, Option<Incoming>> {
+    fn incoming(&self) -> MutexGuard<'_, Option<IncomingSnapshot>> {
         self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn receive(&self, replica: &Replica, from: NodeId, piece: &Piece) -> Result<(), ServeError> {
+    pub(super) fn receive(&self, replica: &Replica, from: NodeId, piece: &Chunk) -> Result<(), ServeError> {
         let mut incoming = self.incoming();
         let taken = match incoming.as_mut() {
-            Some(Incoming::Pieces(receiving)) if receiving.from == from.broker() => receiving.take(replica, piece),
+            Some(IncomingSnapshot::Chunks(receiving)) if receiving.from == from.broker() => {
+                receiving.take(replica, piece)
+            }
             _ => return Err(unannounced()),
         };
         if taken.is_err() {
@@ -280,17 +287,17 @@ impl RaftGroup {
     ) -> Result<impl Future<Output = Result<Option<Vote>, ServeError>> + Send + 'static, ServeError> {
         let applied = replica.read().member.as_ref().and_then(|member| member.applied);
         if last > applied && last.map(|last| last.index) <= applied.map(|applied| applied.index) {
-            return Err(Malformed("it contradicts what is committed here").into());
+            return Err(Malformed("the snapshot conflicts with committed entries").into());
         }
         let mut incoming = self.incoming();
         let from = vote.leader_id.voted_for.broker();
         // A former leader may still be polling while the new one sends.
         let mut done = match incoming.take_if(|known| known.sender_and_end() == (from, last)) {
-            Some(Incoming::Pieces(receiving)) => self.install(receiving, vote)?,
-            Some(Incoming::Whole(Installing { done, .. })) => done,
+            Some(IncomingSnapshot::Chunks(receiving)) => self.install(receiving, vote)?,
+            Some(IncomingSnapshot::Whole(Installation { done, .. })) => done,
             None => return Err(unannounced()),
         };
-        *incoming = Some(Incoming::Whole(Installing { from, last, done: done.clone() }));
+        *incoming = Some(IncomingSnapshot::Whole(Installation { from, last, done: done.clone() }));
         Ok(async move {
             match timeout(ANSWER_WITHIN, done.wait_for(Option::is_some)).await {
                 Ok(Ok(done)) => done.clone().transpose(),
@@ -303,7 +310,7 @@ impl RaftGroup {
     /// Starts installing a snapshot and returns a receiver for the result.
     fn install(
         &self,
-        receiving: Receiving,
+        receiving: Download,
         vote: Vote,
     ) -> Result<watch::Receiver<Option<Result<Vote, ServeError>>>, ServeError> {
         let (sender, finished) = oneshot::channel();
@@ -323,11 +330,11 @@ impl RaftGroup {
     }
 }
 
-impl Incoming {
+impl IncomingSnapshot {
     /// The sending broker and the snapshot's last log id.
     fn sender_and_end(&self) -> (i32, Option<LogId>) {
         match self {
-            Self::Pieces(receiving) => (receiving.from, receiving.meta.last_log_id),
+            Self::Chunks(receiving) => (receiving.from, receiving.meta.last_log_id),
             Self::Whole(installing) => (installing.from, installing.last),
         }
     }
@@ -337,7 +344,7 @@ fn unannounced() -> ServeError {
     ServeError::Stopped("no such snapshot was announced".to_owned())
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+#[allow(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn failed(error: impl ToString) -> ServeError {
     ServeError::Stopped(error.to_string())
 }

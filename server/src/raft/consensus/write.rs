@@ -22,14 +22,14 @@ use crate::{
         commit::Visible,
         error::ReplicaError,
         node_id::NodeId,
-        replica::{Held, Replica, State},
+        replica::{LockedState, Replica, State},
         role::Role,
     },
 };
 
 impl Replica {
     /// Deletes all records and restarts the empty log at `next_index`.
-    pub(super) fn reset(&self, held: &mut Held, next_index: u64, leader_epoch: i32) -> io::Result<()> {
+    pub(super) fn reset(&self, held: &mut LockedState, next_index: u64, leader_epoch: i32) -> io::Result<()> {
         let log = held.state.log_mut().map_err(io::Error::other)?;
         let next_offset = log.log_end_offset();
         let record = Record::Reset { replica: self.id, next_index, next_offset, leader_epoch };
@@ -37,7 +37,7 @@ impl Replica {
             member.forget_unapplied();
         }
         if let Err(error) = log.reset(next_index, next_offset, leader_epoch) {
-            return Err(self.came_halfway(held, &error));
+            return Err(self.failed_partway(held, &error));
         }
         let written = self.shared.write_record(&record, None);
         written.map(drop).map_err(|error| io::Error::other(self.fail(&mut held.state, &error.to_string())))
@@ -45,7 +45,7 @@ impl Replica {
 
     /// Handles an error that left the log unchanged. A shortage of disk space or file descriptors is retried later, a
     /// damaged log is given up, and any other I/O error stops the broker.
-    fn left_as_it_was(&self, held: &mut Held, error: &LogError) -> io::Error {
+    fn failed_unchanged(&self, held: &mut LockedState, error: &LogError) -> io::Error {
         match error {
             _ if error.is_lack() => {}
             LogError::Io { .. } => _ = self.fail(&mut held.state, &error.to_string()),
@@ -56,7 +56,7 @@ impl Replica {
 
     /// Handles an error that left the log partially changed. After a shortage of disk space or file descriptors, the
     /// member is replaced. Any other error stops the broker, and recovery restores the log from the journal.
-    fn came_halfway(&self, held: &mut Held, error: &LogError) -> io::Error {
+    fn failed_partway(&self, held: &mut LockedState, error: &LogError) -> io::Error {
         if error.is_lack() {
             self.give_up(held, &error.to_string());
         }
@@ -71,12 +71,12 @@ impl Replica {
     /// this returns.
     pub(super) fn write_vote(&self, vote: &Vote) -> io::Result<oneshot::Receiver<Result<(), JournalFailed>>> {
         if i32::try_from(vote.leader_id.term).is_err() {
-            return Err(io::Error::other("the Raft term is above what a leader epoch can be"));
+            return Err(io::Error::other("the Raft term exceeds the maximum leader epoch"));
         }
         let (sender, receiver) = oneshot::channel();
         let mut held = self.write();
-        let Held { state, member: Some(member) } = &mut *held else {
-            return Err(io::Error::other("the replica is in no group"));
+        let LockedState { state, member: Some(member) } = &mut *held else {
+            return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
         #[cfg(test)]
         let (sender, receiver) = match crate::os::planted::Bug::VoteBeforeSync.is_planted() {
@@ -95,7 +95,7 @@ impl Replica {
         member.vote = Some(*vote);
         let leads = vote.committed && vote.leader_id.voted_for == member.node;
         if !leads {
-            member.log_start_told.clear();
+            member.log_start_waiters.clear();
         }
         drop(held);
         if !leads {
@@ -130,9 +130,9 @@ impl Replica {
         // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
         // reason.
         loop {
-            let Some(told) = self.tell_truncation(next_index)? else { return Ok(()) };
+            let Some(told) = self.journal_truncation(next_index)? else { return Ok(()) };
             self.journal_synced().await?;
-            if self.truncate_told(next_index, told)? {
+            if self.truncate_journaled(next_index, told)? {
                 break;
             }
         }
@@ -140,7 +140,7 @@ impl Replica {
     }
 
     /// Writes a truncation record and returns the journal position after it, or `None` if there is nothing to truncate.
-    fn tell_truncation(&self, next_index: u64) -> io::Result<Option<Lsn>> {
+    fn journal_truncation(&self, next_index: u64) -> io::Result<Option<Lsn>> {
         let mut held = self.write();
         let log = held.state.log().map_err(io::Error::other)?;
         if next_index >= log.next_index() {
@@ -152,7 +152,7 @@ impl Replica {
         }
         let next_offset = match log.end_before(next_index) {
             Ok(end) => end.next_offset,
-            Err(error) => return Err(self.left_as_it_was(&mut held, &error)),
+            Err(error) => return Err(self.failed_unchanged(&mut held, &error)),
         };
         let record = Record::Truncate { replica: self.id, next_index, next_offset };
         let told = self.shared.write_record(&record, None);
@@ -161,13 +161,13 @@ impl Replica {
 
     /// Carries out a truncation that was journaled before position `told`. Returns false if a checkpoint may have
     /// captured the untruncated log after that position, because recovery would then skip the record.
-    fn truncate_told(&self, next_index: u64, told: Lsn) -> io::Result<bool> {
+    fn truncate_journaled(&self, next_index: u64, told: Lsn) -> io::Result<bool> {
         let mut held = self.write();
         if self.captured.load(Ordering::Acquire) >= told.0 {
             return Ok(false);
         }
         if let Err(error) = held.state.log_mut().map_err(io::Error::other)?.truncate(next_index) {
-            return Err(self.came_halfway(&mut held, &error));
+            return Err(self.failed_partway(&mut held, &error));
         }
         if let Some(member) = &mut held.member {
             member.note_truncated(next_index);
@@ -191,10 +191,10 @@ impl Replica {
         }
         match held.state.log_mut().map_err(io::Error::other)?.delete_purged_segments(upto.index) {
             Err(error) if error.is_lack() => {
-                tracing::warn!(%error, "segments below the log start stay for now");
+                tracing::warn!(%error, "cannot delete the segments below the log start offset yet");
                 Ok(())
             }
-            deleted => deleted.map_err(|error| self.left_as_it_was(&mut held, &error)),
+            deleted => deleted.map_err(|error| self.failed_unchanged(&mut held, &error)),
         }
     }
 
@@ -204,7 +204,7 @@ impl Replica {
         self.journal_synced().await?;
         let mut held = self.write();
         let deleted = held.state.log_mut().map_err(io::Error::other)?.delete_purged_segments(purged.index);
-        deleted.map_err(|error| self.left_as_it_was(&mut held, &error))
+        deleted.map_err(|error| self.failed_unchanged(&mut held, &error))
     }
 
     /// The last purged frame, if there are segments left to delete.
@@ -227,8 +227,8 @@ impl Replica {
     /// Applies committed frames and advances the high watermark. Returns whether a command moved the log start offset.
     pub(super) fn apply_frames(&self, frames: &[(LogId, Frame)]) -> io::Result<bool> {
         let mut held = self.write();
-        let Held { state, member: Some(member) } = &mut *held else {
-            return Err(io::Error::other("the replica is in no group"));
+        let LockedState { state, member: Some(member) } = &mut *held else {
+            return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
         let (mut visible, mut log_start, mut left) = (Visible::default(), None, false);
         let mut high_watermark = member.high_watermark();
@@ -243,15 +243,17 @@ impl Replica {
                 Effect::Membership(ref members) => left = !votes(members, member.node),
                 Effect::None => {}
                 Effect::Unknown => {
-                    let what =
-                        format!("this version does not know what the frame with index {} says: upgrade", id.index);
+                    let what = format!(
+                        "the frame with index {} was written by a newer version: upgrade this broker",
+                        id.index
+                    );
                     return Err(io::Error::other(what));
                 }
             }
         }
         if let Some(offset) = log_start {
             // Callers that wait for a higher offset keep waiting.
-            let told: Vec<_> = member.log_start_told.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
+            let told: Vec<_> = member.log_start_waiters.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
             let told: Completion = Box::new(move |result: Result<(), JournalFailed>| {
                 if result.is_ok() {
                     // The receivers may have been dropped.
@@ -287,11 +289,11 @@ impl Replica {
         let log = held.state.log_mut().map_err(io::Error::other)?;
         let last = log.last_expired_index();
         if log.holds_back() {
-            self.shared.keeper.ask();
+            self.shared.scheduler.ask();
         }
         match last {
             Ok(last) => Ok(last.filter(|last| Some(*last) > purged)),
-            Err(error) => Err(self.left_as_it_was(&mut held, &error)),
+            Err(error) => Err(self.failed_unchanged(&mut held, &error)),
         }
     }
 }

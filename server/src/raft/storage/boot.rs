@@ -16,7 +16,7 @@ const BYTES_MAX: u64 = 4096;
 
 /// How the previous process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::raft) enum Ended {
+pub(in crate::raft) enum LastShutdown {
     /// The process synced everything before it stopped.
     Clean,
     /// The process died, but the machine kept running, so the page cache is intact.
@@ -26,14 +26,14 @@ pub(in crate::raft) enum Ended {
 }
 
 /// Reads how the previous process ended. An unreadable file counts as a power cut.
-pub(in crate::raft) fn last(disk: &SharedDisk, dir: &Path) -> Ended {
-    let Some(text) = read(disk, dir) else { return Ended::Uncached };
+pub(in crate::raft) fn last(disk: &SharedDisk, dir: &Path) -> LastShutdown {
+    let Some(text) = read(disk, dir) else { return LastShutdown::Uncached };
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
     let same_boot = || disk.boot_id().is_ok_and(|now| value("boot.id") == Some(&now));
     match (value("version") == Some(&VERSION.to_string()), value("clean")) {
-        (true, Some("true")) => Ended::Clean,
-        (true, _) if same_boot() => Ended::Killed,
-        _ => Ended::Uncached,
+        (true, Some("true")) => LastShutdown::Clean,
+        (true, _) if same_boot() => LastShutdown::Killed,
+        _ => LastShutdown::Uncached,
     }
 }
 
@@ -79,13 +79,13 @@ mod tests {
         let (disk, dir) = (SimDisk::new(), Path::new(DIR));
         disk.create_dir_all(dir).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
-        assert_eq!(last(&shared(disk.clone()), dir), Ended::Uncached, "nothing is known");
+        assert_eq!(last(&shared(disk.clone()), dir), LastShutdown::Uncached, "nothing is known");
         begin(&shared(disk.clone()), dir).unwrap();
-        assert_eq!(last(&shared(disk.process_killed()), dir), Ended::Killed);
-        assert_eq!(last(&shared(disk.power_cut(1)), dir), Ended::Uncached);
+        assert_eq!(last(&shared(disk.process_killed()), dir), LastShutdown::Killed);
+        assert_eq!(last(&shared(disk.power_cut(1)), dir), LastShutdown::Uncached);
         end(&shared(disk.clone()), dir).unwrap();
-        assert_eq!(last(&shared(disk.process_killed()), dir), Ended::Clean);
-        assert_eq!(last(&shared(disk.power_cut(1)), dir), Ended::Clean);
+        assert_eq!(last(&shared(disk.process_killed()), dir), LastShutdown::Clean);
+        assert_eq!(last(&shared(disk.power_cut(1)), dir), LastShutdown::Clean);
     }
 
     #[test]
@@ -100,7 +100,7 @@ mod tests {
             let file = cut.open(&dir.join(FILE), OpenMode::ReadWrite).unwrap();
             file.set_len(len).unwrap();
             file.sync_data().unwrap();
-            assert_eq!(last(&shared(cut.power_cut(3)), dir), Ended::Uncached, "{len} bytes");
+            assert_eq!(last(&shared(cut.power_cut(3)), dir), LastShutdown::Uncached, "{len} bytes");
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
 
 /// A log's files that are about to be synced. It holds a lock, so that no other caller assumes that they are synced
 /// already.
-pub(in crate::raft) struct Capturing<'a> {
+pub(in crate::raft) struct CaptureGuard<'a> {
     pub capture: Capture,
     pub lsn: Lsn,
     pub unjournaled: bool,
@@ -19,7 +19,7 @@ pub(in crate::raft) struct Capturing<'a> {
     pub _syncing: MutexGuard<'a, ()>,
 }
 
-impl Capturing<'_> {
+impl CaptureGuard<'_> {
     /// How many syncs [`Self::sync`] makes.
     pub fn sync_count(&self) -> usize {
         self.capture.sync_count()
@@ -31,17 +31,17 @@ impl Capturing<'_> {
     }
 
     /// The state that a checkpoint may record once the files are synced.
-    pub fn captured(&self) -> Captured {
+    pub fn captured(&self) -> CapturedState {
         let Capture { end, log_start_offset, quarantined, .. } = &self.capture;
         let (end, log_start_offset, quarantined) = (*end, *log_start_offset, quarantined.clone());
         let (lsn, unjournaled, member) = (self.lsn, self.unjournaled, self.member.clone());
-        Captured { end, log_start_offset, quarantined, lsn, unjournaled, member }
+        CapturedState { end, log_start_offset, quarantined, lsn, unjournaled, member }
     }
 }
 
 /// The state of a replica that a checkpoint may record.
 #[derive(Debug, Clone)]
-pub(in crate::raft) struct Captured {
+pub(in crate::raft) struct CapturedState {
     pub end: LogEnd,
     pub log_start_offset: i64,
     pub quarantined: Vec<(i64, i64)>,
@@ -52,7 +52,7 @@ pub(in crate::raft) struct Captured {
     pub member: Option<RecoveredMember>,
 }
 
-impl Captured {
+impl CapturedState {
     /// The first segment that recovery from this checkpoint needs, even if the log start offset passes it.
     pub fn kept_from(&self) -> i64 {
         if self.unjournaled { self.end.segment_base_offset } else { i64::MAX }

@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::{
-    captured::{Captured, Capturing},
+    captured::{CaptureGuard, CapturedState},
     directory::{Entry, Storage},
     scrub::Scrubber,
 };
@@ -30,7 +30,7 @@ const KEPT_TIMES: u64 = 4;
 
 /// Schedules the work of the checkpoint thread.
 #[derive(Debug)]
-pub(in crate::raft) struct Keeper {
+pub(in crate::raft) struct CheckpointScheduler {
     checkpoint_bytes: u64,
     /// The bytes appended since the last checkpoint.
     written: AtomicU64,
@@ -48,7 +48,7 @@ struct Work {
     flushes: Vec<(Instant, Weak<Replica>)>,
 }
 
-impl Keeper {
+impl CheckpointScheduler {
     pub fn new(checkpoint_bytes: u64) -> Self {
         let (written, scrubbed) = (AtomicU64::new(0), AtomicU64::new(0));
         Self { checkpoint_bytes, written, scrubbed, work: Mutex::default(), wake: Condvar::new() }
@@ -91,21 +91,21 @@ impl Keeper {
     }
 
     /// Waits until work is due, at the latest until `scrub`. Returns `None` once closed.
-    fn next(&self, scrub: Instant) -> Option<Due> {
+    fn next(&self, scrub: Instant) -> Option<DueWork> {
         let mut work = self.lock();
         loop {
             if work.closing {
                 return None;
             }
             if std::mem::take(&mut work.checkpoint) {
-                return Some(Due::Checkpoint);
+                return Some(DueWork::Checkpoint);
             }
             let now = Instant::now();
             if let Some(place) = work.flushes.iter().position(|(due, _)| *due <= now) {
-                return Some(Due::Flush(work.flushes.swap_remove(place).1));
+                return Some(DueWork::Flush(work.flushes.swap_remove(place).1));
             }
             if scrub <= now {
-                return Some(Due::Scrub);
+                return Some(DueWork::Scrub);
             }
             let first = work.flushes.iter().map(|(due, _)| *due).fold(scrub, Instant::min);
             work = self.wake.wait_timeout(work, first - now).unwrap_or_else(PoisonError::into_inner).0;
@@ -113,7 +113,7 @@ impl Keeper {
     }
 }
 
-enum Due {
+enum DueWork {
     Checkpoint,
     Flush(Weak<Replica>),
     Scrub,
@@ -122,20 +122,20 @@ enum Due {
 /// The body of the `checkpoint` thread. It sleeps while nothing is due, and wakes hourly if there is nothing to scrub.
 pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
     let mut scrubber = Scrubber::new(scrub_interval);
-    while let Some(due) = storage.shared.keeper.next(scrubber.due()) {
+    while let Some(due) = storage.shared.scheduler.next(scrubber.due()) {
         match due {
-            Due::Scrub => scrubber.step(storage),
-            Due::Checkpoint => {
+            DueWork::Scrub => scrubber.step(storage),
+            DueWork::Checkpoint => {
                 if let Err(error) = storage.checkpoint() {
-                    if error.is_put_off() {
-                        tracing::warn!(%error, "no checkpoint now: the journal keeps its files until the next");
-                        storage.shared.keeper.ask_soon();
+                    if error.is_retryable() {
+                        tracing::warn!(%error, "postponed a checkpoint; the journal keeps its files until the next one");
+                        storage.shared.scheduler.ask_soon();
                         continue;
                     }
                     return;
                 }
             }
-            Due::Flush(replica) => {
+            DueWork::Flush(replica) => {
                 // A failed flush has already reported its error to the broker.
                 let _ = replica.upgrade().map(|replica| replica.flush());
             }
@@ -153,7 +153,7 @@ impl Storage {
         // After a failed sync the kernel marks the lost pages as clean, so another sync would wrongly succeed.
         self.shared.check()?;
         self.write_checkpoint().inspect_err(|error| {
-            if !error.is_put_off() {
+            if !error.is_retryable() {
                 self.shared.fail(&error.to_string());
             }
         })
@@ -161,7 +161,7 @@ impl Storage {
 
     fn write_checkpoint(&self) -> Result<(), StorageError> {
         let shared = &self.shared;
-        shared.keeper.written.store(0, Relaxed);
+        shared.scheduler.written.store(0, Relaxed);
         let (replay_from, unsynced_names, entries): (_, _, Vec<(ReplicaId, Entry)>) = {
             let mut list = self.list();
             // Every record before this position belongs to a listed replica, whose log is captured afterwards.
@@ -216,14 +216,15 @@ impl Storage {
         let before = self.shared.journal.checkpointed();
         let lacks = |entry: &&Entry| entry.lacks_records && entry.last.lsn >= before && entry.replica.has_failed();
         let mut lacking = entries.iter().map(|(_, entry)| entry).filter(lacks).peekable();
-        let kept_bytes_max = self.shared.keeper.checkpoint_bytes.saturating_mul(KEPT_TIMES);
+        let kept_bytes_max = self.shared.scheduler.checkpoint_bytes.saturating_mul(KEPT_TIMES);
         if lacking.peek().is_some() && mark.0 - before.0 <= kept_bytes_max && self.shared.free_space.take(0) {
             return before;
         }
         for entry in lacking {
             tracing::error!(
                 log = entry.dir,
-                "log could not be opened, and the journal gives up its newest records to make room: only what its segments hold is left"
+                "discarding the journal records of a log that could not be opened, to free space; only the records in \
+                 its segments remain"
             );
         }
         mark
@@ -231,7 +232,7 @@ impl Storage {
 
     /// Syncs every log and returns where each one ends. With many files it syncs the whole file system, because each
     /// individual sync waits for the device (measured: 3.9 s for 4,000 files, 0.02 s for their file system).
-    fn sync_logs(&self, entries: &[(ReplicaId, Entry)]) -> Result<Vec<Captured>, StorageError> {
+    fn sync_logs(&self, entries: &[(ReplicaId, Entry)]) -> Result<Vec<CapturedState>, StorageError> {
         let mut capturing = Vec::with_capacity(entries.len());
         if let Err(error) = self.capture_and_sync(entries, &mut capturing) {
             if error.lacks_descriptors() {
@@ -242,8 +243,8 @@ impl Storage {
             }
             return Err(error);
         }
-        let of = |(capturing, (_, entry)): (&Option<Capturing<'_>>, &(ReplicaId, Entry))| {
-            capturing.as_ref().map_or_else(|| entry.replica.not_captured(&entry.last), Capturing::captured)
+        let of = |(capturing, (_, entry)): (&Option<CaptureGuard<'_>>, &(ReplicaId, Entry))| {
+            capturing.as_ref().map_or_else(|| entry.replica.not_captured(&entry.last), CaptureGuard::captured)
         };
         Ok(capturing.iter().zip(entries).map(of).collect())
     }
@@ -251,15 +252,15 @@ impl Storage {
     fn capture_and_sync<'a>(
         &self,
         entries: &'a [(ReplicaId, Entry)],
-        capturing: &mut Vec<Option<Capturing<'a>>>,
+        capturing: &mut Vec<Option<CaptureGuard<'a>>>,
     ) -> Result<(), StorageError> {
         for (_, entry) in entries {
             capturing.push(entry.replica.capture()?);
         }
-        let syncs: usize = capturing.iter().flatten().map(Capturing::sync_count).sum();
+        let syncs: usize = capturing.iter().flatten().map(CaptureGuard::sync_count).sum();
         match &self.shared.file_system {
             Some(file_system) if syncs > SINGLE_SYNCS_MAX => StorageError::at(&self.shared.dir, file_system.sync()),
-            file_system => match (capturing.iter().flatten().try_for_each(Capturing::sync), file_system) {
+            file_system => match (capturing.iter().flatten().try_for_each(CaptureGuard::sync), file_system) {
                 // The file system handle is already open and needs no new descriptor.
                 (Err(error), Some(file_system)) if error.lacks_descriptors() => {
                     StorageError::at(&self.shared.dir, file_system.sync())

@@ -21,14 +21,14 @@ use tokio::{sync::oneshot, time::Instant};
 use super::directory::Storage;
 use crate::{
     log::{
-        Cleaned, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, LogError, Pass,
-        Settled,
+        CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, LogError,
+        Pass, SettledMark,
     },
     os::thread,
     raft::{
-        consensus::give_up_frames,
+        consensus::purge_for_compaction,
         error::ReplicaError,
-        replica::{Held, Replica, State},
+        replica::{LockedState, Replica, State},
     },
 };
 
@@ -63,7 +63,7 @@ pub struct CompactionTotals {
 
 /// The compaction thread, if one is running, and its stop signal.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Compacting {
+pub(in crate::raft) struct CompactionThread {
     stopped: Mutex<bool>,
     stop: Condvar,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -73,7 +73,7 @@ pub(in crate::raft) struct Compacting {
     logs: AtomicU64,
 }
 
-impl Compacting {
+impl CompactionThread {
     /// Ends the thread, at its next step.
     pub fn close(&self) {
         *self.stopped.lock().unwrap_or_else(PoisonError::into_inner) = true;
@@ -104,7 +104,7 @@ impl Compacting {
 
 /// Throttles a compaction pass.
 struct Pacer<'a> {
-    compacting: &'a Compacting,
+    compacting: &'a CompactionThread,
     bytes_per_second: f64,
     started: Instant,
     bytes: u64,
@@ -135,13 +135,13 @@ impl Replica {
         state.map_err(|error| ReplicaError::Storage(error.to_string()))
     }
 
-    fn settled(&self, held: &Held, needed_from: Option<u64>) -> Result<Settled, ReplicaError> {
+    fn settled(&self, held: &LockedState, needed_from: Option<u64>) -> Result<SettledMark, ReplicaError> {
         let end = held.state.log()?.next_index();
         let applied = match &held.member {
             Some(member) => member.applied.map_or(0, |applied| applied.index + 1),
             None => end,
         };
-        Ok(Settled { offset: self.high_watermark(), next_index: applied.min(needed_from.unwrap_or(u64::MAX)) })
+        Ok(SettledMark { offset: self.high_watermark(), next_index: applied.min(needed_from.unwrap_or(u64::MAX)) })
     }
 
     fn plan_compaction(&self, order: &CompactionOrder) -> Result<Option<CompactionPlan>, CompactionError> {
@@ -152,7 +152,7 @@ impl Replica {
     }
 
     /// Swaps in a compacted segment. Returns false if the log was replaced or Raft needs the frames again.
-    fn take_cleaned(&self, cleaned: Cleaned) -> Result<bool, CompactionError> {
+    fn take_cleaned(&self, cleaned: CleanedSegment) -> Result<bool, CompactionError> {
         // The lock keeps another log from taking over the directory.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = match &self.read().state {
@@ -165,7 +165,7 @@ impl Replica {
             return Err(self.names_failed(error));
         }
         let mut held = self.write();
-        let Held { state, member } = &mut *held;
+        let LockedState { state, member } = &mut *held;
         let purged = member.as_deref().map(|member| member.purged.map_or(0, |purged| purged.index + 1));
         let State::Open(log) = state else { return Ok(false) };
         let swapped = match purged.is_none_or(|purged| cleaned.next_index() <= purged) {
@@ -220,8 +220,8 @@ impl Storage {
         let run = move || {
             thread::step_back();
             let give_up = |replica: &Replica, next_index: u64| {
-                runtime.block_on(give_up_frames(replica, next_index - 1)).map_err(|reason| {
-                    tracing::warn!(reason, "frames could not be given up: not compacted now");
+                runtime.block_on(purge_for_compaction(replica, next_index - 1)).map_err(|reason| {
+                    tracing::warn!(reason, "postponed compaction because Raft could not purge the entries");
                     CompactionError::Abandoned
                 })
             };
@@ -242,7 +242,7 @@ impl Storage {
 
     /// Compaction statistics since startup.
     pub fn compaction_totals(&self) -> CompactionTotals {
-        let Compacting { bytes_read, bytes_written, micros, logs, .. } = &self.compacting;
+        let CompactionThread { bytes_read, bytes_written, micros, logs, .. } = &self.compacting;
         let (bytes_read, bytes_written) = (bytes_read.load(Relaxed), bytes_written.load(Relaxed));
         CompactionTotals { bytes_read, bytes_written, micros: micros.load(Relaxed), logs: logs.load(Relaxed) }
     }
@@ -260,7 +260,7 @@ impl Storage {
         let mut any = false;
         // Several passes are needed if the map cannot hold all keys.
         while let Some(plan) = replica.plan_compaction(order)? {
-            replica.check_room(plan.room_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
+            replica.check_room(plan.space_needed_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
             self.checkpoint_twice()?;
             if replica.read().member.is_some() {
                 give_up(replica, plan.next_index())?;

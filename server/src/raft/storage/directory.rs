@@ -16,12 +16,12 @@ use uuid::Uuid;
 
 use super::{
     boot,
-    captured::Captured,
-    checkpoint::{self, Keeper},
-    compaction::Compacting,
+    captured::CapturedState,
+    checkpoint::{self, CheckpointScheduler},
+    compaction::CompactionThread,
     free_space::FreeSpace,
     meta_properties::MetaProperties,
-    recovery::{self, Circumstances, Found},
+    recovery::{self, RecoveredReplica, RecoveryContext},
 };
 use crate::{
     journal::{Completion, Journal, JournalConfig, JournalError, Lsn, Record, ReplicaId},
@@ -32,7 +32,7 @@ use crate::{
         thread,
     },
     raft::{
-        consensus::{KeptBytes, RaftMember, RecoveredMember, encode_membership, of_voters},
+        consensus::{BatchCache, RaftMember, RecoveredMember, encode_membership, of_voters},
         error::{ReplicaError, StorageError},
         node_id::NodeId,
         replica::{Durability, Replica, State},
@@ -131,14 +131,14 @@ pub(in crate::raft) struct Shared {
     pub dir: PathBuf,
     pub journal: Journal,
     pub free_space: FreeSpace,
-    pub keeper: Keeper,
+    pub scheduler: CheckpointScheduler,
     /// A handle opened at startup for syncing the whole file system. `None` if such a sync could miss a failed write.
     pub file_system: Option<SharedFileSystem>,
     /// Numbers the staging directories of snapshots. A number is never reused, even after a restart, because the
     /// journal may refer to a directory that has since been renamed.
     pub installs: AtomicU64,
     /// Batches that leaders keep until they are applied.
-    pub kept: KeptBytes,
+    pub kept: BatchCache,
     failure: watch::Sender<Option<Arc<str>>>,
 }
 
@@ -171,7 +171,7 @@ impl Shared {
     pub fn write_records(&self, records: &[Record<'_>], on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         self.journal.append_all(records, on_synced).inspect_err(|error| {
             if matches!(error, JournalError::Full { .. }) {
-                self.keeper.ask();
+                self.scheduler.ask();
             }
         })
     }
@@ -181,15 +181,15 @@ impl Shared {
         if self.free_space.take(2 * bytes as u64) {
             return Ok(());
         }
-        Err(ReplicaError::Storage("the disk is nearly full; writing resumes once there is room again".into()))
+        Err(ReplicaError::Storage("the disk is nearly full; writing resumes once space is available".into()))
     }
 
     pub fn note_written(&self, bytes: u64) {
-        self.keeper.note_written(bytes);
+        self.scheduler.note_written(bytes);
     }
 
     pub fn flush_later(&self, replica: &Arc<Replica>, after_ms: u64) {
-        self.keeper.flush_later(replica, after_ms);
+        self.scheduler.flush_later(replica, after_ms);
     }
 }
 
@@ -203,7 +203,7 @@ pub struct Storage {
     pub(in crate::raft) checkpointing: Mutex<()>,
     properties: ArcSwap<MetaProperties>,
     thread: Mutex<Option<JoinHandle<()>>>,
-    pub(in crate::raft) compacting: Compacting,
+    pub(in crate::raft) compacting: CompactionThread,
     pub(in crate::raft) random: Random,
     _lock: DiskLock,
 }
@@ -224,7 +224,7 @@ pub(in crate::raft) struct Entry {
     pub dir: String,
     pub replica: Arc<Replica>,
     /// The state in the last checkpoint. It is reused if the log cannot be captured.
-    pub last: Captured,
+    pub last: CapturedState,
     /// The log could not be opened, and the journal has records for it.
     pub lacks_records: bool,
 }
@@ -258,7 +258,7 @@ impl Storage {
         }
         // Open this before any write, because the handle only reports later write errors.
         let file_system = disk.file_system(dir);
-        let circumstances = Circumstances { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
+        let circumstances = RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
         let recovered = recovery::recover(&disk, dir, config.journal, random, circumstances)?;
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
         let shared = Arc::new(Shared {
@@ -266,10 +266,10 @@ impl Storage {
             disk,
             dir: dir.clone(),
             journal: recovered.journal,
-            keeper: Keeper::new(config.checkpoint_bytes),
+            scheduler: CheckpointScheduler::new(config.checkpoint_bytes),
             file_system,
             installs: AtomicU64::new(u64::from(recovered.boot_epoch.unsigned_abs()) << 32),
-            kept: KeptBytes::default(),
+            kept: BatchCache::default(),
             failure: watch::Sender::new(None),
         });
         let mut replicas =
@@ -286,7 +286,7 @@ impl Storage {
                     replica.set_unreadable_member(NodeId::from(member.kept.node));
                 }
             }
-            let Found { key, dir, last, lacks_records, .. } = found;
+            let RecoveredReplica { key, dir, last, lacks_records, .. } = found;
             replicas.by_id.insert(id, Entry { key, dir, replica, last, lacks_records });
         }
         let storage = Arc::new(Self {
@@ -296,19 +296,19 @@ impl Storage {
             checkpointing: Mutex::new(()),
             properties: ArcSwap::from_pointee(properties),
             thread: Mutex::new(None),
-            compacting: Compacting::default(),
+            compacting: CompactionThread::default(),
             random: random.clone(),
             _lock: lock,
         });
-        storage.shared.keeper.note_written(recovered.replayed);
-        if recovered.mended {
+        storage.shared.scheduler.note_written(recovered.replayed);
+        if recovered.repaired {
             storage.checkpoint()?;
         }
         // Overwrite the boot state only after any data loss has been recorded durably.
         boot::begin(&storage.shared.disk, dir)?;
         if !config.journal.inline_sync {
-            let (keeper, interval) = (storage.clone(), config.scrub_interval);
-            let run = move || checkpoint::run(&keeper, interval);
+            let (scheduler, interval) = (storage.clone(), config.scrub_interval);
+            let run = move || checkpoint::run(&scheduler, interval);
             let handle = StorageError::at(dir, thread::spawn("checkpoint", run))?;
             *storage.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
         }
@@ -424,13 +424,13 @@ impl Storage {
         let (log, lsn) = made.inspect_err(|error| {
             if error.lacks_descriptors() {
                 // A checkpoint closes the files that are waiting to be synced.
-                shared.keeper.ask();
+                shared.scheduler.ask();
             }
             // The next attempt or the next startup renames anything that is left.
             let _ = shared.disk.remove_dir_all(&path);
         })?;
         list.unsynced_names = true;
-        let last = Captured { member, ..Captured::of(&log, lsn) };
+        let last = CapturedState { member, ..CapturedState::of(&log, lsn) };
         let held = held(State::Open(log), last.member.as_ref());
         let replica = Replica::new(id, self.boot_epoch, shared.clone(), held, Durability::Journaled);
         let entry = Entry { key, dir: name.to_owned(), replica: replica.clone(), last, lacks_records: false };
@@ -490,7 +490,7 @@ impl Storage {
     /// After an I/O error, the next startup runs recovery.
     pub fn close(&self) -> Result<(), StorageError> {
         self.compacting.close();
-        self.shared.keeper.close();
+        self.shared.scheduler.close();
         if let Some(handle) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
             // A panic on that thread has already ended the process.
             let _ = handle.join();
@@ -498,8 +498,8 @@ impl Storage {
         let written = self.checkpoint();
         self.shared.journal.close()?;
         match written.and_then(|()| boot::end(&self.shared.disk, &self.shared.dir)) {
-            Err(error) if error.is_put_off() => {
-                tracing::warn!(%error, "stopped without a last checkpoint: the next start reads the journal, which has all");
+            Err(error) if error.is_retryable() => {
+                tracing::warn!(%error, "stopped without a final checkpoint; the next startup will replay the journal, and no data is lost");
                 Ok(())
             }
             ended => ended,

@@ -7,14 +7,14 @@ use std::{
 
 use tokio::sync::oneshot;
 
-use super::captured::{Captured, Capturing};
+use super::captured::{CaptureGuard, CapturedState};
 use crate::{
     log::LogError,
     os::thread,
     raft::{
         consensus::RaftMember,
         error::ReplicaError,
-        replica::{Durability, Held, Replica, State},
+        replica::{Durability, LockedState, Replica, State},
     },
 };
 
@@ -51,7 +51,7 @@ impl Replica {
             None => Ok(()),
         });
         synced.map_err(|error| match error.lacks_descriptors() {
-            true => ReplicaError::Storage(format!("{error}; what was written is not flushed yet")),
+            true => ReplicaError::Storage(format!("{error}; the written records are not flushed yet")),
             false => self.fail(&mut self.write().state, &error.to_string()),
         })
     }
@@ -69,7 +69,7 @@ impl Replica {
     }
 
     /// Marks captured files as unsynced again after their sync failed for lack of file descriptors.
-    pub(in crate::raft) fn take_back(&self, capturing: &Capturing<'_>) {
+    pub(in crate::raft) fn take_back(&self, capturing: &CaptureGuard<'_>) {
         if let State::Open(log) = &mut self.write().state {
             log.take_back(&capturing.capture);
         }
@@ -77,10 +77,10 @@ impl Replica {
 
     /// Captures the log's unsynced files and the state to checkpoint once they are synced. Returns `None` if there is
     /// no log.
-    pub(in crate::raft) fn capture(&self) -> Result<Option<Capturing<'_>>, LogError> {
+    pub(in crate::raft) fn capture(&self) -> Result<Option<CaptureGuard<'_>>, LogError> {
         let syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();
-        let Held { state, member } = &mut *held;
+        let LockedState { state, member } = &mut *held;
         let State::Open(log) = state else { return Ok(None) };
         let idle = !log.is_dirty();
         let capture = log.capture()?;
@@ -91,10 +91,10 @@ impl Replica {
         let member = member.as_deref().map(RaftMember::captured);
         let lsn = self.shared.journal.written();
         self.captured.store(lsn.0, Ordering::Release);
-        Ok(Some(Capturing { capture, lsn, unjournaled, member, _syncing: syncing }))
+        Ok(Some(CaptureGuard { capture, lsn, unjournaled, member, _syncing: syncing }))
     }
 
-    /// Records that the durable checkpoint needs the segments from `kept_from` on ([`Captured::kept_from`]). Under
+    /// Records that the durable checkpoint needs the segments from `kept_from` on ([`CapturedState::kept_from`]). Under
     /// write caching, entries after the checkpoint exist only in those segments, and recovery needs them to rebuild the
     /// producer state.
     pub(in crate::raft) fn checkpointed(&self, kept_from: i64) {
@@ -104,9 +104,9 @@ impl Replica {
     }
 
     /// The checkpoint state of a replica without a log: the previous state with the current Raft state.
-    pub(in crate::raft) fn not_captured(&self, last: &Captured) -> Captured {
+    pub(in crate::raft) fn not_captured(&self, last: &CapturedState) -> CapturedState {
         let member = self.read().member.as_deref().map(RaftMember::captured);
-        Captured { member: member.or_else(|| last.member.clone()), ..last.clone() }
+        CapturedState { member: member.or_else(|| last.member.clone()), ..last.clone() }
     }
 
     /// Whether a checkpoint must record that entries bypass the journal.

@@ -11,7 +11,7 @@ use std::{
 use crate::os::disk::SharedDisk;
 
 /// The bytes that may be written between two checks.
-const LOOK_EVERY_BYTES: u64 = 4 << 20;
+const CHECK_INTERVAL_BYTES: u64 = 4 << 20;
 
 /// Watches the free bytes of one file system.
 #[derive(Debug)]
@@ -43,13 +43,13 @@ impl FreeSpace {
                 tracing::error!(
                     free,
                     reserve = self.reserve_bytes,
-                    "disk is nearly full: produce is refused until there is room"
+                    "disk is nearly full: rejecting produce requests until space is available"
                 );
             } else {
-                tracing::info!(free, "disk has room again: produce is taken");
+                tracing::info!(free, "disk space is available again: accepting produce requests");
             }
         }
-        self.credit.store(LOOK_EVERY_BYTES.min(free.saturating_sub(self.reserve_bytes)), Relaxed);
+        self.credit.store(CHECK_INTERVAL_BYTES.min(free.saturating_sub(self.reserve_bytes)), Relaxed);
         !low
     }
 }

@@ -94,7 +94,7 @@ impl Storage {
         if !disk.exists(&from) {
             return Ok(());
         }
-        tracing::warn!(from = %from.display(), to = %to.display(), "directory is not in the metadata: set aside");
+        tracing::warn!(from = %from.display(), to = %to.display(), "renamed a log directory that is not in the metadata");
         StorageError::at(&from, disk.rename(&from, &to))?;
         StorageError::at(&self.shared.dir, disk.sync_dir(&self.shared.dir))
     }
@@ -111,7 +111,7 @@ impl Storage {
             tracing::error!(
                 directory = name,
                 %error,
-                "directory of a deleted log takes room until it can be cleared away: the next start tries again"
+                "failed to remove the directory of a deleted log; the next startup will try again"
             );
         }
     }

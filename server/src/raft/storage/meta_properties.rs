@@ -96,7 +96,7 @@ impl MetaProperties {
         let bytes = URL_SAFE_NO_PAD.decode(&self.directory_id).ok();
         bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok()).ok_or_else(|| StorageError::Properties {
             path: FILE.into(),
-            what: format!("directory.id={} is no id", self.directory_id),
+            what: format!("directory.id={} is not a valid id", self.directory_id),
         })
     }
 
@@ -138,20 +138,20 @@ impl MetaProperties {
             line.map(|value| value.trim().to_owned()).ok_or_else(|| damaged(format!("it has no {key}")))
         };
         let format: u32 =
-            value("tidemark.format")?.parse().map_err(|_| damaged("tidemark.format is no number".into()))?;
+            value("tidemark.format")?.parse().map_err(|_| damaged("tidemark.format is not a number".into()))?;
         if format < FORMAT {
             return Err(StorageError::OlderFormat { path: path.to_path_buf(), found: format, known: FORMAT });
         }
         if format > FORMAT {
             return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: FORMAT });
         }
-        let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is no number".into()))?;
+        let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is not a number".into()))?;
         // A standalone broker does not have this key.
         let quorum = value("tidemark.quorum").unwrap_or_default();
         let quorum =
-            parse_quorum(&quorum).ok_or_else(|| damaged("tidemark.quorum is no list of ID:DIRECTORY".into()))?;
+            parse_quorum(&quorum).ok_or_else(|| damaged("tidemark.quorum is not a list of ID:DIRECTORY".into()))?;
         let number = |key: &str| match value(key) {
-            Ok(text) => text.parse().map_err(|_| damaged(format!("{key} is no number"))),
+            Ok(text) => text.parse().map_err(|_| damaged(format!("{key} is not a number"))),
             Err(_) => Ok(0),
         };
         let (incarnation, recovery) = (number("tidemark.incarnation")?, number("tidemark.recovery")?);

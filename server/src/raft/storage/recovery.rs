@@ -13,9 +13,9 @@ use std::{
 
 use uuid::Uuid;
 
-use super::{boot::Ended, captured::Captured, directory::ReplicaKey};
+use super::{boot::LastShutdown, captured::CapturedState, directory::ReplicaKey};
 use crate::{
-    journal::{self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, Torn, Truncates},
+    journal::{self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, TornTail, Truncations},
     log::{AppendError, InternalKind, Log},
     os::{
         disk::{FileSystem, SharedDisk},
@@ -25,20 +25,20 @@ use crate::{
 };
 
 /// The result of recovery.
-pub(in crate::raft) struct Recovered {
+pub(in crate::raft) struct RecoveryOutcome {
     pub journal: Journal,
     pub boot_epoch: i32,
     pub next_replica_id: u64,
-    pub replicas: BTreeMap<ReplicaId, Found>,
+    pub replicas: BTreeMap<ReplicaId, RecoveredReplica>,
     /// The number of journal bytes replayed. The next startup replays them again unless a checkpoint is written first.
     pub replayed: u64,
     /// The recovered state does not follow from the last checkpoint, so a new checkpoint must precede further writes.
     /// Either segments stood in for a damaged journal, or a log lost its tail and its start offset passed the remaining
     /// records.
-    pub mended: bool,
+    pub repaired: bool,
 }
 
-impl Recovered {
+impl RecoveryOutcome {
     /// Whether all logs are on this file system, with no other disk mounted inside the directory.
     pub fn lies_on(&self, file_system: &dyn FileSystem, dir: &Path) -> bool {
         let mut open = self.replicas.values().filter(|found| matches!(found.state, State::Open(_)));
@@ -47,19 +47,19 @@ impl Recovered {
 }
 
 /// A recovered replica.
-pub(in crate::raft) struct Found {
+pub(in crate::raft) struct RecoveredReplica {
     pub key: ReplicaKey,
     pub dir: String,
     pub state: State,
-    pub last: Captured,
+    pub last: CapturedState,
     /// The journal has records for this log that could not be applied.
     pub lacks_records: bool,
     /// Journal records before this position are covered by the checkpoint or predate the replica.
     since: Lsn,
 }
 
-impl Found {
-    fn new(key: ReplicaKey, dir: String, state: State, last: Captured) -> Self {
+impl RecoveredReplica {
+    fn new(key: ReplicaKey, dir: String, state: State, last: CapturedState) -> Self {
         let since = last.lsn;
         Self { key, dir, state, last, lacks_records: false, since }
     }
@@ -76,7 +76,7 @@ impl Found {
 struct Rebuild<'a> {
     disk: &'a SharedDisk,
     dir: &'a Path,
-    replicas: BTreeMap<ReplicaId, Found>,
+    replicas: BTreeMap<ReplicaId, RecoveredReplica>,
     next_replica_id: u64,
     last_boot_epoch: i32,
     /// The journal position of each replica's last snapshot installation.
@@ -84,7 +84,7 @@ struct Rebuild<'a> {
     /// The final log start offsets in the journal.
     starts: BTreeMap<ReplicaId, i64>,
     /// The truncations in the journal.
-    truncates: Truncates,
+    truncates: Truncations,
     /// The replicas that the journal deletes. They are neither opened nor created, because another replica may own
     /// their directory.
     deletes: BTreeSet<ReplicaId>,
@@ -92,14 +92,14 @@ struct Rebuild<'a> {
     replay_from: Lsn,
     /// The journal has lost records or its newest checkpoint, so complete frames in the segments are kept.
     damaged: bool,
-    mended: bool,
+    repaired: bool,
 }
 
 /// The context in which recovery runs.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::raft) struct Circumstances {
+pub(in crate::raft) struct RecoveryContext {
     /// How the previous process ended.
-    pub ended: Ended,
+    pub ended: LastShutdown,
     /// Also opens members that were given up, so that an operator can inspect them.
     pub opens_given_up: bool,
 }
@@ -113,14 +113,14 @@ pub(in crate::raft) fn recover(
     dir: &Path,
     config: JournalConfig,
     random: &Random,
-    Circumstances { ended, opens_given_up }: Circumstances,
-) -> Result<Recovered, StorageError> {
+    RecoveryContext { ended, opens_given_up }: RecoveryContext,
+) -> Result<RecoveryOutcome, StorageError> {
     let recovery = journal::recover(disk, &dir.join("journal"), config)?;
     for damage in recovery.damage() {
-        tracing::error!(from = damage.from.0, to = damage.to.0, "journal is damaged: the segments' own copy is used");
+        tracing::error!(from = damage.from.0, to = damage.to.0, "journal is damaged: recovering from the segments");
     }
     if let Some(path) = recovery.bad_checkpoint() {
-        tracing::error!(path = %path.display(), "checkpoint is damaged: the one before it and the segments' own copy are used");
+        tracing::error!(path = %path.display(), "checkpoint is damaged: recovering from the previous checkpoint and the segments");
     }
     let damaged = !recovery.damage().is_empty() || recovery.bad_checkpoint().is_some() || recovery.is_unreadable();
     let mut rebuild = Rebuild {
@@ -135,7 +135,7 @@ pub(in crate::raft) fn recover(
         deletes: recovery.deletes().clone(),
         replay_from: recovery.checkpoint().map_or(Lsn(0), |checkpoint| checkpoint.replay_from),
         damaged,
-        mended: damaged,
+        repaired: damaged,
     };
     if let Some(checkpoint) = recovery.checkpoint() {
         rebuild.next_replica_id = checkpoint.next_replica_id;
@@ -152,17 +152,17 @@ pub(in crate::raft) fn recover(
     rebuild.doubt(torn, Lsn(u64::MAX));
     rebuild.give_up_members(recovery.damage());
     // The damaged checkpoint may have recorded that members were given up.
-    if ended == Ended::Uncached || recovery.bad_checkpoint().is_some() {
+    if ended == LastShutdown::Uncached || recovery.bad_checkpoint().is_some() {
         rebuild.give_up_uncached();
     }
-    if ended != Ended::Clean {
+    if ended != LastShutdown::Clean {
         rebuild.distrust_cache()?;
     }
     if !opens_given_up {
         rebuild.refuse_given_up();
     }
     rebuild.report();
-    let Rebuild { mut replicas, next_replica_id, last_boot_epoch, replay_from, mended, .. } = rebuild;
+    let Rebuild { mut replicas, next_replica_id, last_boot_epoch, replay_from, repaired, .. } = rebuild;
     for found in replicas.values_mut() {
         // A damaged journal is discarded at once, so it cannot keep records for later.
         found.lacks_records &= !damaged && matches!(found.state, State::Failed(_));
@@ -174,7 +174,7 @@ pub(in crate::raft) fn recover(
     let started = journal.append(&Record::BootEpoch { epoch: boot_epoch, torn, nonce: random.u64() }, None)?;
     // Clients will see this epoch, so it must not be reused after a power cut.
     journal.sync_blocking(started)?;
-    Ok(Recovered { journal, boot_epoch, next_replica_id, replicas, replayed, mended })
+    Ok(RecoveryOutcome { journal, boot_epoch, next_replica_id, replicas, replayed, repaired })
 }
 
 impl Rebuild<'_> {
@@ -185,21 +185,22 @@ impl Rebuild<'_> {
             let lost = |damage: &Damage| damage.to > found.since && damage.only.is_none_or(|only| only == *id);
             let incomplete = matches!(&found.state, State::Open(log) if !log.quarantined().is_empty());
             if (incomplete || damage.iter().any(lost)) && found.give_up() {
-                tracing::error!(log = found.dir, incomplete, "a part of this log is lost, or of what it had promised");
-                self.mended = true;
+                tracing::error!(log = found.dir, incomplete, "this Raft member has lost records or votes");
+                self.repaired = true;
             }
         }
     }
 
     /// Marks members as unconfirmed, because the torn tail may have held a vote or an acknowledged entry. Sole voters
     /// are exempt, since no other member relied on them.
-    fn doubt(&mut self, torn: Option<Torn>, end: Lsn) {
+    fn doubt(&mut self, torn: Option<TornTail>, end: Lsn) {
         let Some(torn) = torn else { return };
         #[cfg(test)]
         if crate::os::planted::Bug::TornTailTrusted.is_planted() {
             return;
         }
-        let concerns = |id: &ReplicaId, found: &Found| torn.only.is_none_or(|only| only == *id) && end > found.last.lsn;
+        let concerns =
+            |id: &ReplicaId, found: &RecoveredReplica| torn.only.is_none_or(|only| only == *id) && end > found.last.lsn;
         for (_, found) in self.replicas.iter_mut().filter(|(id, found)| concerns(id, found)) {
             let (State::Open(log), Some(member)) = (&mut found.state, found.last.member.as_mut()) else { continue };
             member.kept.unconfirmed = member.kept.unconfirmed || !member.is_sole_voter(log);
@@ -213,9 +214,9 @@ impl Rebuild<'_> {
             if found.give_up() {
                 tracing::error!(
                     log = found.dir,
-                    "the machine went down, and with it what write.caching had not synced"
+                    "the machine went down, so records that write.caching had not synced may be lost"
                 );
-                self.mended = true;
+                self.repaired = true;
             }
         }
     }
@@ -226,7 +227,7 @@ impl Rebuild<'_> {
         for found in self.replicas.values_mut().filter(|found| found.last.unjournaled) {
             if let State::Open(log) = &mut found.state {
                 log.distrust_cache()?;
-                self.mended = true;
+                self.repaired = true;
             }
         }
         Ok(())
@@ -240,7 +241,7 @@ impl Rebuild<'_> {
         }
         for found in self.replicas.values_mut() {
             if found.last.member.as_ref().is_some_and(|member| member.kept.given_up) {
-                let reason = "what this member of a group has promised may be lost: it must come back as a new one";
+                let reason = "this replica may have lost votes or acknowledged records and must be replaced";
                 tracing::error!(log = found.dir, reason);
                 found.state = State::Failed(reason.into());
             }
@@ -305,7 +306,7 @@ impl Rebuild<'_> {
                 if let Some(log) = self.log_behind(replica, end) {
                     let jumps = log_start_offset > log.log_end_offset();
                     log.restore_log_start(log_start_offset);
-                    self.mended |= jumps;
+                    self.repaired |= jumps;
                 }
             }
             OwnedRecord::Vote { replica, term, node, committed } => {

@@ -13,7 +13,7 @@ use tokio::{sync::oneshot, time::Instant};
 use super::directory::{ReplicaKey, Storage};
 use crate::{
     journal::ReplicaId,
-    log::{BadStretch, ScrubMark, SegmentScrub, Suspect},
+    log::{CorruptRange, ScrubMark, SegmentScrub, Suspect},
     os::{disk::SharedFile, thread},
     raft::replica::{Replica, State},
 };
@@ -95,7 +95,7 @@ impl Scrubber {
             let Some((id, scrub)) = self.open_next(storage) else { return };
             match scrub.read_on(left) {
                 Ok(scrubbed) => {
-                    storage.shared.keeper.scrubbed.fetch_add(scrubbed.bytes, Relaxed);
+                    storage.shared.scheduler.scrubbed.fetch_add(scrubbed.bytes, Relaxed);
                     left = left.saturating_sub(scrubbed.bytes);
                     scrubbed.bad.iter().for_each(|bad| storage.set_aside_stretch(id, bad));
                     if let Some(mark) = scrubbed.rest {
@@ -129,7 +129,7 @@ impl Scrubber {
 impl Storage {
     /// The bytes that the scrub has read since startup.
     pub fn scrubbed_bytes(&self) -> u64 {
-        self.shared.keeper.scrubbed.load(Relaxed)
+        self.shared.scheduler.scrubbed.load(Relaxed)
     }
 
     /// The number of quarantined offset ranges and failed logs.
@@ -138,7 +138,7 @@ impl Storage {
         self.replicas().iter().map(of).sum()
     }
 
-    fn set_aside_stretch(&self, id: ReplicaId, bad: &BadStretch) {
+    fn set_aside_stretch(&self, id: ReplicaId, bad: &CorruptRange) {
         let replica = self.list().by_id.get(&id).map(|entry| entry.replica.clone());
         if let Some(replica) = replica {
             replica.set_aside_stretch(bad);
@@ -171,15 +171,26 @@ impl Replica {
         searched
     }
 
-    fn set_aside_stretch(&self, bad: &BadStretch) {
+    fn set_aside_stretch(&self, bad: &CorruptRange) {
         let Ok(log) = self.look(|log| log.dir().display().to_string()) else { return };
         let (segment, (from, to)) = (bad.segment, bad.offsets);
         if self.set_aside(bad) {
-            tracing::error!(log, segment, from, to, "rot in a sealed segment: reads of these offsets are refused");
+            tracing::error!(
+                log,
+                segment,
+                from,
+                to,
+                "found corruption in a sealed segment: reads of these offsets are refused"
+            );
             // A checkpoint persists the quarantine.
-            self.shared.keeper.ask();
+            self.shared.scheduler.ask();
         } else if from == to {
-            tracing::error!(log, segment, offset = from, "rot in a sealed segment, in what is not for readers");
+            tracing::error!(
+                log,
+                segment,
+                offset = from,
+                "found corruption in a sealed segment, but only in internal frames"
+            );
         }
     }
 }
@@ -192,9 +203,9 @@ impl Replica {
         let State::Open(log) = &mut held.state else { return false };
         let Some((from, to)) = log.set_aside_at(suspect) else { return false };
         let log = log.dir().display();
-        tracing::error!(%log, from, to, "a segment cannot be read, or has rotted: reads of these offsets are refused");
+        tracing::error!(%log, from, to, "a segment is unreadable or corrupt: reads of these offsets are refused");
         // A checkpoint persists the quarantine.
-        self.shared.keeper.ask();
+        self.shared.scheduler.ask();
         true
     }
 

@@ -64,7 +64,7 @@ struct World {
     next_value: u32,
     now_ms: i64,
     /// The acknowledged transactions with their outcomes.
-    added: Vec<(Vec<u32>, bool)>,
+    acknowledged: Vec<(Vec<u32>, bool)>,
 }
 
 impl World {
@@ -78,7 +78,7 @@ impl World {
             next_id: 1,
             next_value: 0,
             now_ms: 0,
-            added: Vec::new(),
+            acknowledged: Vec::new(),
         };
         // Near the maximum epoch, the producer id has to change.
         let mut first = Transaction::new(world.id(), 0);
@@ -179,7 +179,7 @@ impl World {
         let producer = &mut self.producers[at];
         match ended {
             Ok(next) => {
-                self.added.push((std::mem::take(&mut producer.open), commit));
+                self.acknowledged.push((std::mem::take(&mut producer.open), commit));
                 producer.in_doubt = None;
                 if self.level.bumps_epoch() {
                     producer.identity = Some(next.completed(0).producer);
@@ -229,7 +229,7 @@ impl World {
     }
 
     fn check(&self) {
-        for (values, commit) in &self.added {
+        for (values, commit) in &self.acknowledged {
             let (there, elsewhere) = match commit {
                 true => (&self.partition.committed, &self.partition.aborted),
                 false => (&self.partition.aborted, &self.partition.committed),

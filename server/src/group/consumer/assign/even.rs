@@ -15,22 +15,22 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
     let mut targets = Vec::with_capacity(members.len());
     for (index, member) in members.iter().enumerate() {
         let mut has_extra = extras > 0;
-        let mut room = least + usize::from(has_extra);
-        targets.push(kept(member.target, topics, &mut is_free, &mut room));
+        let mut quota = least + usize::from(has_extra);
+        targets.push(kept(member.target, topics, &mut is_free, &mut quota));
         // A member that does not already hold an extra partition leaves it to a later member, if enough of those
         // remain.
-        if has_extra && room > 0 && members.len() - index > extras {
-            (has_extra, room) = (false, room - 1);
+        if has_extra && quota > 0 && members.len() - index > extras {
+            (has_extra, quota) = (false, quota - 1);
         }
         extras -= usize::from(has_extra);
-        rooms.push(room);
+        rooms.push(quota);
     }
     let mut free = topics.iter().zip(&is_free).flat_map(|((topic_id, _), is_free)| {
         let free = (0..).zip(is_free).filter(|(_, is_free)| **is_free);
         free.map(move |(partition, _)| (*topic_id, partition))
     });
-    for (target, room) in targets.iter_mut().zip(rooms) {
-        for (topic_id, partition) in free.by_ref().take(room) {
+    for (target, quota) in targets.iter_mut().zip(rooms) {
+        for (topic_id, partition) in free.by_ref().take(quota) {
             target.entry(topic_id).or_default().insert(partition);
         }
     }
@@ -38,14 +38,14 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
 }
 
 /// The member's previous partitions that still exist, up to its quota.
-fn kept(before: &Partitions, topics: &[(Uuid, i32)], is_free: &mut [Vec<bool>], room: &mut usize) -> Partitions {
+fn kept(before: &Partitions, topics: &[(Uuid, i32)], is_free: &mut [Vec<bool>], quota: &mut usize) -> Partitions {
     let mut kept = Partitions::new();
     for (topic_id, partitions) in before {
         let Ok(at) = topics.binary_search_by_key(topic_id, |(id, _)| *id) else { continue };
         for partition in partitions {
             let place = usize::try_from(*partition).ok().and_then(|place| is_free.get_mut(at)?.get_mut(place));
-            if let Some(is_free) = place.filter(|is_free| *room > 0 && **is_free) {
-                (*is_free, *room) = (false, *room - 1);
+            if let Some(is_free) = place.filter(|is_free| *quota > 0 && **is_free) {
+                (*is_free, *quota) = (false, *quota - 1);
                 kept.entry(*topic_id).or_default().insert(*partition);
             }
         }

@@ -10,7 +10,7 @@ use crate::group::record::Partitions;
 
 /// Splits one topic into ranges.
 #[derive(Default)]
-struct Cut {
+struct RangeSplit {
     partitions: i32,
     readers: i32,
     /// The number of subscribers served so far, and the next free partition.
@@ -18,7 +18,7 @@ struct Cut {
     next: i32,
 }
 
-impl Cut {
+impl RangeSplit {
     /// The next subscriber's range. The first subscribers get one extra partition if the count does not divide evenly.
     fn take(&mut self) -> std::ops::Range<i32> {
         let extra = i32::from(self.served < self.partitions % self.readers);
@@ -31,7 +31,7 @@ impl Cut {
 
 pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptions) -> Vec<Partitions> {
     let of = |member: &AssignorMember<'_>| subscriptions.lists.get(member.subscription).into_iter().flatten();
-    let mut cuts: HashMap<Uuid, Cut> = HashMap::new();
+    let mut cuts: HashMap<Uuid, RangeSplit> = HashMap::new();
     for (topic_id, partitions) in members.iter().flat_map(of) {
         let cut = cuts.entry(*topic_id).or_default();
         (cut.partitions, cut.readers) = (*partitions, cut.readers + 1);
@@ -42,7 +42,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptio
     for (index, member) in order {
         let Some(target) = targets.get_mut(index) else { continue };
         for (topic_id, _) in of(member) {
-            let stretch = cuts.get_mut(topic_id).map(Cut::take).unwrap_or_default();
+            let stretch = cuts.get_mut(topic_id).map(RangeSplit::take).unwrap_or_default();
             if !stretch.is_empty() {
                 target.insert(*topic_id, stretch.collect());
             }

@@ -1,5 +1,5 @@
-//! One group under a clock that the test moves, with topics that it makes. What is written is read back at each step: a new
-//! leader knows what the old one knew.
+//! A test fixture with one group, a manual clock and its own topics. After each step it reloads the records to check
+//! that a new leader would have the same state.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ pub fn topic_id(name: &str) -> Uuid {
 }
 
 impl Rig {
-    /// With topics of so many partitions.
+    /// Creates the fixture with these topics and partition counts.
     pub fn new(topics: &[(&str, i32)]) -> Self {
         let mut config = GroupConfig::default();
         config.consumer.times.assignment_interval_ms = 0;
@@ -79,7 +79,7 @@ impl Rig {
         Now { mono_ms: self.now_ms, wall_ms: NOW + self.now_ms as i64 }
     }
 
-    /// Lets the group do something; what it writes is committed, unless it was refused.
+    /// Runs one step and commits its records unless it fails.
     pub fn step<R>(
         &mut self,
         act: impl FnOnce(&mut Group, &mut Step<'_>) -> Result<R, GroupError>,
@@ -104,7 +104,7 @@ impl Rig {
         result
     }
 
-    /// The group as its records say it.
+    /// Loads the group from its records.
     pub fn read_back(&self) -> Group {
         let mut group = Group::new("g");
         for (key, value) in &self.log {
@@ -130,7 +130,7 @@ impl Rig {
         self.step(|group, step| group.heartbeat(request, step))
     }
 
-    /// A member that has nothing to say but what it has.
+    /// Sends a heartbeat that reports only the owned partitions.
     pub fn beat(
         &mut self,
         member_id: &str,
@@ -148,7 +148,7 @@ impl Rig {
         self.beat(member_id, LEAVES, None).unwrap();
     }
 
-    /// Lets time pass, with all that is due on the way.
+    /// Advances the clock and runs the group's timers.
     pub fn pass(&mut self, ms: u64) {
         let until_ms = self.now_ms + ms;
         while self.group.wakes_ms() <= until_ms {

@@ -64,7 +64,7 @@ fn not_found<T>() -> io::Result<T> {
     Err(ErrorKind::NotFound.into())
 }
 
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 impl Names {
     /// Loads the real tree below `root`, creating `root` if necessary.
     pub(super) fn load(root: &Path, lies: Lies) -> io::Result<Self> {

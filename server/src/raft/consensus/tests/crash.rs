@@ -156,7 +156,7 @@ async fn a_member_whose_votes_may_be_lost_does_not_come_back() {
         let storage = open_inline(&disk).unwrap();
         let (_, replica) = storage.replicas().pop().unwrap();
         let error = replica.look(|_| ()).unwrap_err().to_string();
-        assert!(error.contains("come back as a new one"), "{error}");
+        assert!(error.contains("must be replaced"), "{error}");
         assert!(!replica.role().leads());
         storage.close().unwrap();
     }

@@ -61,9 +61,9 @@ async fn a_log_is_replaced_once_there_are_descriptors_again() {
         let received = || {
             let sent = source.replica(9).take_snapshot().unwrap();
             let Snapshot::Pinned(pinned) = sent.snapshot else { panic!("it is whole") };
-            let site = replica.new_site().unwrap();
-            copy(&site, &pinned).unwrap();
-            (sent.meta.clone(), site.finish(&sent.meta, pinned.log_start_offset).unwrap())
+            let staging = replica.new_staging_dir().unwrap();
+            copy(&staging, &pinned).unwrap();
+            (sent.meta.clone(), staging.finish(&sent.meta, pinned.log_start_offset).unwrap())
         };
         let install = || {
             let (meta, log) = received();

@@ -19,8 +19,8 @@ use super::{cluster::*, crash::source, gated_disk::Gate, *};
 use crate::raft::{
     Carrier, CarrierError, Lane, RaftGroups,
     consensus::{
+        catch_up_limits::{APPENDS_AT_ONCE, AT_ONCE, CatchUpLimits},
         config::{LogId, Vote},
-        copies::{APPENDS_AT_ONCE, AT_ONCE, Copies},
         entry::{Effect, Entry, Frame, Payload},
         message::Kind,
         peer::{Network, Peer},
@@ -35,7 +35,7 @@ type Snapshots = openraft::type_config::alias::SnapshotOf<super::super::config::
 const CALL_WITHIN: Duration = Duration::from_secs(10);
 
 /// A link to a member whose disk stalls when the first snapshot transfer ends.
-struct Way {
+struct Link {
     groups: RaftGroups,
     gate: Arc<Gate>,
     ends: AtomicU32,
@@ -44,7 +44,7 @@ struct Way {
     loses: bool,
 }
 
-impl Carrier for Way {
+impl Carrier for Link {
     fn call(&self, _: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
         let body = Bytes::from(body.concat());
         let is_end = body[20] == Kind::SnapshotEnd as u8;
@@ -66,7 +66,7 @@ impl Carrier for Way {
     }
 }
 
-async fn peer(carrier: Arc<dyn Carrier>, copies: &Arc<Copies>, to: i32) -> Peer {
+async fn peer(carrier: Arc<dyn Carrier>, copies: &Arc<CatchUpLimits>, to: i32) -> Peer {
     let mut network = Network { carrier, key: KEY, own: node(9), copies: Arc::clone(copies) };
     network.new_client(node(to), &EmptyNode {}).await
 }
@@ -79,7 +79,7 @@ async fn a_member_whose_disk_is_slow_is_filled_all_the_same() {
         let mut late = Cluster::empty();
         late.add(1, ReplicaKind::Learner { node: node(1) }).await;
         let (groups, gate) = (late.running[&1].groups.clone(), Arc::clone(&late.gates[&1]));
-        let way = Arc::new(Way { groups, gate, ends: AtomicU32::new(0), loses });
+        let way = Arc::new(Link { groups, gate, ends: AtomicU32::new(0), loses });
         let peer = peer(way.clone(), &Arc::default(), 1).await;
         let send = || peer.send_snapshot(vote, source.replica(9).take_snapshot().unwrap(), pending());
         if loses {

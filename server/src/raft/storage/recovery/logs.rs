@@ -7,17 +7,17 @@ use std::path::Path;
 
 use uuid::Uuid;
 
-use super::{Found, Rebuild};
+use super::{Rebuild, RecoveredReplica};
 use crate::{
-    journal::{Installed, Lsn, ReplicaCheckpoint, ReplicaId},
+    journal::{InstalledSnapshot, Lsn, ReplicaCheckpoint, ReplicaId},
     log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport},
     os::disk::is_lack,
     raft::{
-        consensus::{RecoveredMember, names_members, take_place},
+        consensus::{RecoveredMember, names_members, replace_dir},
         error::StorageError,
         node_id::NodeId,
         replica::State,
-        storage::{captured::Captured, directory::ReplicaKey},
+        storage::{captured::CapturedState, directory::ReplicaKey},
     },
 };
 
@@ -38,7 +38,7 @@ impl Rebuild<'_> {
             }
             return self.create((since, id), key, dir, None);
         }
-        let last = Captured {
+        let last = CapturedState {
             end: replica.end,
             log_start_offset: replica.log_start_offset,
             quarantined: replica.quarantined.clone(),
@@ -47,14 +47,14 @@ impl Rebuild<'_> {
             member: replica.member.clone().map(|kept| RecoveredMember { vote: replica.vote, kept }),
         };
         if self.installs.get(&id).is_some_and(|install| *install > since) {
-            self.await_install(id, Found::new(key, dir, State::Deleted, last));
+            self.await_install(id, RecoveredReplica::new(key, dir, State::Deleted, last));
             return Ok(());
         }
         let state = match self.open_captured(replica, key, missed) {
             Ok(log) => State::Open(log),
             Err(error) => self.refuse(&dir, error)?,
         };
-        let mut found = Found::new(key, dir, state, last);
+        let mut found = RecoveredReplica::new(key, dir, state, last);
         if missed {
             self.note_kept(&mut found);
         }
@@ -82,7 +82,7 @@ impl Rebuild<'_> {
         let (mut log, report) = match Log::open(self.disk.clone(), &path, identity, LogConfig::default(), extent) {
             // Retention has deleted the checkpointed segments.
             Err(LogError::Missing { .. }) if moved_start >= end.next_offset => {
-                self.mended = true;
+                self.repaired = true;
                 self.open_behind(&path, identity, &end, keep_tail)?
             }
             opened => opened?,
@@ -93,7 +93,7 @@ impl Rebuild<'_> {
         log.restore_log_start(replica.log_start_offset);
         replica.quarantined.iter().for_each(|(from, to)| log.quarantine(*from, *to));
         if !report.rebuilt.is_empty() {
-            tracing::warn!(log = %path.display(), files = ?report.rebuilt, "derived files were bad: made anew");
+            tracing::warn!(log = %path.display(), files = ?report.rebuilt, "rebuilt missing or corrupt files from the segments");
         }
         Ok(log)
     }
@@ -107,7 +107,7 @@ impl Rebuild<'_> {
             LogError::NewerVersion { .. } => Err(error.into()),
             LogError::Io { path, cause } if is_lack(&cause) => Err(StorageError::Unreadable { path, cause }),
             error => {
-                tracing::error!(log = dir, %error, "log cannot be served; other partitions are");
+                tracing::error!(log = dir, %error, "log cannot be served; other partitions are not affected");
                 Ok(State::Failed(error.to_string().into()))
             }
         }
@@ -115,14 +115,15 @@ impl Rebuild<'_> {
 
     /// Handles a log that is back after a startup without it. Complete frames after its last known end are kept. A Raft
     /// member needs confirmation, because it cannot know whether frames are missing.
-    fn note_kept(&mut self, found: &mut Found) {
+    fn note_kept(&mut self, found: &mut RecoveredReplica) {
         let State::Open(log) = &mut found.state else { return };
-        self.mended = true;
+        self.repaired = true;
         tracing::warn!(
             log = found.dir,
             from = found.last.end.next_offset,
             to = log.log_end_offset(),
-            "log could not be opened at an earlier start, and the journal has its newest records no longer: what its segments hold is kept"
+            "log was unavailable at an earlier startup, and its journal records were discarded; keeping the \
+                 records in its segments"
         );
         if let Some(member) = &mut found.last.member {
             member.kept.unconfirmed = member.kept.unconfirmed || !member.is_sole_voter(log);
@@ -153,7 +154,12 @@ impl Rebuild<'_> {
     }
 
     /// Replays a snapshot installation. Only a replica's last installation opens the received log.
-    pub(super) fn install(&mut self, end: Lsn, replica: ReplicaId, installed: &Installed) -> Result<(), StorageError> {
+    pub(super) fn install(
+        &mut self,
+        end: Lsn,
+        replica: ReplicaId,
+        installed: &InstalledSnapshot,
+    ) -> Result<(), StorageError> {
         let last = self.installs.get(&replica) == Some(&end);
         let Some(found) = self.replicas.get_mut(&replica).filter(|found| last && end > found.last.lsn) else {
             return Ok(());
@@ -168,7 +174,7 @@ impl Rebuild<'_> {
         let Some(found) = self.replicas.get_mut(&replica) else { return Ok(()) };
         match opened {
             Ok(log) => {
-                found.last = Captured { member, unjournaled, ..Captured::of(&log, end) };
+                found.last = CapturedState { member, unjournaled, ..CapturedState::of(&log, end) };
                 found.state = State::Open(log);
             }
             Err(refused) => {
@@ -183,13 +189,13 @@ impl Rebuild<'_> {
         &mut self,
         (replica, key): (ReplicaId, ReplicaKey),
         dir: &str,
-        installed: &Installed,
+        installed: &InstalledSnapshot,
         unjournaled: bool,
     ) -> Result<Log, LogError> {
         let (from, place) = (self.dir.join(&installed.dir), self.dir.join(dir));
         if self.disk.exists(&from) {
             // `clear_leftovers` deletes the replaced directory.
-            let taken = take_place(&**self.disk, &from, &place);
+            let taken = replace_dir(&**self.disk, &from, &place);
             taken.map_err(|cause| LogError::Io { path: place.clone(), cause })?;
         }
         let identity = LogIdentity { topic_id: key.0, partition: key.1 };
@@ -201,7 +207,7 @@ impl Rebuild<'_> {
         let (mut log, _) = match Log::open(self.disk.clone(), &place, identity, LogConfig::default(), extent) {
             // The snapshot's segments have been purged since.
             Err(LogError::Missing { .. }) if self.moved_start(replica) >= installed.end.next_offset => {
-                self.mended = true;
+                self.repaired = true;
                 self.open_behind(&place, identity, &installed.end, keep_tail)?
             }
             opened => opened?,
@@ -211,9 +217,9 @@ impl Rebuild<'_> {
     }
 
     /// Registers a replica whose log comes from a later snapshot installation.
-    fn await_install(&mut self, replica: ReplicaId, found: Found) {
-        let state = State::Failed("the log that takes its place was not found".into());
-        self.replicas.insert(replica, Found { state, ..found });
+    fn await_install(&mut self, replica: ReplicaId, found: RecoveredReplica) {
+        let state = State::Failed("the snapshot that replaces this log was not found".into());
+        self.replicas.insert(replica, RecoveredReplica { state, ..found });
     }
 
     /// Creates the log for a replica's creation record.
@@ -230,19 +236,19 @@ impl Rebuild<'_> {
         if self.damaged && self.keep((lsn, replica), key, &dir, member.clone()) {
             return Ok(());
         }
-        let nothing = Captured { member: member.clone(), ..Captured::nothing(lsn) };
+        let nothing = CapturedState { member: member.clone(), ..CapturedState::nothing(lsn) };
         if self.installs.contains_key(&replica) {
-            self.await_install(replica, Found::new(key, dir, State::Deleted, nothing));
+            self.await_install(replica, RecoveredReplica::new(key, dir, State::Deleted, nothing));
             return Ok(());
         }
         let found = match self.make(key, &dir, member.as_ref()) {
             Ok(log) => {
-                let last = Captured { member, ..Captured::of(&log, lsn) };
-                Found::new(key, dir, State::Open(log), last)
+                let last = CapturedState { member, ..CapturedState::of(&log, lsn) };
+                RecoveredReplica::new(key, dir, State::Open(log), last)
             }
             Err(error) => {
                 let state = self.refuse(&dir, error)?;
-                Found::new(key, dir, state, nothing)
+                RecoveredReplica::new(key, dir, state, nothing)
             }
         };
         self.replicas.insert(replica, found);
@@ -259,7 +265,7 @@ impl Rebuild<'_> {
         let (disk, config) = (self.disk.clone(), LogConfig::default());
         match member {
             None => Log::create(disk, &path, identity, config),
-            Some(member) => Log::create_with(disk, &path, identity, config, member.first_words()),
+            Some(member) => Log::create_with(disk, &path, identity, config, member.first_membership()),
         }
     }
 
@@ -275,9 +281,9 @@ impl Rebuild<'_> {
         let path = self.dir.join(dir);
         let opened = Log::open(self.disk.clone(), &path, identity, LogConfig::default(), Extent::AllSegments);
         let Ok((log, _)) = opened else { return false };
-        let last = Captured { member, ..Captured::of(&log, lsn) };
-        self.replicas.insert(replica, Found::new(key, dir.to_owned(), State::Open(log), last));
-        self.mended = true;
+        let last = CapturedState { member, ..CapturedState::of(&log, lsn) };
+        self.replicas.insert(replica, RecoveredReplica::new(key, dir.to_owned(), State::Open(log), last));
+        self.repaired = true;
         true
     }
 
@@ -292,7 +298,10 @@ impl Rebuild<'_> {
             let replica = ReplicaId(self.next_replica_id);
             self.next_replica_id += 1;
             if self.keep((lsn, replica), (topic_id, partition), &entry.name, None) {
-                tracing::warn!(log = entry.name, "log is not in the damaged journal: taken as it lies");
+                tracing::warn!(
+                    log = entry.name,
+                    "log is missing from the damaged journal; recovering it from its segments"
+                );
                 self.give_up_adopted(replica);
             }
         }

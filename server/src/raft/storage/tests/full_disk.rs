@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::*;
 
 /// Enough space for a few checkpoints of one log, but not for a journal file.
-const ROOM_FOR_CHECKPOINTS: u64 = 6000;
+const SPACE_FOR_CHECKPOINTS: u64 = 6000;
 
 fn still_runs(storage: &Storage) {
     assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "the broker ends");
@@ -21,7 +21,7 @@ fn a_checkpoint_that_finds_no_room_is_put_off() {
     (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.limit_free_space(Some(0));
     let refused = storage.checkpoint().unwrap_err();
-    assert!(refused.is_put_off(), "{refused}");
+    assert!(refused.is_retryable(), "{refused}");
     assert!(!disk.exists(&Path::new(DIR).join("journal/checkpoint.tmp")));
     still_runs(&storage);
     for seed in 0..20 {
@@ -64,7 +64,7 @@ async fn a_full_journal_is_freed_by_a_checkpoint() {
         Storage::open(Arc::new(disk.clone()), &StorageConfig { journal, ..config() }, &Random::seeded(1)).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..200).for_each(|round| assert!(append(&replica, round).is_ok()));
-    disk.limit_free_space(Some(ROOM_FOR_CHECKPOINTS));
+    disk.limit_free_space(Some(SPACE_FOR_CHECKPOINTS));
     let refused = (1..600).find(|start| replica.move_log_start(*start).is_err()).expect("the journal takes everything");
     let deadline = Instant::now() + Duration::from_secs(30);
     while replica.move_log_start(refused).is_err() {

@@ -99,7 +99,7 @@ fn a_received_log_takes_its_place_whatever_its_name() {
     (0..3).for_each(|_| {
         disk.create_dir_all(&place).unwrap();
         disk.create_dir_all(&from).unwrap();
-        let to_delete = consensus::take_place(&disk, &from, &place).unwrap().unwrap();
+        let to_delete = consensus::replace_dir(&disk, &from, &place).unwrap().unwrap();
         assert!(to_delete.to_str().unwrap().ends_with(".4294967296-installed-delete"), "{}", to_delete.display());
     });
     assert_eq!(names(&disk).len(), 3);

@@ -28,7 +28,7 @@ const PACE: u64 = 64 << 20;
 
 /// The limits for one destination broker.
 #[derive(Debug, Clone)]
-struct Way {
+struct Link {
     copies: Arc<Semaphore>,
     appends: Arc<Semaphore>,
     /// The time at which the rate limit allows more data.
@@ -37,9 +37,9 @@ struct Way {
 
 /// The limits that all local Raft groups share, by destination broker.
 #[derive(Debug, Default)]
-pub(super) struct Copies(Mutex<HashMap<i32, Way>>);
+pub(super) struct CatchUpLimits(Mutex<HashMap<i32, Link>>);
 
-impl Copies {
+impl CatchUpLimits {
     /// Waits for a permit to send a snapshot. Permits are granted in FIFO order.
     pub async fn turn(&self, to: NodeId) -> Option<OwnedSemaphorePermit> {
         // The semaphore is never closed.
@@ -65,9 +65,9 @@ impl Copies {
         sleep_until(until).await;
     }
 
-    fn way(&self, to: NodeId) -> Way {
+    fn way(&self, to: NodeId) -> Link {
         let mut brokers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Way {
+        let new = || Link {
             copies: Arc::new(Semaphore::new(AT_ONCE)),
             appends: Arc::new(Semaphore::new(APPENDS_AT_ONCE)),
             free_at: Arc::default(),

@@ -15,7 +15,7 @@ use super::{
 };
 
 /// Checks the frames of one segment scan in order.
-pub(super) struct Fit<'a> {
+pub(super) struct HeaderCheck<'a> {
     log: &'a Log,
     /// The row that the walk starts from.
     row: Option<Row>,
@@ -28,7 +28,7 @@ pub(super) struct Fit<'a> {
     last: Option<WalkedFrame>,
 }
 
-impl<'a> Fit<'a> {
+impl<'a> HeaderCheck<'a> {
     /// Starts checking at `row`, or at the start of the segment.
     pub fn new(log: &'a Log, place: usize, row: Option<Row>) -> Self {
         let end = log.segments.get(place + 1).map_or(log.next_offset, |next| next.base_offset);
@@ -83,7 +83,7 @@ impl Log {
     ) -> Result<Option<WalkedFrame>, ReadError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         let (row, next_row) = segment.rows_around(disk, dir, offset).unwrap_or_default();
-        let mut fit = Fit::new(self, place, row);
+        let mut fit = HeaderCheck::new(self, place, row);
         let segment_end = fit.end;
         // Without an index, the check would have to scan the whole segment.
         let (stop, stretch_end) = match (row, next_row) {

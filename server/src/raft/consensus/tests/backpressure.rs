@@ -16,10 +16,10 @@ use crate::{
     raft::{
         Condition, Proposed,
         consensus::{
-            entry::{BatchOrder, Entry, Order, Payload},
-            kept::KeptBytes,
+            batch_cache::BatchCache,
+            entry::{BatchCommand, Entry, Order, Payload},
             member::log_id,
-            pending::Unappended,
+            pending::UnappendedGuard,
             store::LogStore,
         },
     },
@@ -139,8 +139,8 @@ async fn what_is_not_applied_is_sent_from_memory() {
     let orders = (0..3).map(|round| {
         let batch = bytes_of(round);
         let (header, condition) = (batch::verify(&batch).unwrap(), Condition::default());
-        let (appended, unappended) = (Some(oneshot::channel().0), Unappended::new(&Arc::default()));
-        let order = BatchOrder { batch, header, condition, now_ms: 0, appended, unappended };
+        let (appended, unappended) = (Some(oneshot::channel().0), UnappendedGuard::new(&Arc::default()));
+        let order = BatchCommand { batch, header, condition, now_ms: 0, appended, unappended };
         Entry::new(log_id(1, first + round as u64), Payload::Order(Order::Batch(Box::new(order))))
     });
     replica.append_entries(orders, Box::new(|_| ())).unwrap();
@@ -156,8 +156,8 @@ async fn what_is_not_applied_is_sent_from_memory() {
 
 #[test]
 fn a_broker_keeps_so_much_in_memory_and_no_more() {
-    let (keeper, batch) = (KeptBytes::default(), Bytes::from(vec![7; 1 << 20]));
-    let keep = || keeper.keep(&[0; PATCHED_LEN], &batch);
+    let (scheduler, batch) = (BatchCache::default(), Bytes::from(vec![7; 1 << 20]));
+    let keep = || scheduler.keep(&[0; PATCHED_LEN], &batch);
     let mut kept: Vec<_> = std::iter::from_fn(keep).take(100).collect();
     assert_eq!(kept.len(), 16);
     kept.pop();

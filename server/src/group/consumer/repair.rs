@@ -7,7 +7,7 @@ use super::{effects::Step, group::Group};
 use crate::group::record::{ConsumerGroupRecord, GroupEpoch};
 
 impl Group {
-    pub(super) fn mend(&mut self, step: &mut Step<'_>) {
+    pub(super) fn repair(&mut self, step: &mut Step<'_>) {
         let unknown = |id: &&Arc<str>| !self.members.contains_key(*id);
         let lost: BTreeSet<_> = self.current.keys().chain(self.targets.keys()).filter(unknown).cloned().collect();
         let of_members = self.current.values().map(|current| current.epoch);
@@ -19,7 +19,7 @@ impl Group {
             group = self.id,
             members = lost.len(),
             epoch,
-            "records of a consumer group are lost; it assigns anew"
+            "records of a consumer group are missing; recomputing its assignment"
         );
         lost.iter().for_each(|id| self.remove(id, step));
         self.put(ConsumerGroupRecord::Group(Some(GroupEpoch { epoch, topics_hash: 0 })), step);

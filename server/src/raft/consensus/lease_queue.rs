@@ -11,7 +11,7 @@ use std::{
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
 use tokio::time::{Instant, timeout};
 
-use super::{config::RaftTypes, entry::Order, groups::RaftGroup, proposal::Answer};
+use super::{config::RaftTypes, entry::Order, groups::RaftGroup, proposal::ProposalResponder};
 use crate::{
     raft::error::ReplicaError,
     tasks::{self, TaskKind},
@@ -20,17 +20,17 @@ use crate::{
 /// Proposals are rejected after this long without a quorum.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// The polling interval. A Raft group that stops sends no notification.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A command, its responder, and the epoch in which it was proposed.
-type Waiting = (Order, Answer<ClientWriteResult<RaftTypes>>, i32);
+type QueuedProposal = (Order, ProposalResponder<ClientWriteResult<RaftTypes>>, i32);
 
 /// The waiting proposals in FIFO order.
 #[derive(Default)]
-pub(super) struct Line(Mutex<Vec<Waiting>>);
+pub(super) struct LeaseQueue(Mutex<Vec<QueuedProposal>>);
 
-impl Line {
-    fn lock(&self) -> MutexGuard<'_, Vec<Waiting>> {
+impl LeaseQueue {
+    fn lock(&self) -> MutexGuard<'_, Vec<QueuedProposal>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -40,7 +40,7 @@ impl RaftGroup {
     pub(super) fn propose(
         self: &Arc<Self>,
         order: Order,
-        answer: Answer<ClientWriteResult<RaftTypes>>,
+        answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: i32,
     ) -> Result<(), ReplicaError> {
         let mut line = self.line.lock();
@@ -70,7 +70,7 @@ impl RaftGroup {
 async fn hand_on(group: Arc<RaftGroup>) {
     let (mut acked, deadline) = (group.raft.data_metrics(), Instant::now() + WAIT_MAX);
     while !group.has_lease() && !group.another_leads() && Instant::now() < deadline {
-        if matches!(timeout(LOOK_EVERY, acked.changed()).await, Ok(Err(_))) {
+        if matches!(timeout(POLL_INTERVAL, acked.changed()).await, Ok(Err(_))) {
             // The Raft group has stopped.
             break;
         }

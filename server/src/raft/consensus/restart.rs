@@ -17,7 +17,7 @@ use crate::{
     os::disk::is_lack,
     raft::{
         error::ReplicaError,
-        replica::{Held, Replica, State},
+        replica::{LockedState, Replica, State},
         role::Role,
     },
     tasks::{self, TaskKind},
@@ -48,7 +48,7 @@ impl Replica {
             return;
         }
         if self.has_failed() {
-            tracing::error!(replica = self.id.0, %error, "the group's member here has ended; the others go on");
+            tracing::error!(replica = self.id.0, %error, "the local Raft member has stopped; other members are not affected");
             return;
         }
         self.revive(group, error.to_string());
@@ -76,7 +76,7 @@ impl Replica {
 
     /// The reason why these frames cannot be sent to a learner, if this is the only voter and must keep running despite
     /// the damage.
-    pub(super) fn keeps_back(&self, read: &Result<Vec<IndexedFrame>, LogError>) -> Option<String> {
+    pub(super) fn reason_to_withhold(&self, read: &Result<Vec<IndexedFrame>, LogError>) -> Option<String> {
         let held = self.read();
         let log =
             held.state.log().ok().filter(|_| held.member.as_ref().is_some_and(|member| member.is_sole_voter()))?;
@@ -95,25 +95,25 @@ impl Replica {
 
     /// Logs how the operator can add replicas to a damaged sole voter. With other voters, the replica is replaced
     /// automatically.
-    pub(super) fn say_unfit(&self, reason: &str) {
+    pub(super) fn log_unreplicable(&self, reason: &str) {
         if self.read().member.as_ref().is_some_and(|member| member.is_sole_voter()) {
             tracing::error!(
                 replica = self.id.0,
                 reason,
-                "a new replica cannot be filled from the only one there is: delete the records up to the end of the damaged \
-                segment (`kafka-delete-records`), or let the partition keep one replica"
+                "cannot add a replica because the only existing one is damaged: delete the records up to the end of \
+                 the damaged segment (`kafka-delete-records`), or keep the partition at one replica"
             );
         }
     }
 
     /// Gives the member up: it stops serving, voting and acknowledging, and must be replaced. Checkpoints persist this.
     /// A sole voter keeps serving its readable data, because no other member could fill a replacement.
-    pub(super) fn give_up(&self, held: &mut Held, reason: &str) {
+    pub(super) fn give_up(&self, held: &mut LockedState, reason: &str) {
         let (State::Open(log), Some(member)) = (&held.state, &mut held.member) else { return };
         if member.is_sole_voter() {
             return;
         }
-        tracing::error!(log = %log.dir().display(), reason, "log is no good for its group: a new one must take its place");
+        tracing::error!(log = %log.dir().display(), reason, "the log is unusable for its Raft group; the replica must be replaced");
         member.given_up = true;
         held.state = State::Failed(reason.into());
     }
@@ -121,7 +121,7 @@ impl Replica {
     /// Rebuilds the member's state from its log, because a failed operation may have been applied partially.
     pub(super) fn reopen_member(&self) -> Result<(), ReplicaError> {
         let mut held = self.write();
-        let Held { state, member } = &mut *held;
+        let LockedState { state, member } = &mut *held;
         let log = state.log()?;
         let Some(known) = member.as_ref() else { return Err(ReplicaError::Deleted) };
         let opened =
@@ -139,13 +139,13 @@ async fn revive(group: Arc<RaftGroup>, replica: Arc<Replica>, mut cause: String)
     loop {
         tracing::error!(
             replica = replica.id.0, cause, next_try_in = ?pause,
-            "the group's member here is down; the others go on"
+            "the local Raft member is down; retrying"
         );
         tokio::time::sleep(pause).await;
         let current = replica.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group));
         let Some(groups) = group.groups().filter(|_| current && !replica.has_failed()) else { return };
         match groups.restart(&group, &replica).await {
-            Ok(true) => return tracing::info!(replica = replica.id.0, "the group's member here goes on"),
+            Ok(true) => return tracing::info!(replica = replica.id.0, "restarted the local Raft member"),
             Ok(false) => return,
             Err(error) => cause = error.to_string(),
         }

@@ -17,7 +17,7 @@ use super::{
     load::{LoadError, PAUSE, load},
     machine::Machine,
     shard::Shard,
-    shard_log::{ShardLog, WRITES_MAX, Written},
+    shard_log::{PendingWrite, ShardLog, WRITES_MAX},
 };
 use crate::{
     metrics::LogLimit,
@@ -25,23 +25,23 @@ use crate::{
 };
 
 /// The polling interval, for a partition that is created here without a notification.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a failed load.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Drives one shard.
-pub(super) struct Keeper<M: Machine> {
+pub(super) struct ShardTask<M: Machine> {
     pub shard: Arc<Shard<M>>,
     pub partitions: Arc<Partitions>,
     pub topic_id: Uuid,
 }
 
-impl<M: Machine> Keeper<M> {
+impl<M: Machine> ShardTask<M> {
     /// Follows the partition's leadership for as long as the shard exists.
     pub async fn run(self) {
         loop {
             match self.led() {
-                None => self.wait(None, Instant::now() + LOOK_EVERY).await,
+                None => self.wait(None, Instant::now() + POLL_INTERVAL).await,
                 Some((partition, epoch)) => self.lead(&partition, epoch).await,
             }
         }
@@ -96,15 +96,15 @@ impl<M: Machine> Keeper<M> {
                 shard.begin(M::begin(loading, log, shard.at()));
                 tokio::select! {
                     () = self.settle(written, &pending, epoch) => {}
-                    () = self.keep_time(partition, epoch) => {}
+                    () = self.run_timers(partition, epoch) => {}
                 }
                 shard.resign();
-                tracing::info!(partition = shard.index, epoch, "coordinates {} no longer", M::NAME);
+                tracing::info!(partition = shard.index, epoch, "stopped coordinating {} for this partition", M::NAME);
             }
             Err(LoadError::NotLeader) => shard.resign(),
             Err(error) => {
                 let what = M::NAME;
-                tracing::error!(partition = shard.index, epoch, %error, "{what} could not be loaded; tried again soon");
+                tracing::error!(partition = shard.index, epoch, %error, "failed to load {what}; retrying");
                 shard.resign();
                 tokio::time::sleep(RETRY_AFTER).await;
             }
@@ -112,7 +112,7 @@ impl<M: Machine> Keeper<M> {
     }
 
     /// Runs the shard's timers until the leadership is lost.
-    async fn keep_time(&self, partition: &Arc<Partition>, epoch: i32) {
+    async fn run_timers(&self, partition: &Arc<Partition>, epoch: i32) {
         while self.still_leads(partition, epoch) {
             // With `i64::MIN`, nothing expires.
             let expiry_ms = self.partitions.expiry_ms().unwrap_or(i64::MIN);
@@ -120,15 +120,15 @@ impl<M: Machine> Keeper<M> {
                 led.tick(at, expiry_ms);
                 led.due_ms().saturating_sub(at.now.mono_ms)
             });
-            let due = Duration::from_millis(due_ms.unwrap_or(0)).min(LOOK_EVERY);
+            let due = Duration::from_millis(due_ms.unwrap_or(0)).min(POLL_INTERVAL);
             self.wait(Some((partition, epoch)), Instant::now() + due).await;
         }
     }
 
     /// Applies committed writes in log order. Returns at the first write whose outcome is unknown.
-    async fn settle(&self, mut written: mpsc::Receiver<Written<M::Written>>, pending: &AtomicUsize, epoch: i32) {
+    async fn settle(&self, mut written: mpsc::Receiver<PendingWrite<M::Written>>, pending: &AtomicUsize, epoch: i32) {
         let mut last_offset = -1;
-        while let Some(Written { append, what, bytes }) = written.recv().await {
+        while let Some(PendingWrite { append, what, bytes }) = written.recv().await {
             #[cfg(test)]
             let append = match (append, crate::os::planted::Bug::OffsetNotCommitted.is_planted()) {
                 (crate::partition::Append::Placed(placed, Some(_)), true) => {
@@ -150,7 +150,7 @@ impl<M: Machine> Keeper<M> {
                         partition,
                         offset,
                         epoch,
-                        "what was written has another place than expected: loaded anew"
+                        "a coordinator write was committed at an unexpected position; reloading the partition"
                     );
                     return;
                 }
@@ -162,7 +162,7 @@ impl<M: Machine> Keeper<M> {
                     continue;
                 }
                 Err(error) => {
-                    tracing::warn!(partition = self.shard.index, epoch, %error, "what was written is uncertain: loaded anew");
+                    tracing::warn!(partition = self.shard.index, epoch, %error, "the outcome of a coordinator write is unknown; reloading the partition");
                     return;
                 }
             }

@@ -23,7 +23,7 @@ const ROUND: Duration = Duration::from_millis(400);
 const ROUNDS: u32 = 5;
 
 /// A member of a group that lost its leader.
-struct Heir {
+struct Candidate {
     group: Arc<RaftGroup>,
     replica: Arc<Replica>,
     /// How long this member waits for its turn.
@@ -36,30 +36,30 @@ impl RaftGroups {
     /// Elects new leaders for the Raft groups led by a broker whose connections have broken. Resolves when they have
     /// leaders or this broker has used up its attempts.
     pub async fn succeed(&self, broker: i32) {
-        let mut heirs: Vec<Heir> = self.heirs(broker);
-        heirs.sort_unstable_by_key(|heir| heir.wait);
+        let mut candidates: Vec<Candidate> = self.candidates(broker);
+        candidates.sort_unstable_by_key(|candidate| candidate.wait);
         let mut begin = Instant::now() + self.timing().lease();
         for _ in 0..ROUNDS {
-            if heirs.is_empty() {
+            if candidates.is_empty() {
                 return;
             }
-            for heir in &heirs {
-                sleep_until(begin + heir.wait).await;
-                heir.try_to_lead(broker).await;
+            for candidate in &candidates {
+                sleep_until(begin + candidate.wait).await;
+                candidate.try_to_lead(broker).await;
             }
             begin += ROUND;
             sleep_until(begin).await;
-            heirs.retain_mut(|heir| heir.is_still_needed(broker));
+            candidates.retain_mut(|candidate| candidate.is_still_needed(broker));
         }
     }
 
-    fn heirs(&self, broker: i32) -> Vec<Heir> {
+    fn candidates(&self, broker: i32) -> Vec<Candidate> {
         let led = self.all_running().into_iter().filter(|(_, (_, replica))| follows(replica.role(), broker));
-        let heir = |(key, (group, replica)): (ReplicaKey, (Arc<RaftGroup>, Arc<Replica>))| {
+        let candidate = |(key, (group, replica)): (ReplicaKey, (Arc<RaftGroup>, Arc<Replica>))| {
             let (wait, epoch) = (wait(&key, &group, broker)?, replica.role().epoch());
-            Some(Heir { group, replica, wait, epoch })
+            Some(Candidate { group, replica, wait, epoch })
         };
-        led.filter_map(heir).collect()
+        led.filter_map(candidate).collect()
     }
 }
 
@@ -86,7 +86,7 @@ fn wait(key: &ReplicaKey, group: &RaftGroup, gone: i32) -> Option<Duration> {
     Some(TURN * u32::try_from(turn).unwrap_or(u32::MAX) + spread)
 }
 
-impl Heir {
+impl Candidate {
     fn is_still_needed(&mut self, gone: i32) -> bool {
         let role = self.replica.role();
         self.epoch = role.epoch();
@@ -103,7 +103,7 @@ impl Heir {
             && is_leaderless(role, gone)
             && let Err(error) = self.group.raft.trigger().elect(true).await
         {
-            tracing::debug!(%error, "no election: the group stopped");
+            tracing::debug!(%error, "skipped an election because the Raft group has stopped");
         }
     }
 }

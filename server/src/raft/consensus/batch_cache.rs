@@ -17,27 +17,28 @@ const KEPT_BYTES_MAX: usize = 16 << 20;
 
 /// The number of bytes that the Raft groups of one broker have cached.
 #[derive(Debug, Clone, Default)]
-pub struct KeptBytes(Arc<AtomicUsize>);
+pub struct BatchCache(Arc<AtomicUsize>);
 
 /// A cached batch.
 #[derive(Debug)]
-pub struct Kept {
+pub struct CachedBatch {
     head: Bytes,
     rest: Bytes,
-    all: KeptBytes,
+    all: BatchCache,
 }
 
-impl KeptBytes {
+impl BatchCache {
     /// Caches a client's batch if it fits. `head` holds its first bytes as patched by the log.
-    pub fn keep(&self, head: &[u8; PATCHED_LEN], batch: &Bytes) -> Option<Kept> {
-        let kept = Kept { head: Bytes::copy_from_slice(head), rest: batch.slice(PATCHED_LEN..), all: self.clone() };
+    pub fn keep(&self, head: &[u8; PATCHED_LEN], batch: &Bytes) -> Option<CachedBatch> {
+        let kept =
+            CachedBatch { head: Bytes::copy_from_slice(head), rest: batch.slice(PATCHED_LEN..), all: self.clone() };
         let before = self.0.fetch_add(kept.size(), Ordering::Relaxed);
         // Dropping a batch that does not fit subtracts its size again.
         (before + kept.size() <= KEPT_BYTES_MAX).then_some(kept)
     }
 }
 
-impl Kept {
+impl CachedBatch {
     fn size(&self) -> usize {
         self.head.len() + self.rest.len()
     }
@@ -48,7 +49,7 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for CachedBatch {
     fn drop(&mut self) {
         self.all.0.fetch_sub(self.size(), Ordering::Relaxed);
     }
