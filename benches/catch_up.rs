@@ -14,7 +14,7 @@ const SHAPE: Shape = Shape { name: "", value_bytes: 1024, batch_bytes: 1_000_000
 const NAME: &str = "catch-up read, page-cached";
 const TOPIC: &str = "history";
 const WARM_UPS: usize = 3;
-/// Reads in one repetition: one alone takes about a second, and the scheduler's moods show.
+/// The reads per repetition. A single one takes about a second, which is too short to average out scheduling noise.
 const READS: usize = 3;
 
 fn main() -> ExitCode {

@@ -1,8 +1,8 @@
-//! What does compaction cost, and what do producers beside it notice?
+//! Measures the cost of compaction and its effect on concurrent producers.
 //!
-//! Goal: the p99 of acknowledgements grows at most 2 × while a log is compacted. 1 KiB values under 10,000 keys, written over and
-//! over; the log is told to compact once all is there. CPU is the whole server's until the log has shrunk, for 1e9 bytes that the
-//! log had.
+//! Goal: the p99 acknowledgement latency at most doubles during compaction. The log holds 1 KiB values under 10,000
+//! repeatedly written keys, and compaction is enabled once it is full. The CPU figure covers the whole server until the
+//! log has shrunk, per 1e9 bytes of the original log.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -26,7 +26,7 @@ use tidemark_client::{
 const KEYS: u64 = 10_000;
 const PER_S: u32 = 1000;
 const NAME: &str = "compaction of one log";
-/// A cleaner looks every 15 s, by Kafka's default.
+/// Long enough for Kafka's cleaner, which by default runs every 15 s.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
@@ -82,7 +82,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
     Ok(())
 }
 
-/// A topic whose log holds each key many times; gives its bytes.
+/// Creates a topic that holds each key many times, and returns its size.
 fn fill(options: &Options, server: &Server, topics: &Topics, topic: &str) -> Result<u64, Failure> {
     let settings = [("cleanup.policy", "delete"), ("segment.bytes", "33554432")];
     topics.create(topic, 1, Durability::PageCache, &settings)?;
@@ -112,7 +112,7 @@ fn log_bytes(server: &Server, topic: &str) -> Result<u64, Failure> {
 
 fn await_small(server: &Server, topic: &str, bytes: u64) -> Result<(), Failure> {
     let end = Instant::now() + PATIENCE;
-    // the active segment stays as it is
+    // The active segment stays as it is.
     while log_bytes(server, topic)? > bytes / 4 {
         if Instant::now() > end {
             return Err(format!("{}: {topic} is not compacted", server.kind.name()).into());

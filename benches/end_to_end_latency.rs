@@ -1,7 +1,8 @@
 //! How long from the moment a record is due to its ack, and to its reader, at a steady 1,000 records a second?
 //!
-//! Budget: end to end p50 ≤ 0.4 ms and p99 ≤ 2 ms from the page cache, p50 ≤ 1 ms synced, p50 ≤ 2 ms synced on two of three; server CPU for a record ≤ 1.4 ×
-//! the floor in the same run. Times run from the scheduled moment: a stall counts for every record it held up.
+//! Budget: end to end p50 ≤ 0.4 ms and p99 ≤ 2 ms from the page cache, p50 ≤ 1 ms synced, p50 ≤ 2 ms synced on two of
+//! three; server CPU for a record ≤ 1.4 × the floor in the same run. Times run from the scheduled moment: a stall
+//! counts for every record it held up.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -30,7 +31,7 @@ fn run(options: &Options) -> Result<(), Failure> {
 fn rounds(options: &Options, durability: Durability, series: &mut Series) -> Result<(), Failure> {
     const MS: Unit = Unit { name: "", digits: 2, ratio: false };
     let kinds = [durability.floor(), Kind::Tidemark, Kind::Kafka];
-    // with a sync for each message Kafka falls behind this rate by the second
+    // With a sync for each message Kafka falls behind this rate by the second.
     let kinds = kinds.into_iter().filter(|kind| *kind != Kind::Kafka || options.kafka);
     let servers =
         kinds.map(|kind| Server::start_nodes(kind, durability.nodes(), options)).collect::<Result<Vec<_>, _>>()?;

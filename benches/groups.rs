@@ -1,8 +1,8 @@
-//! What do consumer groups cost: a rebalance of 100 members over 1,000 partitions, commits of offsets, and 10,000 groups that
-//! are loaded at a start? And a transaction?
+//! Measures a rebalance of 100 members over 1,000 partitions, offset commits, loading 10,000 groups at startup, and
+//! transactions.
 //!
-//! Goals: from the first join to the last assignment at most 2 × what Apache Kafka takes. The others are told beside Kafka's:
-//! an answer to a commit survives a power cut here, and there what is in its page cache.
+//! Goal: a rebalance takes at most twice as long as in Apache Kafka. The other figures are reported next to Kafka's
+//! without a goal, because Tidemark syncs each commit while Kafka acknowledges from the page cache.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -55,7 +55,7 @@ fn run(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// All join a group that is stable, at once; from the first request to the last assignment.
+/// All members rejoin a stable group at once. Measures from the first request to the last assignment.
 fn rebalance(options: &Options, server: &mut Server, series: &mut Series) -> Result<(), Failure> {
     let members = (0..MEMBERS).map(|_| Member::connect(server, "rebalanced")).collect::<Result<Vec<_>, _>>()?;
     let (barrier, rounds, kind) = (Barrier::new(MEMBERS), u32::try_from(options.rounds)?, server.kind);
@@ -66,7 +66,7 @@ fn rebalance(options: &Options, server: &mut Server, series: &mut Series) -> Res
                 let barrier = &barrier;
                 move || {
                     member.await_coordinator();
-                    // the first round makes the group, and waits as long as a new group is told to
+                    // The first round creates the group and includes the initial rebalance delay.
                     let rounds = (0..=rounds).map(|round| {
                         barrier.wait();
                         let began = Instant::now();
@@ -134,7 +134,7 @@ fn commits(options: &Options, server: &mut Server, series: &mut Series) -> Resul
 
 fn many(_: &Options, server: &mut Server, series: &mut Series) -> Result<(), Failure> {
     const GROUPS: usize = 10_000;
-    /// Among so many, each partition of the offsets' topic has some.
+    /// This many groups cover every partition of the offsets topic.
     const SPREAD: usize = 200;
     for group in 0..SPREAD {
         Member::connect(server, &format!("many-{group}"))?.await_coordinator();
@@ -147,7 +147,7 @@ fn many(_: &Options, server: &mut Server, series: &mut Series) -> Result<(), Fai
     server.stop()?;
     let began = Instant::now();
     server.launch()?;
-    // all is loaded once each partition has taken a commit
+    // Loading is complete once every partition has accepted a commit.
     for group in 0..SPREAD {
         let mut member = Member::connect(server, &format!("many-{group}"))?;
         member.await_coordinator();
@@ -160,7 +160,8 @@ fn many(_: &Options, server: &mut Server, series: &mut Series) -> Result<(), Fai
     Ok(())
 }
 
-/// From `begin` to the answer of `commit`, and until a reader of committed records has it; one after the other.
+/// Runs transactions one at a time. Measures from `begin` to the commit response, and until a `read_committed` consumer
+/// has the record.
 fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> Result<(), Failure> {
     const PATIENCE: Duration = Duration::from_secs(30);
     let producer: BaseProducer = Settings::new()
@@ -169,7 +170,7 @@ fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> 
         .set("linger.ms", "0")
         .create()?;
     producer.init_transactions(PATIENCE)?;
-    // librdkafka reads what is committed, unless it is told otherwise
+    // librdkafka uses `read_committed` by default.
     let reader = rig::reader(server, TOPIC, 1, Offset::Beginning)?;
     for round in 0..=options.rounds {
         let (meter, end) = (Meter::start(server)?, Instant::now() + Duration::from_secs(options.seconds));
@@ -185,7 +186,7 @@ fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> 
             reader.poll(PATIENCE).ok_or("a committed record is not read")??;
             end_to_end.add(began.elapsed());
         }
-        // the first round warms up
+        // The first round warms up.
         if round == 0 {
             continue;
         }

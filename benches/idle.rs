@@ -1,6 +1,6 @@
-//! What does a broker cost that nobody uses?
+//! Measures the cost of an idle broker.
 //!
-//! Budget: RSS ≤ 10 MB, 0 % CPU; fewer than 5 wake-ups a second with 1,000 partitions.
+//! Budget: RSS ≤ 10 MB, 0 % CPU, and fewer than 5 wake-ups per second with 1,000 partitions.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -20,7 +20,7 @@ fn run(options: &Options) -> Result<(), Failure> {
     Series::take(|series| {
         for (name, partitions) in [("empty", 0), ("1,000 partitions", PARTITIONS)] {
             for kind in [Kind::Floor, Kind::Tidemark, Kind::Kafka] {
-                // a floor has no duty to partitions, and a JVM needs no thousand of them to be seen
+                // The floor and Kafka are measured only without partitions.
                 let wanted = match kind {
                     Kind::Floor => partitions == 0,
                     Kind::Kafka => partitions == 0 && options.kafka,
@@ -40,7 +40,7 @@ fn measure(options: &Options, kind: Kind, name: &str, partitions: i32, series: &
     if partitions > 0 {
         Topics::of(&server)?.create("many", partitions, Durability::Synced, &[])?;
     }
-    // what follows a start (a checkpoint, a JVM's compiler) is not idleness
+    // Wait for startup work, such as a checkpoint or JIT compilation, to finish.
     thread::sleep(Duration::from_secs(if kind == Kind::Kafka { 20 } else { 3 }));
     for _ in 0..options.rounds {
         let meter = Meter::start(&server)?;

@@ -1,9 +1,10 @@
-//! How long does a key take no writes after its leader was killed, and while its leadership moves? What does it cost to notice?
+//! Measures how long a partition accepts no writes after its leader is killed or while its leadership moves.
 //!
-//! Gate: after a kill -9 of a leader under load every key is written again within 3 s (median) and 6 s (p99); a planned move
-//! takes a key at most 300 ms. Three servers, replication factor 3, acks=all, librdkafka with its own settings for retries; each
-//! round kills the leader of another partition. A window is the longest time without an acknowledgement, so the pause between two
-//! records (20 ms) is in it. Idle, 100 partitions cost what is told of CPU: election times are paid for there.
+//! Gate: after `kill -9` of a loaded leader, every partition accepts writes again within 3 s (median) and 6 s (p99). A
+//! planned move takes at most 300 ms. The setup has three servers, replication factor 3, `acks=all` and librdkafka's
+//! default retries. Each round kills the leader of a different partition. A window is the longest time without an
+//! acknowledgement, so it includes the 20 ms between two records. The idle CPU of 100 partitions is reported too,
+//! because it is the price of short election timeouts.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -34,15 +35,15 @@ const LOADED: i32 = 30;
 const IDLE: i32 = 70;
 const TOPIC: &str = "loaded";
 const RECORD_EVERY: Duration = Duration::from_millis(20);
-/// How long a cluster may take to be whole, and a key to be written again.
+/// The timeout for the cluster to recover and for a partition to accept writes again.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Partitions whose leaders are moved, one after the other.
 const MOVES: usize = 10;
 const WINDOW: Unit = Unit { name: "ms, median (min–max)", digits: 0, ratio: false };
-/// librdkafka connects to a broker that was dead when its own back-off is over, which grows to 10 s; until then a leadership that
-/// moves there waits for the client, whatever the brokers do. So long is waited between two kills.
+/// The pause between two kills. librdkafka's reconnect back-off grows to 10 s, and a shorter pause would measure that
+/// back-off whenever a leadership moves to the restarted broker.
 const RECONNECT: Duration = Duration::from_secs(11);
-/// Behind the first acknowledgements, in case some are followed by another gap.
+/// Extra observation time after the first acknowledgements, in case another gap follows.
 const CALM: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
@@ -75,7 +76,7 @@ impl Acks {
     }
 }
 
-/// Longest time between two.
+/// The longest time between two acknowledgements.
 fn gap(times: &[Duration]) -> Duration {
     times.windows(2).map(|two| two[1].saturating_sub(two[0])).max().unwrap_or(PATIENCE)
 }
@@ -84,7 +85,7 @@ fn gap(times: &[Duration]) -> Duration {
 struct Context(Arc<Acks>);
 
 impl ClientContext for Context {
-    // that a killed broker is not there is no news
+    // Errors about the killed broker are expected.
     fn log(&self, _: rdkafka::config::RDKafkaLogLevel, _: &str, _: &str) {}
     fn error(&self, _: rdkafka::error::KafkaError, _: &str) {}
 }
@@ -120,7 +121,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
     stage.create(TOPIC, LOADED)?;
     stage.create("idle", IDLE)?;
     stage.await_whole()?;
-    // what follows a start is not idleness
+    // Wait for startup work to finish.
     thread::sleep(Duration::from_secs(if kind == Kind::Kafka { 20 } else { 3 }));
     stage.idle(options, series)?;
     let producer: ThreadedProducer<Context> = Settings::new()
@@ -152,7 +153,7 @@ fn write(producer: &ThreadedProducer<Context>, stop: &AtomicBool) -> Result<(), 
         thread::sleep(due.saturating_duration_since(Instant::now()));
         let partition = (sent % LOADED as u32) as i32;
         let record = BaseRecord::<(), [u8]>::to(TOPIC).payload(&[7; 100]).partition(partition);
-        // a queue that is full is part of what a client sees
+        // A full queue is part of the outage that a client sees.
         let _ = producer.send(record);
         sent += 1;
     }
@@ -162,7 +163,7 @@ fn write(producer: &ThreadedProducer<Context>, stop: &AtomicBool) -> Result<(), 
 impl Stage {
     fn create(&self, name: &str, partitions: i32) -> Result<(), Failure> {
         let topic = NewTopic::new(name).partitions(partitions).replication_factor(3);
-        // brokers take their places a moment after their ports opened
+        // Brokers register shortly after their ports open.
         let end = Instant::now() + PATIENCE;
         loop {
             let made = self.runtime.block_on(self.client.admin().create_topics(std::slice::from_ref(&topic), false));
@@ -204,7 +205,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Until every key has been acknowledged since a moment, and a little longer.
+    /// Waits until every partition has had an acknowledgement after `since`, and a little longer.
     fn await_acks(&self, since: Duration) -> Result<HashMap<i32, Vec<Duration>>, Failure> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -224,14 +225,14 @@ impl Stage {
         self.await_acks(self.acks.origin.elapsed()).map(drop)
     }
 
-    /// Kills the leader of a partition; how long each key, and all of them, took no writes.
+    /// Kills a partition's leader and records the outage per partition and overall.
     fn kill(&mut self, round: usize, series: &mut Series) -> Result<(), Failure> {
         let leaders = self.await_whole()?;
         let leader = leaders[round % leaders.len()];
         let place = usize::try_from(leader)? - 1;
         let struck = self.acks.origin.elapsed();
         self.server.kill_node(place)?;
-        // an acknowledgement may be on its way
+        // An acknowledgement may be on its way.
         self.await_acks(struck + Duration::from_millis(200))?;
         let acks = self.acks.between(struck.saturating_sub(Duration::from_secs(1)));
         let mut any: Vec<_> = acks.values().flatten().copied().collect();
@@ -252,7 +253,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Lets another replica lead some partitions, one after the other; how long each took no writes.
+    /// Moves the leadership of several partitions in turn and records each outage.
     fn planned(&self, series: &mut Series) -> Result<(), Failure> {
         let topic = self.runtime.block_on(self.client.topic(TOPIC))?;
         let admin = self.client.admin();

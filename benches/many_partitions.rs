@@ -1,9 +1,9 @@
-//! What do 1,000 partitions cost that hold data and are left alone, after a restart? And with three replicas each, idle and
-//! with 200 of them under load?
+//! What do 1,000 partitions cost that hold data and are left alone, after a restart? And with three replicas each, idle
+//! and with 200 of them under load?
 //!
-//! Budget: ≤ 4 KiB each above the empty broker, fewer than 5 wake-ups a second, and syncs whose number does not grow with
-//! the partitions: the first ack of each of them within the time that one needs. Replicated: ≤ 0.25 core and ≤ 400 MB for a
-//! broker.
+//! Budget: ≤ 4 KiB each above the empty broker, fewer than 5 wake-ups a second, and syncs whose number does not grow
+//! with the partitions: the first ack of each of them within the time that one needs. Replicated: ≤ 0.25 core and ≤ 400
+//! MB for a broker.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -21,7 +21,7 @@ const PARTITIONS: i32 = 1000;
 const TOPIC: &str = "many";
 const ALONE: &str = "1,000 partitions, restarted";
 const REPLICATED: &str = "1,000 partitions, three replicas each";
-/// Of them under load.
+/// The number of partitions under load.
 const BUSY: i32 = 200;
 
 fn main() -> ExitCode {
@@ -77,7 +77,7 @@ fn replicated(options: &Options, series: &mut Series) -> Result<(), Failure> {
     const NODES: usize = 3;
     let server = Server::start_nodes(Kind::Tidemark, NODES, options)?;
     let topics = Topics::of(&server)?;
-    // a first topic waits until the brokers know each other
+    // A first topic waits until the brokers know each other.
     topics.create("first", 1, Durability::Majority, &[])?;
     let empty_mb = rig::status_mb(&server.pids(), "VmRSS")?;
     let since = Instant::now();

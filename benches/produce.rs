@@ -1,8 +1,8 @@
 //! How much server CPU does a produced gigabyte cost, and how near is that to the least there is?
 //!
 //! Budget (server CPU against the floor in the same run): 1 KiB values in batches of 1 MB ≤ 1.4 ×; in batches of 16 KiB
-//! ≤ 1.5 ×; 100 B values over 6 partitions ≤ 1.5 ×; each with a sync before the answer ≤ 2.0 × the floor that syncs; three
-//! nodes with a sync on two of them ≤ 1.5 × three floors.
+//! ≤ 1.5 ×; 100 B values over 6 partitions ≤ 1.5 ×; each with a sync before the answer ≤ 2.0 × the floor that syncs;
+//! three nodes with a sync on two of them ≤ 1.5 × three floors.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
 mod floor;
@@ -17,7 +17,7 @@ const SHAPES: [Shape; 3] = [
     Shape { name: "1 KiB, batches of 16 KiB", value_bytes: 1024, batch_bytes: 16_384, partitions: 1, mb: 400 },
     Shape { name: "100 B, 6 partitions", value_bytes: 100, batch_bytes: 1_000_000, partitions: 6, mb: 300 },
 ];
-/// Repetitions that a virtual machine of Java needs before it is itself.
+/// The repetitions that the JVM needs to warm up.
 const WARM_UPS: usize = 3;
 
 fn main() -> ExitCode {

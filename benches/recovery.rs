@@ -44,7 +44,7 @@ fn measure(options: &Options, durability: Durability, series: &mut Series) -> Re
     let port_ms = since.elapsed().as_secs_f64() * 1e3;
     connection.first_ack(TOPIC)?;
     let ack_ms = since.elapsed().as_secs_f64() * 1e3;
-    // the first ack is of a record behind them
+    // The probe for the first acknowledgement has added one record.
     let lost = acknowledged as i64 + 1 - connection.end_offset(TOPIC)?;
     let mut add = |name, digits, value| {
         series.add(NAME, Some(durability), Kind::Tidemark, Unit { name, digits, ratio: false }, value);

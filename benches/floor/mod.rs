@@ -1,10 +1,11 @@
-//! The floor: the least work a tokio server can do for librdkafka. Frame, CRC-32C, patch the offset, pwrite; a fetch is a
-//! header and sendfile. It is a yardstick, not a design: no recovery, no limits, no second copy, trust in every byte.
+//! The *floor* is the baseline for the benchmarks: the least work that a tokio server can do for librdkafka. A produce
+//! verifies the CRC-32C, patches the offset and calls pwrite. A fetch is a header and sendfile. It has no recovery,
+//! limits or input checks.
 //!
-//! `--sync` answers a produce after an fdatasync, one for all that was written while the last one ran, on one file for all
-//! partitions. It grows, as a log does that keeps what it is given: blocks that are written over again and again would be
-//! cheaper, and hold nothing. `--followers` sends it to two others too, and answers when two of the three have synced it: no
-//! terms, no elections, nobody catches up. Runs as a process of its own, so that its CPU is its own.
+//! With `--sync`, it acknowledges after a group fdatasync of one file for all partitions. That file grows like a real
+//! log, since overwriting the same blocks would be unrealistically cheap. With `--followers`, it also sends the data to
+//! two other nodes and acknowledges when two of the three have synced, without terms, elections or catch-up. It runs as
+//! a separate process, so that its CPU time can be measured.
 
 #![allow(clippy::disallowed_methods, reason = "a yardstick stands outside the seams")]
 

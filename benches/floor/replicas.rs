@@ -1,6 +1,7 @@
-//! The floor three times: the first node sends the others what it writes, and hears how far each has synced. A frame is the
-//! stream's position behind it (8 bytes), its length (4), and a batch as it was patched; without one, all before it may go. Not
-//! here: who leads, or catching up.
+//! The replicated floor: the first node forwards its writes to two followers, which report how far they have synced.
+//!
+//! A frame holds its end position in the stream (8 bytes), its length (4 bytes) and the patched batch. An empty frame
+//! means that all earlier data may be deleted.
 
 use std::{io, os::unix::fs::FileExt, path::Path, sync::Arc};
 
@@ -19,13 +20,13 @@ const READ_BYTES: usize = 64 * 1024;
 /// Frames that one write takes.
 const FRAMES_AT_ONCE: usize = 64;
 
-/// The way to the others.
+/// The connections to the followers.
 #[derive(Debug)]
 pub struct Replicas(Vec<mpsc::UnboundedSender<Bytes>>);
 
 impl Replicas {
-    /// To the two at these ports, which may still be starting. Gives the position that two of three have synced too, since
-    /// `own` says how far this one has.
+    /// Connects to the two followers, which may still be starting. `own` is the local sync position. Also returns the
+    /// position that two of the three nodes have synced.
     pub async fn connect(ports: &str, own: watch::Receiver<u64>) -> io::Result<(Self, watch::Receiver<u64>)> {
         let (mut senders, mut synced) = (Vec::new(), vec![own]);
         for port in ports.split(',') {
@@ -91,7 +92,7 @@ async fn hear(mut stream: tcp::OwnedReadHalf, position: watch::Sender<u64>) {
     }
 }
 
-/// The second highest of three positions, whenever one moves.
+/// Publishes the second highest of the three sync positions whenever one changes.
 async fn commit(synced: Vec<watch::Receiver<u64>>, committed: watch::Sender<u64>) {
     let Ok([mut own, mut second, mut third]) = <[_; 3]>::try_from(synced) else {
         fail(&io::Error::other("there must be two followers"))
@@ -108,10 +109,10 @@ async fn commit(synced: Vec<watch::Receiver<u64>>, committed: watch::Sender<u64>
     }
 }
 
-/// Takes what the first node sends: checks, writes, syncs, and says how far.
+/// Runs a follower, which verifies, writes and syncs the frames and reports its position.
 pub async fn follow(listener: TcpListener, dir: &Path) -> io::Result<()> {
     let (file, commit) = stream(dir)?;
-    // whoever only looks whether the port is open says nothing
+    // Skip connections that only probe the port.
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
@@ -149,7 +150,7 @@ pub async fn follow(listener: TcpListener, dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Of a frame: its end in the stream, its length.
+/// Parses a frame's end position and length.
 fn head(buf: &[u8]) -> Option<(u64, usize)> {
     let (end, rest) = buf.split_first_chunk::<8>()?;
     Some((u64::from_be_bytes(*end), u32::from_be_bytes(*rest.first_chunk()?) as usize))

@@ -1,4 +1,4 @@
-//! Connections of the floor: one task each, answers in order, nothing read past a waiting fetch.
+//! The floor's connections. Each has one task, responds in order, and reads nothing while a fetch waits.
 
 use std::{collections::VecDeque, fs::File, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -70,7 +70,7 @@ struct Connection {
     store: Arc<Store>,
     port: u16,
     stream: TcpStream,
-    /// Answers by the position that must be synced first.
+    /// The pending responses, each with the position that must be synced first.
     waiting: VecDeque<(u64, Vec<u8>)>,
 }
 
@@ -96,7 +96,7 @@ impl Connection {
             }
             buf.copy_within(start..filled, 0);
             filled -= start;
-            // what lies behind a long frame would have to be moved
+            // Do not read past a long frame, because those bytes would have to be moved.
             let end = frame_len(&buf[..filled]).map_or(buf.len(), |len| (4 + len).max(READ_BYTES).min(buf.len()));
             match &mut synced {
                 Some(synced) if !self.waiting.is_empty() => {
@@ -180,7 +180,7 @@ impl Connection {
                 continue;
             }
             for (piece, (head, found)) in heads.iter().zip(&found).enumerate() {
-                // the last one must not wait for a file range that does not come
+                // The last one must not wait for a file range that does not come.
                 let more = found.as_ref().is_some_and(|found| found.len > 0) || piece + 1 < heads.len();
                 send(&self.stream, head, more).await?;
                 let Some(found) = found else { continue };
@@ -326,7 +326,7 @@ fn fixed_header(frame: &[u8]) -> Option<(i16, i16, i32)> {
     Some((reader.i16()?, reader.i16()?, reader.i32()?))
 }
 
-/// Behind the header of a request that is not flexible.
+/// Skips the header of a non-flexible request.
 fn body(frame: &[u8]) -> Option<Reader<'_>> {
     let mut reader = Reader::new(frame);
     reader.i16()?;
@@ -354,7 +354,7 @@ fn produce_parts(frame: &[u8], parts: &mut Vec<ProducePart>) -> Option<()> {
     Some(())
 }
 
-/// Partition, offset, bytes at most.
+/// The partition, offset and byte limit of a fetch.
 type Wanted = (i32, i64, i32);
 
 struct FetchRequest {

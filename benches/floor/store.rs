@@ -1,4 +1,4 @@
-//! Batches in files: a file for each partition, or with syncs one for all. Not here: the wire.
+//! The floor's storage: one file per partition, or a single file if it syncs.
 
 use std::{
     collections::HashMap,
@@ -30,7 +30,7 @@ pub struct Synced {
     file: Arc<File>,
     position: Mutex<u64>,
     commit: Arc<GroupCommit>,
-    /// Who else gets what is written.
+    /// The followers, if any.
     pub replicas: Option<Replicas>,
     /// The stream's position below which everything may be answered.
     pub committed: watch::Receiver<u64>,
@@ -60,7 +60,7 @@ pub struct Partition {
 #[derive(Debug, Clone, Copy)]
 struct Batch {
     next_offset: i64,
-    /// In the file.
+    /// The format version in the file.
     position: u64,
     len: u32,
 }
@@ -113,7 +113,7 @@ impl Store {
         Ok(())
     }
 
-    /// Its bytes go too; those of a store that syncs go with the last topic.
+    /// Deletes a topic and its data. A syncing store frees its file with the last topic.
     pub fn delete(&self, name: &str) -> io::Result<()> {
         let mut topics = lock(&self.topics);
         let Some(topic) = topics.remove(name) else { return Ok(()) };
@@ -139,8 +139,8 @@ impl Store {
         lock(&self.topics).keys().cloned().collect()
     }
 
-    /// Checks the batch, patches offset and epoch, writes it. Gives its base offset and the stream's position that must be
-    /// synced before it may be answered.
+    /// Checks the batch, patches offset and epoch, writes it. Returns its base offset and the stream's position that
+    /// must be synced before it may be answered.
     pub fn append(&self, topic: &Topic, index: usize, bytes: &mut [u8]) -> io::Result<(i64, u64)> {
         let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
         let header = batch::verify(bytes).map_err(|error| bad(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Group commit: one thread makes durable what was written while it was busy, and says up to where.
+//! Group commit: one thread syncs everything written during its previous sync, and publishes the position.
 
 use std::{
     fs::File,
@@ -34,7 +34,7 @@ impl GroupCommit {
         Ok(commit)
     }
 
-    /// Tells that everything below `end` is written.
+    /// Records that everything below `end` is written.
     pub fn wrote(&self, end: u64) {
         *self.written.lock().unwrap_or_else(PoisonError::into_inner) = end;
         if self.asleep.load(Ordering::Acquire) {
@@ -42,7 +42,7 @@ impl GroupCommit {
         }
     }
 
-    /// Hears of each sync.
+    /// Subscribes to the synced position.
     pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.synced.subscribe()
     }

@@ -1,4 +1,4 @@
-//! Requests and answers in the few versions that the floor speaks, by hand. Not here: what they do.
+//! Hand-written encoding of the few request and response versions that the floor supports.
 
 /// (API key, first version, last version).
 pub const VERSIONS: [(i16, i16, i16); 7] = [
@@ -18,7 +18,7 @@ pub const API_VERSIONS: i16 = 18;
 pub const CREATE_TOPICS: i16 = 19;
 pub const DELETE_TOPICS: i16 = 20;
 
-/// Where a request is being read. Every read is `None` past the end.
+/// A cursor over a request. Reads past the end return `None`.
 pub struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -107,7 +107,7 @@ impl Writer {
         self.0.len()
     }
 
-    /// The frame, which `behind` more bytes follow.
+    /// Completes the frame. Its length includes `behind` bytes that are sent separately.
     pub fn finish(mut self, behind: usize) -> Vec<u8> {
         let len = (self.0.len() - 4 + behind) as i32;
         self.0[..4].copy_from_slice(&len.to_be_bytes());

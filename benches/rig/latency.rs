@@ -1,5 +1,5 @@
-//! Latency at a fixed rate. Times run from the moment a record was due, not from the moment it was sent: a stall counts for
-//! every record that it held up.
+//! Latency at a fixed rate. Times run from the moment a record was due, not from the moment it was sent: a stall counts
+//! for every record that it held up.
 
 use std::{
     sync::{
@@ -22,22 +22,22 @@ use super::{Failure, Server, load::reader};
 pub struct Latency(Vec<f64>);
 
 impl Latency {
-    /// Another one.
+    /// Adds a sample.
     pub fn add(&mut self, took: Duration) {
         self.0.push(took.as_secs_f64() * 1e3);
     }
 
-    /// Those of another.
+    /// Adds all samples of `other`.
     pub fn take(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 
-    /// How many there are.
+    /// The number of samples.
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// The share `q` lies at or below it.
+    /// The `q`-quantile of the samples.
     pub fn quantile(&self, q: f64) -> f64 {
         let mut sorted = self.0.clone();
         sorted.sort_by(f64::total_cmp);
@@ -73,8 +73,8 @@ fn due_of(payload: &[u8]) -> Option<Duration> {
     payload.first_chunk().map(|nanos| Duration::from_nanos(u64::from_be_bytes(*nanos)))
 }
 
-/// Writes `per_s` records a second for `seconds` and reads them at the same time: (ack, end to end). The first second counts
-/// for nothing.
+/// Produces and consumes `per_s` records per second for `seconds`. Returns the acknowledgement and end-to-end
+/// latencies, excluding the first second.
 pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> Result<(Latency, Latency), Failure> {
     const WARM_UP: u64 = 1;
     const VALUE_BYTES: usize = 100;

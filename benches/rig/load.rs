@@ -1,4 +1,4 @@
-//! librdkafka as the load: a producer as fast as it goes, and a reader from the start to the end.
+//! Generates load with librdkafka: a producer at full speed, and a consumer that reads a whole topic.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -14,10 +14,10 @@ use rdkafka::{
 
 use super::{Failure, Server};
 
-/// What is written.
+/// The parameters of a produce load.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
-    /// As a table names it.
+    /// The name in result tables.
     pub name: &'static str,
     /// Bytes of one value.
     pub value_bytes: usize,
@@ -55,12 +55,12 @@ impl ProducerContext for Acks {
     }
 }
 
-/// Writes `shape.mb` megabytes with `acks=all` and waits for every answer. Gives the payload's bytes.
+/// Writes `shape.mb` megabytes with `acks=all` and waits for every answer. Returns the payload's bytes.
 pub fn produce(server: &Server, topic: &str, shape: &Shape) -> Result<u64, Failure> {
     write(server, topic, shape, |_| None)
 }
 
-/// The same under so many keys in turn.
+/// Like [`produce`], cycling through `keys` keys.
 pub fn produce_keyed(server: &Server, topic: &str, shape: &Shape, keys: u64) -> Result<u64, Failure> {
     write(server, topic, shape, |number| Some((number % keys).to_be_bytes()))
 }

@@ -1,8 +1,8 @@
-//! The machine: what it is, how busy it is, and the two traps of measuring on it.
+//! Describes the machine and its load, and avoids two measurement errors.
 //!
-//! On a virtual machine the first touch of a page can cost more CPU than the work that touches it, since the host has taken
-//! the page back; so new page-cache pages must come from reclaim. A file without blocks does that: reading it fills the
-//! page cache and writes nothing. And a repetition must not pay for the write-back of the one before.
+//! On a virtual machine, first touching a page that the host has reclaimed can cost more CPU than the measured work.
+//! The page cache is therefore filled beforehand by reading a sparse file, so that new pages come from reclaim in the
+//! guest. Also, a repetition must not pay for the writeback of the previous one.
 
 use std::{
     fs::{self, OpenOptions},
@@ -43,7 +43,7 @@ pub fn data_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("bench-{}", std::process::id()))
 }
 
-/// Reads nothing into memory until little of it is free.
+/// Reads a sparse file until little memory is free.
 pub fn fill_page_cache() -> io::Result<()> {
     static POSITION: AtomicU64 = AtomicU64::new(0);
     let dir = data_dir();
@@ -61,7 +61,7 @@ pub fn fill_page_cache() -> io::Result<()> {
     Ok(())
 }
 
-/// Between repetitions: everything on the disk, no free page to be touched for the first time.
+/// Syncs all data and refills the page cache between repetitions.
 pub fn settle(touch: bool) -> io::Result<()> {
     rustix::fs::sync();
     if touch { fill_page_cache() } else { Ok(()) }
@@ -76,7 +76,7 @@ pub fn busy_s() -> f64 {
     (busy + interrupts) / ticks_per_s()
 }
 
-/// Of utime and stime; 100 on every Linux of today.
+/// The unit of utime and stime, which is 100 per second on current Linux.
 pub fn ticks_per_s() -> f64 {
     rustix::param::clock_ticks_per_second() as f64
 }

@@ -17,7 +17,7 @@ use kafka_protocol::{
 use super::{Failure, Server};
 
 const MEMBER_ID_REQUIRED: i16 = 79;
-/// An id that the broker gives out is wanted from this version on, as all clients of today do.
+/// A version in which the broker issues the member id first, as with all current clients.
 const JOIN_VERSION: i16 = 5;
 
 fn text(text: &str) -> StrBytes {
@@ -33,13 +33,13 @@ pub struct Member {
 }
 
 impl Member {
-    /// Connected to the first node, which has to coordinate the group; not in the group yet.
+    /// Connects to the first node, which must be the group's coordinator, without joining yet.
     pub fn connect(server: &Server, group: &str) -> Result<Self, Failure> {
         let connection = Connection::try_open(SocketAddr::from(([127, 0, 0, 1], server.port())))?;
         Ok(Self { connection, group: GroupId(text(group)), member_id: String::new(), generation: -1 })
     }
 
-    /// Asks until the broker coordinates the group: it may be named before it has begun to.
+    /// Waits until the coordinator serves the group, which can be later than FindCoordinator names it.
     pub fn await_coordinator(&mut self) {
         let find = FindCoordinatorRequest::default().with_key(self.group.0.clone());
         let describe = DescribeGroupsRequest::default().with_groups(vec![self.group.clone()]);
@@ -51,7 +51,7 @@ impl Member {
     }
 
     fn join(&mut self, round: u32) -> Result<JoinGroupResponse, Failure> {
-        // version, one topic, and what the assignor wants to know: something else each time, or it would be no news
+        // The user data changes in each round, so that the join triggers a rebalance.
         let subscription = [b"\0\0\0\0\0\x01\0\x05topic\0\0\0\x04".as_slice(), &round.to_be_bytes()].concat();
         loop {
             let metadata = subscription.clone().into();
@@ -76,8 +76,8 @@ impl Member {
         }
     }
 
-    /// Joins the next generation and takes an assignment of so many bytes; the leader hands out one to each member. Gives how
-    /// many members the generation has, if this one leads it.
+    /// Joins the next generation and syncs an assignment of `assignment_bytes`. Returns the number of members if this
+    /// one is the leader.
     pub fn settle(&mut self, round: u32, assignment_bytes: usize) -> Result<Option<usize>, Failure> {
         loop {
             let joined = self.join(round)?;
@@ -97,7 +97,7 @@ impl Member {
             match synced.error_code {
                 0 if synced.assignment.len() == assignment_bytes => return Ok(leads.then_some(joined.members.len())),
                 0 => return Err("an assignment is not what the leader said".into()),
-                // others came meanwhile
+                // Other members have joined meanwhile.
                 22 | 27 => {}
                 code => return Err(format!("SyncGroup was answered with error {code}").into()),
             }

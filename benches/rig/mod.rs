@@ -1,6 +1,6 @@
-//! What every bench here stands on: servers as processes, librdkafka as the client, `/proc` as the meter, series and tables.
+//! The shared benchmark code: server processes, librdkafka as the client, measurements from `/proc`, and result tables.
 //!
-//! Not here: the questions (one file each beside this folder) and the floor (`floor/`).
+//! Each benchmark is a file next to this folder, and `floor/` has the baseline server.
 #![allow(dead_code, unused_imports, reason = "each bench uses its own part of the rig")]
 #![allow(clippy::disallowed_methods, reason = "a bench measures the real machine: its clock, files, threads")]
 

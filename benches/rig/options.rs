@@ -1,11 +1,11 @@
-//! The command line of a bench, and its way in.
+//! The command line and entry point of a benchmark.
 
 use std::{path::PathBuf, process::ExitCode};
 
 use super::{Failure, machine};
 use crate::floor;
 
-/// What can be set; the same for all benches.
+/// The options that all benchmarks share.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Repetitions of each measurement (`--rounds N`).
@@ -43,7 +43,7 @@ impl Options {
         while let Some(arg) = args.next() {
             let mut value = || args.next().ok_or(format!("{arg} wants a value"));
             match arg.as_str() {
-                // cargo's own
+                // Cargo passes this flag.
                 "--bench" => {}
                 "--rounds" => options.rounds = value()?.parse()?,
                 "--mb" => options.mb = Some(value()?.parse()?),

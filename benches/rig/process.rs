@@ -11,7 +11,7 @@ pub fn cpu_s(pids: &[u32]) -> Result<f64, Failure> {
 
 fn cpu_s_of(pid: u32) -> Result<f64, Failure> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // the name may hold anything, a bracket too
+    // The process name may contain parentheses.
     let (_, fields) = stat.rsplit_once(')').ok_or("no name in /proc/PID/stat")?;
     let ticks: f64 = fields.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum();
     Ok(ticks / machine::ticks_per_s())
@@ -36,7 +36,7 @@ pub fn wakeups(pids: &[u32]) -> Result<u64, Failure> {
 fn wakeups_of(pid: u32) -> Result<u64, Failure> {
     let mut count = 0;
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        // a thread may end while we look
+        // A thread may end while we look.
         let Ok(status) = fs::read_to_string(task?.path().join("status")) else { continue };
         let line = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
         count += line.and_then(|rest| rest.trim().parse::<u64>().ok()).unwrap_or(0);
@@ -44,7 +44,7 @@ fn wakeups_of(pid: u32) -> Result<u64, Failure> {
     Ok(count)
 }
 
-/// From a moment on: what a server, this process and the rest of the machine used.
+/// Measures the resources that a server, this process and the rest of the machine use.
 #[derive(Debug)]
 pub struct Meter {
     pids: Vec<u32>,
@@ -55,10 +55,10 @@ pub struct Meter {
     wakeups: u64,
 }
 
-/// What a [`Meter`] saw.
+/// The reading of a [`Meter`].
 #[derive(Debug, Clone, Copy)]
 pub struct Used {
-    /// Seconds on the wall.
+    /// The elapsed time in seconds.
     pub wall_s: f64,
     /// CPU seconds of the server.
     pub server_s: f64,
@@ -79,14 +79,14 @@ impl Used {
 }
 
 impl Meter {
-    /// Starts.
+    /// Starts measuring.
     pub fn start(server: &Server) -> Result<Self, Failure> {
         let (pids, own_s) = (server.pids(), cpu_s_of(std::process::id())?);
         let (server_s, all_s, wakeups) = (cpu_s(&pids)?, machine::busy_s(), wakeups(&pids)?);
         Ok(Self { pids, since: Instant::now(), server_s, own_s, all_s, wakeups })
     }
 
-    /// Reads.
+    /// The usage since the start.
     pub fn used(&self) -> Result<Used, Failure> {
         let wall_s = self.since.elapsed().as_secs_f64();
         let server_s = cpu_s(&self.pids)? - self.server_s;

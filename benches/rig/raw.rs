@@ -1,4 +1,4 @@
-//! One connection by hand, for times that a client's own start would hide: the first answer of a server that just started.
+//! A raw connection for timing a server's first response, which a client library's own startup would hide.
 
 use std::{
     io::{Read, Write},
@@ -14,7 +14,7 @@ const PRODUCE: i16 = 0;
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const CREATE_TOPICS: i16 = 19;
-/// The partition is not known (yet), its leader is not elected (yet).
+/// The error codes for a partition that does not exist or has no leader yet.
 const NOT_YET: [i16; 3] = [3, 5, 6];
 
 /// A connection.
@@ -71,7 +71,7 @@ impl Raw {
         string(&mut body, topic);
         body.extend_from_slice(&1_i32.to_be_bytes());
         body.extend_from_slice(&1_i16.to_be_bytes());
-        // no assignments, no configs, timeout
+        // No assignments, no configs, timeout.
         for number in [0, 0, 30_000_i32] {
             body.extend_from_slice(&number.to_be_bytes());
         }
@@ -127,7 +127,7 @@ fn one_partition(out: &mut Vec<u8>, topic: &str) {
     out.extend_from_slice(&0_i32.to_be_bytes());
 }
 
-/// Behind correlation id, topic count, name, partition count and index.
+/// Reads the error code that follows the correlation id, topic count, name, partition count and index.
 fn error_code(answer: &[u8], topic: &str) -> Result<i16, Failure> {
     let place = 4 + 4 + 2 + topic.len() + 4 + 4;
     let code = answer.get(place..place + 2).ok_or("the answer is too short")?;

@@ -5,11 +5,11 @@ use super::{Durability, Failure, Kind, machine};
 /// One column of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unit {
-    /// Its heading.
+    /// The heading.
     pub name: &'static str,
-    /// Digits behind the point.
+    /// The number of decimal places.
     pub digits: usize,
-    /// Whether a column with the ratio to the floor follows; the floor must hold still in it.
+    /// Whether the ratio to the floor is shown. The floor must then be stable in this column.
     pub ratio: bool,
 }
 
@@ -24,15 +24,15 @@ impl Unit {
 
 /// How much a floor may move within a series.
 const FLOOR_MOVES_MAX: f64 = 1.3;
-/// Series that are tried before an unsteady one is taken with that remark.
+/// The number of attempts before an unstable series is reported as such.
 const ATTEMPTS: usize = 2;
 
-/// Whether the floor held still.
+/// Whether the floor's measurements were stable.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Verdict {
-    /// Yes.
+    /// The floor was stable.
     Steady,
-    /// Its largest value is so many times its smallest.
+    /// The ratio of the floor's largest to its smallest value.
     Moved(f64),
 }
 
@@ -44,11 +44,11 @@ struct Row {
     columns: Vec<(Unit, Vec<f64>)>,
 }
 
-/// Values on their way to a table.
+/// The measurements for one table.
 #[derive(Debug, Default)]
 pub struct Series(Vec<Row>);
 
-/// The middle; of an even count the lower of both.
+/// The median, or the lower middle value for an even count.
 pub fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -60,7 +60,7 @@ fn bounds(values: &[f64]) -> (f64, f64) {
 }
 
 impl Series {
-    /// Takes a series, and another if the floor moved in the first; prints each.
+    /// Measures and prints a series, and repeats it if the floor was unstable.
     pub fn take(mut rounds: impl FnMut(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
         for attempt in 1..=ATTEMPTS {
             let mut series = Self::default();
@@ -99,7 +99,7 @@ impl Series {
         self.0.iter().find(|other| other.name == row.name && other.durability == row.durability && other.kind == floor)
     }
 
-    /// Whether every floor held still.
+    /// Whether every floor was stable.
     pub fn verdict(&self) -> Verdict {
         let floors = self.0.iter().filter(|row| row.kind.is_floor());
         let moves = floors.flat_map(|row| &row.columns).filter(|(unit, _)| unit.ratio).map(|(_, values)| {

@@ -1,4 +1,4 @@
-//! Topics with the durability that a row names, in each server's own words.
+//! Creates topics with a given durability, using each server's own settings.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use rdkafka::{
 
 use super::{Failure, Kind, Server};
 
-/// For the nodes of a cluster to know each other.
+/// The timeout for the nodes of a cluster to find each other.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What an acknowledged record survives.
@@ -26,7 +26,7 @@ pub enum Durability {
 }
 
 impl Durability {
-    /// As a table names it.
+    /// The name in result tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::PageCache => "page cache",
@@ -68,14 +68,14 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// Of this server.
+    /// Connects to a server.
     pub fn of(server: &Server) -> Result<Self, Failure> {
         let admin = ClientConfig::new().set("bootstrap.servers", server.address()).create()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         Ok(Self { admin, runtime, kind: server.kind, nodes: server.nodes() })
     }
 
-    /// Makes one; `more` are further settings.
+    /// Creates a topic with the additional settings in `more`.
     pub fn create(
         &self,
         name: &str,
@@ -99,7 +99,7 @@ impl Topics {
                     Err((_, RDKafkaErrorCode::InvalidReplicationFactor | RDKafkaErrorCode::InvalidReplicaAssignment))
                 )
             };
-            // a node that opened its port may not be known to the others yet
+            // A node that opened its port may not be known to the others yet.
             if !created.iter().any(too_few) || since.elapsed() > PATIENCE {
                 return self.check(created);
             }
@@ -107,7 +107,7 @@ impl Topics {
         }
     }
 
-    /// Removes one.
+    /// Deletes a topic.
     pub fn delete(&self, name: &str) -> Result<(), Failure> {
         let deleted = self.runtime.block_on(self.admin.delete_topics(&[name], &AdminOptions::new()))?;
         self.check(deleted)

@@ -1,6 +1,6 @@
 //! Rust source as tokens with lines, and the paths named in it. Enough for `use` trees and `a::b::c`; not a parser.
 
-/// A word or a sign, and the line it stands on, from 1.
+/// An identifier or punctuation mark with its line number, starting at 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     pub text: String,
@@ -108,7 +108,7 @@ fn raw_or_prefixed_end(bytes: &[u8], at: usize) -> Option<usize> {
 fn quote_end(bytes: &[u8], at: usize) -> usize {
     let escaped = bytes.get(at + 1) == Some(&b'\\');
     let body = at + if escaped { 3 } else { 2 };
-    // a character is at most 4 bytes, an escape at most `\u{10ffff}`
+    // A character is at most 4 bytes, an escape at most `\u{10ffff}`.
     let close = (body..(body + if escaped { 9 } else { 4 }).min(bytes.len())).find(|place| bytes[*place] == b'\'');
     let is_char = close.is_some_and(|close| escaped || close == at + 2 || !bytes[at + 1].is_ascii());
     close.filter(|_| is_char).map_or(at + 1, |close| close + 1)
@@ -130,7 +130,7 @@ pub fn without_test_items(all: &[Token]) -> (Vec<Token>, usize) {
     (out, test_lines)
 }
 
-/// Whether the tokens' texts start so.
+/// Whether the tokens start with these texts.
 pub fn starts_with(tokens: &[Token], texts: &[&str]) -> bool {
     tokens.len() >= texts.len() && tokens.iter().zip(texts).all(|(token, text)| token.text == *text)
 }
@@ -184,7 +184,7 @@ fn is_name(text: &str) -> bool {
     text.bytes().next().is_some_and(|byte| byte == b'_' || byte.is_ascii_alphabetic())
 }
 
-/// Reads one tree behind `prefix`; gives the place behind it.
+/// Parses one `use` tree under `prefix` and returns the position after it.
 fn use_tree(tokens: &[Token], mut at: usize, prefix: &[String], out: &mut Vec<NamedPath>) -> usize {
     let mut segments = prefix.to_vec();
     while let Some(token) = tokens.get(at) {

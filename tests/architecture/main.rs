@@ -1,6 +1,7 @@
-//! Holds the house in order: who may import whom, which third party is known where, how files look.
+//! Checks the imports between modules, the use of third-party crates and the layout of files.
 //!
-//! The tables are the point; `lexer` reads the sources. A finding names file, line, rule and what to do.
+//! `tables` has the allowed dependencies, and `lexer` reads the sources. Each finding names the file, the line, the
+//! rule and the fix.
 #![allow(clippy::disallowed_methods, clippy::expect_used, reason = "a test reads the sources from the real disk")]
 
 mod lexer;

@@ -5,7 +5,7 @@ use crate::{
     tables::{BANNED, CONFINED, EMPTY_NAMES, EXCEPTIONS, MODULES, PACKAGES, PRODUCTION_LINES_MAX},
 };
 
-/// All that is wrong with one file.
+/// All findings for one file.
 pub fn judge(path: &str, text: &str) -> Vec<String> {
     let mut findings = Vec::new();
     let all = lexer::tokens(text);
@@ -32,7 +32,7 @@ pub fn judge(path: &str, text: &str) -> Vec<String> {
     findings
 }
 
-/// Unit tests in a file of their own: held to looks, not to arrows.
+/// Whether a file holds unit tests, which follow the layout rules but not the import rules.
 fn is_test_file(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/")
 }
@@ -166,7 +166,7 @@ fn mod_file(path: &str, tokens: &[Token], findings: &mut Vec<String>) {
                 "{path}:{line}: a `mod.rs` holds only docs, `mod` and `use`: move this item to a file named after it"
             ));
         }
-        // a `use` tree has braces before its semicolon
+        // A `use` tree has braces before its semicolon.
         at = if word == "use" { tokens[at..].iter().position(|t| t.text == ";").map_or(end, |n| at + n) } else { end }
             + 1;
     }
@@ -198,7 +198,7 @@ fn names(path: &str, tokens: &[Token], findings: &mut Vec<String>) {
     }
 }
 
-/// Packages of ours that a manifest names under its dependencies against those it may.
+/// Checks a manifest's dependencies on workspace packages against the allowed ones.
 pub fn judge_manifest(folder: &str, text: &str, allowed: &[&str]) -> Vec<String> {
     let mut section = "";
     let mut findings = Vec::new();

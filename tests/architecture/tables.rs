@@ -1,7 +1,6 @@
-//! The tables: arrows between modules and packages, confinement of third parties, and the exceptions with their reasons.
+//! The allowed dependencies between modules and packages, the restrictions on third-party crates, and the exceptions.
 
-/// Module of `server/src` → what it may import, as path prefixes. Modules that hold no row are not allowed at all.
-/// `metrics` may be imported by all: each module declares its own counters.
+/// The path prefixes that each module of `server/src` may import. A module without a row here fails the test.
 pub const MODULES: &[(&str, &[&str])] = &[
     ("os", &[]),
     ("metrics", &[]),
@@ -63,7 +62,7 @@ const EVERY_MODULE: &[&str] = &[
     "node",
 ];
 
-/// File, path it may name all the same, why.
+/// Each exception has a file, the path that it may import despite the rules, and the reason.
 pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
         "server/src/log/mod.rs",
@@ -77,7 +76,7 @@ pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Package folder → packages of ours that it may depend on.
+/// The workspace packages that each package may depend on.
 pub const PACKAGES: &[(&str, &[&str])] = &[
     ("client/record", &[]),
     ("client/properties", &[]),
@@ -89,7 +88,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     ("tests", &["tidemark-client", "tidemark-record"]),
 ];
 
-/// Third party → where it may be known, as path prefixes.
+/// Third-party crates that may be used only under these path prefixes.
 pub const CONFINED: &[(&str, &[&str])] = &[
     ("kafka_protocol", &["client/", "server/src/api/", "tests/", "benches/"]),
     ("openraft", &["server/src/raft/"]),
@@ -100,11 +99,11 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ("axum", &["bridge-http/"]),
 ];
 
-/// Third party → where it must not be known.
+/// Third-party crates that must not be used under these path prefixes.
 pub const BANNED: &[(&str, &[&str])] =
     &[("tokio", &["server/src/log/", "server/src/journal/", "server/src/metadata/"])];
 
-/// Words that say nothing about what lives there, whole or as the last part of a name.
+/// Vague words that may not be a file name or its last part.
 pub const EMPTY_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "manager", "types", "misc"];
 
 /// Longest file, without tests.

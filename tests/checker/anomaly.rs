@@ -1,9 +1,8 @@
-//! The names of what may be wrong, and whether a run's settings forbid it. The tests themselves are in the files that
-//! know the facts.
+//! The kinds of anomalies, and the client settings under which each is forbidden.
 
 use super::settings::Settings;
 
-/// What a history may show. Names as in Jepsen's Kafka workload where it has one.
+/// An anomaly in a history. The names follow Jepsen's Kafka workload where possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Anomaly {
     /// Two values at one offset.
@@ -14,7 +13,7 @@ pub enum Anomaly {
     LostWrite,
     /// An acknowledged value was not polled by the end of the final phase.
     Unseen,
-    /// A polled value that nobody sent to that key, or not with these bytes.
+    /// A polled value was never sent to that key, or had different bytes.
     Phantom,
     /// A value whose writer certainly failed was polled.
     AbortedRead,
@@ -30,9 +29,9 @@ pub enum Anomaly {
     IntNonmonotonicPoll,
     /// A process's later send lies before its earlier one.
     NonmonotonicSend,
-    /// The same inside one transaction.
+    /// A later send precedes an earlier one within a transaction.
     IntNonmonotonicSend,
-    /// Another's value between two sends of one transaction.
+    /// Another producer's value lies between two sends of one transaction.
     IntSendSkip,
     /// A cycle of transactions by the order of their writes.
     G0,
@@ -42,7 +41,7 @@ pub enum Anomaly {
     TornTxn,
     /// LATEST, last stable or committed offset went down.
     OffsetRegression,
-    /// The same between two processes: what one knew, a later question of another denies.
+    /// A process received an offset below one that another process had received earlier.
     StaleOffset,
     /// A poll returned an offset at or above the high watermark that came with it.
     BeyondHighWatermark,
@@ -61,7 +60,7 @@ pub enum Anomaly {
 }
 
 impl Anomaly {
-    /// All of them, in the order of the report.
+    /// All anomalies in report order.
     pub const ALL: [Self; 26] = [
         Self::InconsistentOffsets,
         Self::Duplicate,
@@ -91,7 +90,7 @@ impl Anomaly {
         Self::Liveness,
     ];
 
-    /// As the report says it.
+    /// The name in the report.
     pub fn name(self) -> &'static str {
         match self {
             Self::InconsistentOffsets => "inconsistent-offsets",
@@ -123,13 +122,13 @@ impl Anomaly {
         }
     }
 
-    /// Whether it must never be; else it is only counted.
+    /// Whether the anomaly is a violation. Otherwise it is only counted.
     pub fn is_forbidden(self, settings: Settings) -> bool {
         match self {
             Self::LostWrite | Self::Unseen => settings.acks == -1,
             Self::Duplicate | Self::NonmonotonicSend | Self::IntNonmonotonicSend => settings.idempotent,
             Self::AbortedRead | Self::PrecommittedRead | Self::G1c => settings.read_committed,
-            // Kafka does not isolate writes; nor does it promise that another client's question is answered by the leader
+            // Kafka neither isolates writes nor guarantees that the current leader answers another client's request.
             Self::IntSendSkip | Self::G0 | Self::StaleOffset => false,
             _ => true,
         }

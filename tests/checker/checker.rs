@@ -1,5 +1,5 @@
-//! Takes a history line by line: who began what. Not here: what completions say (`complete`), what can only be judged
-//! when all is known (`finish`).
+//! Reads a history line by line and tracks the started operations. `complete` handles their results, and `finish` runs
+//! the checks that need the whole history.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,7 +20,7 @@ use super::{
 #[derive(Debug, PartialEq, Eq)]
 pub struct Contradiction(pub String);
 
-/// Two offsets that a consumer took one behind the other, with room between them.
+/// Two consecutively polled offsets with a gap between them.
 #[derive(Debug)]
 pub(super) struct Gap {
     pub(super) anomaly: Anomaly,
@@ -50,7 +50,7 @@ pub struct Checker {
     pub(super) txns: Vec<Txn>,
     pub(super) processes: HashMap<u32, Process>,
     pub(super) groups: GroupOffsets,
-    /// What anybody knew of a key.
+    /// The highest offsets that any process has seen for each key.
     pub(super) marks: HashMap<u32, Marks>,
     pub(super) gaps: Vec<Gap>,
     pub(super) timeline: Timeline,
@@ -58,16 +58,16 @@ pub struct Checker {
     pub(super) lag_ns_max: u64,
     pub(super) outcomes: BTreeMap<(&'static str, Kind), u64>,
     pub(super) polled: u64,
-    /// The same in the final phase.
+    /// The number of records polled in the final phase.
     pub(super) polled_at_end: u64,
     last: Option<(u64, u64)>,
 }
 
 impl Checker {
-    /// The next line.
+    /// Processes the next line.
     ///
     /// # Errors
-    /// It contradicts the lines before it; nothing can be said of this history.
+    /// Fails if the line contradicts earlier ones, which makes the history invalid.
     pub fn take(&mut self, line: Line) -> Result<(), Contradiction> {
         self.check_order(&line).map_err(Contradiction)?;
         let Line { index, time_ns, event } = line;
@@ -165,7 +165,7 @@ impl Checker {
         Ok(())
     }
 
-    /// What is known of a key when it is asked for.
+    /// Records the offsets known for a key at the start of an offset query.
     fn remember(&mut self, key: &str, process: u32, open: &mut Open) {
         let key = self.keys.id(key);
         let own = self.processes.entry(process).or_default().marks.get(&key).copied().unwrap_or_default();

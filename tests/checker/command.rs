@@ -1,4 +1,4 @@
-//! The command, as one calls it: what it prints and its exit codes.
+//! Tests the output and exit codes of the `check` command.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test stands outside the seams")]
 
 use std::process::{Command, Output};

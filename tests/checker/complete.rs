@@ -1,4 +1,4 @@
-//! What a completion says: offsets of sends, polled records, answers about offsets.
+//! Processes completed operations: the offsets of sends, polled records and the results of offset queries.
 
 use super::{
     anomaly::Anomaly,
@@ -11,7 +11,7 @@ use super::{
     tally::Sighting,
 };
 
-/// Where and when a completion is.
+/// The context of a completion.
 #[derive(Debug, Clone, Copy)]
 struct At<'a> {
     operation: &'a Operation,
@@ -20,7 +20,7 @@ struct At<'a> {
     time_ns: u64,
 }
 
-/// The two answers that must not go down.
+/// The two queried offsets that must never decrease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Latest,
@@ -63,7 +63,7 @@ impl Checker {
         for number in &open.commits {
             self.groups.end_commit(*number, operation.kind, index);
         }
-        // where each key's last record of this operation was
+        // Where each key's last record of this operation was.
         let mut inside = Vec::new();
         for op in &operation.ops {
             match op {
@@ -104,7 +104,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A value stands at an offset: somebody was told so.
+    /// Records that a client saw a value at an offset.
     fn observe(&mut self, index: u64, key: u32, offset: i64, value: u64) {
         let observed = self.keys.log(key).observe(offset, value);
         if observed == Observed::Known {
@@ -177,11 +177,11 @@ impl Checker {
         }
     }
 
-    /// Whether records follow each other, and the process's earlier ones. What lies between is known at the end.
+    /// Checks that polled records follow each other and the process's earlier ones. Gaps are evaluated at the end.
     fn judge_positions(&mut self, at: At<'_>, key: u32, records: &[Polled], inside: &[(u32, i64)]) {
         let same_op = inside.iter().find(|(of, _)| *of == key).map(|(_, offset)| *offset);
         let position = self.processes.entry(at.operation.process).or_default().positions.get(&key).copied();
-        // inside an operation that saw a rebalance, a jump is one across it
+        // A jump is allowed if the operation saw a rebalance.
         let forbidden = at.operation.rebalances.is_empty();
         let mut before = same_op.or(position).map(|offset| (offset, same_op.is_some()));
         for record in records {
@@ -206,7 +206,7 @@ impl Checker {
         }
     }
 
-    /// What a transaction polled of each key whose offset it committed.
+    /// Records the range that a transaction polled for each key whose offset it committed.
     fn on_consumed(&mut self, at: At<'_>, group: &str, offsets: &[(String, i64)]) {
         let Some(txn) = self.txns.get_mut(at.open.txn as usize) else { return };
         for (key, next) in offsets {
@@ -284,7 +284,7 @@ impl Checker {
         }
     }
 
-    /// Nobody knows whether a delete that failed was done: what it may have moved is not expected either.
+    /// Records new log start offsets. A deletion with an unknown outcome counts, because it may have happened.
     fn on_log_starts(&mut self, at: At<'_>, starts: &[(String, i64)]) {
         if at.operation.kind == Kind::Fail {
             return;

@@ -1,4 +1,4 @@
-//! What groups consumed in transactions: each record once, and none left out. Judged when it is known which were committed.
+//! Checks that a group's committed transactions consume every record exactly once.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,7 @@ pub(super) struct Consumed {
     pub(super) next: i64,
 }
 
-/// Holds the committed transactions of each group against each other, key by key.
+/// Compares the committed transactions of each group, key by key.
 pub(super) fn judge(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
     let mut taken: HashMap<(&str, u32), Vec<(&Consumed, u64)>> = HashMap::new();
     for txn in txns.iter().filter(|txn| txn.is_committed(sends)) {

@@ -1,4 +1,4 @@
-//! What can be judged only when all offsets are known: loss, order of sends, skips, transactions; and the report.
+//! The checks that need the whole history (loss, send order, skips and transactions), and the final report.
 
 use std::collections::HashMap;
 
@@ -64,7 +64,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
     }
 }
 
-/// Whether a value may be gone by a declared rule.
+/// Whether a value may have been deleted by DeleteRecords or retention.
 fn is_deleted(checker: &Checker, sent: &Sent) -> bool {
     let start = checker.keys.logs[sent.key as usize].start;
     start > 0 && checker.sends.last_offset(sent) < start
@@ -76,7 +76,7 @@ fn judge_loss(checker: &mut Checker) {
     let bounds = bounds(checker);
     for sent in &checker.sends.all {
         if sent.seen && sent.outcome == Kind::Fail {
-            // outside transactions isolation is no excuse
+            // Outside a transaction, this is forbidden at every isolation level.
             let forbidden = sent.txn == NO_TXN || tally.settings.read_committed;
             tally.note(Anomaly::AbortedRead, forbidden, || Sighting {
                 index: Some(sent.invoke),
@@ -114,7 +114,7 @@ fn bounds(checker: &Checker) -> HashMap<u32, (i64, u64)> {
     bounds
 }
 
-/// Ok, or unknown and seen.
+/// Whether a value was acknowledged, or had an unknown outcome and was seen.
 fn is_committed(checker: &Checker, sent: &Sent) -> bool {
     match checker.txns.get(sent.txn as usize) {
         Some(txn) => txn.is_committed(&checker.sends),
@@ -122,8 +122,8 @@ fn is_committed(checker: &Checker, sent: &Sent) -> bool {
     }
 }
 
-/// How a committed value is missed at the end. The final phase reads every key from its start, so what somebody saw before
-/// must be there once more; a history whose final phase polls nothing is held to earlier polls.
+/// Describes how a committed value is missing at the end. The final phase reads every key from the start, so it must
+/// see all earlier values again. If it polls nothing, earlier polls count instead.
 fn is_unseen(checker: &Checker, sent: &Sent) -> Option<&'static str> {
     match checker.final_phase {
         FinalPhase::Missing => None,

@@ -1,22 +1,22 @@
-//! Committed group offsets: an acknowledged commit must be there for whoever asks later, until another replaces it.
+//! Checks that every later fetch returns an acknowledged offset commit, until a newer commit replaces it.
 
 use std::collections::{HashMap, VecDeque};
 
 use super::{anomaly::Anomaly, line::Kind};
 
-/// Entries kept per group and key; older ones are no longer judged by.
+/// The number of entries kept per group and key. Older ones are ignored.
 const ENTRIES_MAX: usize = 64;
 
-/// A commit, or an answer that somebody was given.
+/// A commit or a fetched offset.
 #[derive(Debug)]
 struct Entry {
     number: u64,
     offset: i64,
     invoke: u64,
-    /// Index of the line that ended it; None while it is under way or if nobody knows.
+    /// The index of the completion line, or `None` if the operation is running or its outcome is unknown.
     end: Option<u64>,
     is_commit: bool,
-    /// It was acknowledged, or was an answer.
+    /// The offset was acknowledged or fetched, so it must not be lost.
     is_promise: bool,
 }
 
@@ -39,7 +39,7 @@ impl GroupOffsets {
         entries.push_back(entry);
     }
 
-    /// A commit begins; gives its number.
+    /// A commit begins, and returns its number.
     pub(super) fn begin_commit(&mut self, group: &str, key: u32, offset: i64, invoke: u64) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
@@ -61,7 +61,7 @@ impl GroupOffsets {
         }
     }
 
-    /// An answer, asked for at `invoke`; gives what it breaks.
+    /// Checks the result of a fetch that started at line `invoke`, and returns any violation.
     pub(super) fn fetched(
         &mut self,
         (group, key): (&str, u32),

@@ -1,4 +1,4 @@
-//! What is known of one key's log: which value stands at which offset, from every poll and every acknowledged send.
+//! The known value at each offset of a key's log, collected from all polls and acknowledged sends.
 
 use std::{
     collections::{BTreeMap, HashMap, btree_map::Entry},
@@ -13,22 +13,22 @@ const AROUND: usize = 3;
 pub(super) struct KeyLog {
     pub(super) name: String,
     values: BTreeMap<i64, u64>,
-    /// Further values that were told of an offset.
+    /// Conflicting values that were reported for an offset.
     others: HashMap<i64, Vec<u64>>,
-    /// Offsets below may be gone by a declared rule.
+    /// The log start offset. Lower offsets may have been deleted.
     pub(super) start: i64,
-    /// Acknowledged offsets above all before them, with their times: how far a consumer may lag.
+    /// Each new highest acknowledged offset with its time, for measuring consumer lag.
     acked: Vec<(i64, u64)>,
 }
 
-/// What an observation says.
+/// The result of recording an observation.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Observed {
     /// Known already.
     Known,
     /// The first value at this offset.
     New,
-    /// Another value stands there.
+    /// A different value is already known at this offset.
     Conflict(u64),
 }
 

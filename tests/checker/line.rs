@@ -1,4 +1,4 @@
-//! One line of a history. Not here: its JSON (`read`, `write`).
+//! One line of a history. `read` and `write` convert it from and to JSON.
 
 use super::settings::Settings;
 
@@ -16,17 +16,17 @@ pub struct Line {
 /// What happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// What the clients were told; before the first operation.
+    /// The clients' settings, which precede the first operation.
     Run(Settings),
-    /// A client began or ended something.
+    /// A client started or completed an operation.
     Operation(Operation),
     /// A fault begins or ends.
     Fault {
-        /// Such as `leader kill`.
+        /// The kind of fault, such as `leader kill`.
         kind: String,
         /// Begin or end.
         state: State,
-        /// What exactly.
+        /// The details of the fault.
         detail: String,
     },
     /// The final phase begins, or has ended in time: all keys were read to their ends.
@@ -40,25 +40,25 @@ pub enum Event {
     },
 }
 
-/// Of something that lasts.
+/// The start or end of a fault or phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// From here.
+    /// The start.
     Begin,
-    /// Until here.
+    /// The end.
     End,
 }
 
 /// Begin or outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// It begins.
+    /// The operation starts.
     Invoke,
-    /// It is done.
+    /// The operation succeeded.
     Ok,
-    /// It is certainly not done.
+    /// The operation certainly had no effect.
     Fail,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Info,
 }
 
@@ -73,7 +73,7 @@ pub enum Function {
     Txn,
     /// Chooses the keys to poll.
     Assign,
-    /// Lets a group choose them.
+    /// Lets a consumer group assign the keys.
     Subscribe,
     /// Commits group offsets.
     Commit,
@@ -90,23 +90,23 @@ pub enum Function {
 pub struct Operation {
     /// One producer and one consumer; retired after an unknown result.
     pub process: u32,
-    /// Name and version; may be empty behind the first line of a process.
+    /// The client's name and version. It may be empty after the first line of a process.
     pub client: String,
     /// Begin or outcome.
     pub kind: Kind,
-    /// What it does.
+    /// The type of operation.
     pub function: Function,
-    /// Its parts; an invoke's without what is not known yet.
+    /// The steps of the operation. In an invocation they lack their results.
     pub ops: Vec<MicroOp>,
-    /// What the client said.
+    /// The client's error message.
     pub error: Option<String>,
-    /// Index of the line that began it; a process that has one operation at a time need not say.
+    /// The index of the invocation line. It is optional for a process that runs one operation at a time.
     pub invoke: Option<u64>,
     /// Assignments that a group gave or took meanwhile.
     pub rebalances: Vec<String>,
 }
 
-/// Something per key, in the order told.
+/// Values by key, in the reported order.
 pub type ByKey<T> = Vec<(String, T)>;
 
 /// A part of an operation.
@@ -118,7 +118,7 @@ pub enum MicroOp {
         key: String,
         /// Unique in the history.
         value: u64,
-        /// Where it was stored, if that was told.
+        /// The offset, if the client reported one.
         offset: Option<i64>,
     },
     /// What was polled.
@@ -140,10 +140,10 @@ pub enum MicroOp {
 /// A record as it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Polled {
-    /// Its offset.
+    /// The offset.
     pub offset: i64,
     /// The value that it carries.
     pub value: u64,
-    /// What of its key, headers or bytes is not as it was sent.
+    /// How the key, headers or bytes differ from what was sent, if they do.
     pub flaw: Option<String>,
 }

@@ -1,5 +1,5 @@
-//! `cargo run -p tests --bin check -- history.jsonl…`: judges histories. Exit code 0: valid; 1: violated; 2: not a history;
-//! 3: void. The worst of them, where there are several.
+//! `cargo run -p tests --bin check -- history.jsonl…` checks histories. The exit code is 0 for valid, 1 for a
+//! violation, 2 for a malformed file and 3 for a void run. With several files, the most severe result counts.
 #![allow(clippy::disallowed_methods, reason = "a tool of the tests reads real files")]
 
 use std::{fs::File, io::BufReader, process::ExitCode};
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
             }
         }
     }
-    // a violation weighs more than a bad file, and that more than a void run
+    // A violation weighs more than a bad file, and that more than a void run.
     let worst = [1, 2, 3].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
     ExitCode::from(worst)
 }

@@ -1,6 +1,6 @@
-//! The history checker: what clients did and saw, as lines, judged against what a log of Kafka's kind may do.
+//! The history checker verifies the operations that clients recorded against the guarantees of a Kafka log.
 //!
-//! A history is JSON lines, written by the rig's clients (`rig::history`), one object a line; [`Line`] says what they mean:
+//! The clients in `rig` write a history as JSON lines, which [`Line`] describes:
 //!
 //! ```text
 //! {"index":0,"time_ns":0,"type":"run","acks":-1,"idempotent":true,"read_committed":true}
@@ -9,15 +9,18 @@
 //! {"index":3,"time_ns":9,"type":"fault","fault":"leader kill","state":"begin","detail":"node 2"}
 //! {"index":4,"time_ns":12,"type":"final","state":"begin"}
 //! ```
-//! micro-ops: `["s",key,value,offset?]` send · `["p",{key:[[offset,value,flaw?]…]}]` poll · `["h",{key:offset}]` high
-//! watermarks that came with a poll · `["l",{key:offset?}]` LATEST · `["t",{key:offset?}]` last stable offset ·
-//! `["c",group,{key:offset}]` commit · `["g",group,{key:offset?}]` committed offsets as fetched · `["d",{key:offset}]` the
-//! log's start moved by a declared rule. A key is `topic-partition`; values are unique in a history.
 //!
-//! [`Checker`] takes lines one by one and keeps about 100 bytes per value, whatever the history's length; most tests wait
-//! for [`Checker::finish`], when all offsets are known. No I/O here but in `read`, `segments` and the command `main`.
+//! A *key* is a `topic-partition`, and values are unique within a history. The steps in `ops` are:
 //!
-//! Not here: who makes histories and faults (`rig`), and what the broker's files mean beyond Kafka's batches.
+//! - `["s",key,value,offset?]`: a send
+//! - `["p",{key:[[offset,value,flaw?]…]}]`: a poll
+//! - `["h",{key:offset}]`: the high watermarks returned by a poll
+//! - `["l",{key:offset?}]` and `["t",{key:offset?}]`: a query for the latest or the last stable offset
+//! - `["c",group,{key:offset}]` and `["g",group,{key:offset?}]`: an offset commit or fetch
+//! - `["d",{key:offset}]`: a deliberate change of the log start offset
+//!
+//! [`Checker`] processes one line at a time and keeps about 100 bytes per value. Most checks run in
+//! [`Checker::finish`], when all offsets are known. Only `read`, `segments` and `main` do I/O.
 
 mod anomaly;
 #[allow(clippy::module_inception, reason = "the room's main type, named as the room")]

@@ -1,4 +1,4 @@
-//! What a client's error says about an operation: certainly not done, or unknown. When in doubt it is unknown.
+//! Classifies a client error as a certain failure or an unknown outcome. In case of doubt, it is unknown.
 
 use super::line::Kind;
 
@@ -22,7 +22,8 @@ const CERTAIN: [i16; 16] = [
     100, // UNKNOWN_TOPIC_ID
 ];
 
-/// The kind of a send that a broker refused with a Kafka error code. `unanswered`: an earlier attempt may have been done.
+/// The kind of a send that a broker refused with a Kafka error code. `unanswered`: an earlier attempt may have been
+/// done.
 pub fn refusal(code: i16, unanswered: bool) -> Kind {
     if !unanswered && CERTAIN.contains(&code) { Kind::Fail } else { Kind::Info }
 }
@@ -35,7 +36,7 @@ mod tests {
     fn only_what_is_certain_is_a_failure() {
         assert_eq!(refusal(29, false), Kind::Fail);
         assert_eq!(refusal(29, true), Kind::Info);
-        // REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS_AFTER_APPEND, COORDINATOR_NOT_AVAILABLE
+        // REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS_AFTER_APPEND, COORDINATOR_NOT_AVAILABLE.
         for doubtful in [7, 6, 20, 15, -1] {
             assert_eq!(refusal(doubtful, false), Kind::Info, "{doubtful}");
         }

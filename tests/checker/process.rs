@@ -1,13 +1,13 @@
-//! What one process has under way and has seen so far.
+//! The running operations and observed offsets of one process.
 
 use std::collections::HashMap;
 
 use super::line::{Function, Operation};
 
-/// What a process knew of a key when it asked for an offset.
+/// The offsets that a process knew for a key when it started a query.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Marks {
-    /// Highest offset that it was told is stored.
+    /// The highest acknowledged offset.
     pub(super) acked: Option<i64>,
     /// Highest answer to LATEST.
     pub(super) latest: Option<i64>,
@@ -24,7 +24,7 @@ pub(super) struct Open {
     /// Its values in `Sends`: the first, and how many.
     pub(super) sends: (u32, u32),
     pub(super) txn: u32,
-    /// Per key asked for: what the process knew, and what anybody knew.
+    /// For each queried key, the offsets known to this process and to any process.
     pub(super) known: Vec<(u32, Marks, Marks)>,
     /// A commit's parts: number of its entry in `GroupOffsets`.
     pub(super) commits: Vec<u64>,
@@ -34,7 +34,7 @@ pub(super) struct Open {
 #[derive(Debug, Default)]
 pub(super) struct Process {
     open: Vec<Open>,
-    /// Last polled offset per key, as long as the next poll must go on behind it.
+    /// The last polled offset per key, while the next poll must continue from it.
     pub(super) positions: HashMap<u32, i64>,
     pub(super) marks: HashMap<u32, Marks>,
 }

@@ -1,4 +1,4 @@
-//! A history's text as lines. The text is hostile: a bad line is named by its number, and none is kept that is too long.
+//! Parses a history. The input is untrusted, so the line length is limited and errors name the line.
 
 use std::io::{BufRead, Read};
 
@@ -14,12 +14,12 @@ use super::{
 /// The most bytes of one line.
 pub const LINE_BYTES_MAX: u64 = 16 << 20;
 
-/// A line that is no history, or contradicts the lines before it.
+/// A line that is malformed or contradicts earlier lines.
 #[derive(Debug, PartialEq, Eq)]
 pub struct BadLine {
-    /// From 1.
+    /// The line number, starting at 1.
     pub number: u64,
-    /// Why.
+    /// The reason.
     pub cause: String,
 }
 
@@ -54,10 +54,10 @@ pub fn check(mut history: impl BufRead) -> Result<Report, BadLine> {
     Ok(checker.finish())
 }
 
-/// One line.
+/// Parses one line.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns a description of the problem.
 pub fn parse(text: &str) -> Result<Line, String> {
     let value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let Value::Object(fields) = value else { return Err("not an object".to_owned()) };

@@ -3,30 +3,30 @@
 /// One Kafka batch as a replica holds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaBatch {
-    /// Its first offset.
+    /// The first offset.
     pub base_offset: i64,
-    /// Its last.
+    /// The last offset.
     pub last_offset: i64,
-    /// As its header says.
+    /// The leader epoch in the header.
     pub leader_epoch: i32,
-    /// Over its records and most of its header.
+    /// The batch checksum, which covers the records and most of the header.
     pub crc: u32,
-    /// Over all of its bytes; equal CRCs and other bytes differ here. 0 where only headers are known.
+    /// A hash of all bytes, which catches differences that the checksum misses. It is 0 if only headers are known.
     pub digest: u64,
 }
 
-/// The first place where a replica is not as another.
+/// The first difference between two replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Divergence {
-    /// The replica that it is held against.
+    /// The reference replica.
     pub reference: String,
-    /// The one that differs.
+    /// The replica that differs.
     pub replica: String,
     /// The first offset at which they differ.
     pub offset: i64,
-    /// What the first holds there.
+    /// The reference replica's batch.
     pub expected: Option<ReplicaBatch>,
-    /// What the other holds there.
+    /// The differing replica's batch.
     pub found: Option<ReplicaBatch>,
 }
 
@@ -44,8 +44,8 @@ impl std::fmt::Display for Divergence {
     }
 }
 
-/// Holds every replica against the one that reaches furthest, batch by batch in their order, from the highest log start of
-/// all up to the high watermark. A batch that straddles the high watermark counts: it is committed as a whole or not.
+/// Compares every replica with the longest one, batch by batch, from the highest log start offset to the high
+/// watermark. A batch that straddles the high watermark is included, because batches commit as a whole.
 pub fn compare(replicas: &[(String, Vec<ReplicaBatch>)], high_watermark: i64) -> Vec<Divergence> {
     let start = |batches: &[ReplicaBatch]| batches.first().map(|batch| batch.base_offset);
     let from = replicas.iter().filter_map(|(_, batches)| start(batches)).max().unwrap_or(0);

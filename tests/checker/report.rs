@@ -1,4 +1,4 @@
-//! What a check says at its end.
+//! The result of checking a history.
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +16,11 @@ use super::{
 /// What the history proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing that is forbidden.
+    /// No forbidden anomaly was found.
     Valid,
-    /// Something that is.
+    /// A forbidden anomaly was found.
     Violated,
-    /// Nothing either way.
+    /// The run is inconclusive.
     Void,
 }
 
@@ -35,28 +35,28 @@ impl Verdict {
     }
 }
 
-/// A fault, and what it did to those who write.
+/// A fault and its effect on producers.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FaultSeen {
-    /// Such as `leader kill`.
+    /// The kind of fault, such as `leader kill`.
     pub kind: String,
-    /// What exactly.
+    /// The details of the fault.
     pub detail: String,
     /// When it began.
     pub time_ns: u64,
     /// Acknowledged sends per second in the 5 s before it.
     pub rate_before: f64,
-    /// Transactions that it found under way.
+    /// The number of transactions that were open when the fault began.
     pub transactions: usize,
     /// The longest time that sends waited without one acknowledgement, until the next fault.
     pub gap_ns: u64,
-    /// The same for the key that waited longest.
+    /// The longest such gap for a single key.
     pub key_gap_ns: u64,
     pub(super) key: Option<u32>,
 }
 
 impl FaultSeen {
-    /// Whether too little was going on for it to prove anything.
+    /// Whether the load was too low for the fault to prove anything.
     pub(super) fn is_void(&self) -> bool {
         self.rate_before < RATE_MIN && self.transactions == 0
     }
@@ -65,11 +65,11 @@ impl FaultSeen {
 /// The outcome of a check.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Report {
-    /// What it proves.
+    /// The overall result.
     pub verdict: Verdict,
-    /// Why it proves nothing.
+    /// The reasons why the run is inconclusive.
     pub void: Vec<String>,
-    /// What the clients were told.
+    /// The clients' settings.
     pub settings: Settings,
     /// Per anomaly, what was found.
     pub found: BTreeMap<Anomaly, Found>,
@@ -83,20 +83,20 @@ pub struct Report {
     pub acked: usize,
     /// Transactions that were begun.
     pub transactions: usize,
-    /// Those of them that are known to be committed: acknowledged, or seen.
+    /// The transactions known to be committed, because they were acknowledged or seen.
     pub committed: usize,
-    /// Records that were polled, again and again counted.
+    /// The number of polled records, including repeats.
     pub polled: u64,
     /// The longest time from an acknowledgement to the poll that brought the record, outside the final phase.
     pub lag_ns_max: u64,
-    /// In the order of their begin.
+    /// The faults in order.
     pub faults: Vec<FaultSeen>,
     /// Per fault, the key that waited longest.
     pub fault_keys: Vec<Option<String>>,
 }
 
 impl Report {
-    /// How often a kind of outcome was, over all functions.
+    /// The number of operations with this outcome.
     pub fn count(&self, kind: Kind) -> u64 {
         self.outcomes.iter().filter(|(_, of, _)| *of == kind).map(|(.., count)| count).sum()
     }

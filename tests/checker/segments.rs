@@ -1,5 +1,5 @@
-//! A partition's Kafka batches as they lie in a stopped broker's directory: `<data>/<topic>-<partition>/*.log`, frames one
-//! behind the other. Internal frames (last offset delta -1) are each broker's own affair and are left out. Read-only.
+//! Reads a partition's batches from the segments of a stopped broker. Internal frames (last offset delta -1) may differ
+//! between brokers and are skipped.
 
 use std::{
     fs::File,
@@ -18,7 +18,7 @@ const BATCH_BYTES_MAX: usize = 256 << 20;
 /// A replica by its name, such as `node 1`, and its broker's data directory.
 #[derive(Debug, Clone)]
 pub struct Replica {
-    /// For messages.
+    /// The name used in messages.
     pub name: String,
     /// The broker's data directory.
     pub data: PathBuf,
@@ -27,8 +27,8 @@ pub struct Replica {
 /// Compares the logs of a partition over brokers that do not run, up to a high watermark.
 ///
 /// # Errors
-/// A file that cannot be read, a frame whose checksum does not hold, or batches out of order: the replica's name, file and
-/// position.
+/// A file that cannot be read, a frame whose checksum does not hold, or batches out of order: the replica's name, file
+/// and position.
 pub fn compare_directories(
     replicas: &[Replica],
     topic: &str,
@@ -49,7 +49,7 @@ fn batches(dir: &Path, high_watermark: i64) -> Result<Vec<ReplicaBatch>, String>
     let entries = std::fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let mut segments: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
-    // twenty digits: the order of names is the order of offsets
+    // Twenty digits: the order of names is the order of offsets.
     segments.sort();
     let mut out: Vec<ReplicaBatch> = Vec::new();
     for path in segments {
@@ -137,7 +137,7 @@ mod tests {
         let (_one, one) = replica("1", &[(0, vec![a.clone(), b.clone(), c.clone()])]);
         let (_two, two) = replica("2", &[(0, vec![a.clone()]), (2, vec![b.clone(), c.clone()])]);
         assert_eq!(compare_directories(&[one.clone(), two], "t", 0, 4), Ok(vec![]));
-        // the leader epoch lies outside the checksum
+        // The leader epoch lies outside the checksum.
         let mut other_epoch = b;
         other_epoch[15] ^= 1;
         let (_three, three) = replica("3", &[(0, vec![a.clone(), other_epoch, c.clone()])]);

@@ -1,10 +1,10 @@
-//! Every value that was sent: by whom, with what outcome, where it was found.
+//! Tracks every sent value with its producer, outcome and observed offset.
 
 use std::collections::HashMap;
 
 use super::line::Kind;
 
-/// The transaction of a value that is in none.
+/// The transaction number of a non-transactional value.
 pub(super) const NO_TXN: u32 = u32::MAX;
 /// The offset of a value whose place is not known.
 pub(super) const NOWHERE: i64 = -1;
@@ -15,16 +15,16 @@ pub(super) struct Sent {
     pub(super) value: u64,
     /// Index of the line that began it.
     pub(super) invoke: u64,
-    /// The lowest that was told of it; [`NOWHERE`] if none was.
+    /// The lowest reported offset, or [`NOWHERE`].
     pub(super) offset: i64,
     pub(super) key: u32,
     pub(super) process: u32,
     pub(super) txn: u32,
     /// Info until its operation ends.
     pub(super) outcome: Kind,
-    /// In an ok poll.
+    /// A successful poll returned the value.
     pub(super) seen: bool,
-    /// In an ok poll of the final phase.
+    /// A successful poll in the final phase returned the value.
     pub(super) seen_at_end: bool,
 }
 
@@ -58,7 +58,7 @@ impl Sends {
         self.all.get(*self.by_value.get(&value)? as usize)
     }
 
-    /// Notes where a value is; gives the place where it is as well, if it is at two.
+    /// Records a value's offset. For a duplicate, returns its other offset.
     pub(super) fn found_at(&mut self, value: u64, offset: i64) -> Option<i64> {
         let sent = self.find(value)?;
         let known = sent.offset;
@@ -72,7 +72,7 @@ impl Sends {
         Some(known)
     }
 
-    /// The highest offset that was told of a value.
+    /// The highest reported offset of a value.
     pub(super) fn last_offset(&self, sent: &Sent) -> i64 {
         self.again.get(&sent.value).copied().unwrap_or(sent.offset)
     }

@@ -1,6 +1,6 @@
-//! What the clients of a run were told, as far as it decides what is allowed.
+//! The client settings that determine which anomalies are allowed.
 
-/// Settings of a run; a history's line `run` says them.
+/// The settings in the `run` line of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
     /// Producers' acks: -1 is all.
@@ -12,7 +12,7 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// The strictest.
+    /// The settings with the strictest guarantees.
     fn default() -> Self {
         Self { acks: -1, idempotent: true, read_committed: true }
     }

@@ -1,4 +1,4 @@
-//! What was found so far: numbers, and the first cases of each anomaly.
+//! Counts anomalies and keeps the first cases of each.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use super::{anomaly::Anomaly, settings::Settings};
 /// Cases kept per anomaly.
 pub const CASES_MAX: usize = 8;
 
-/// One case, in words.
+/// The description of one case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Case {
     /// Index of the history's line where it shows, if it shows at one.
@@ -20,14 +20,14 @@ pub struct Case {
     pub around: Vec<(i64, Vec<u64>)>,
 }
 
-/// All of one anomaly.
+/// All occurrences of one anomaly.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Found {
-    /// How often.
+    /// The number of occurrences.
     pub count: u64,
-    /// How often where the run's settings forbid it.
+    /// The number of occurrences that the run's settings forbid.
     pub forbidden: u64,
-    /// The first of them.
+    /// The first few cases.
     pub cases: Vec<Case>,
 }
 
@@ -65,7 +65,7 @@ impl Tally {
         self.note(anomaly, forbidden, || Sighting { index, text: text(), place });
     }
 
-    /// The same where the case itself decides whether it is forbidden.
+    /// Records a case for which the caller decides whether it is forbidden.
     pub(super) fn note(&mut self, anomaly: Anomaly, forbidden: bool, sighting: impl FnOnce() -> Sighting) {
         let entry = self.entries.entry(anomaly).or_default();
         entry.count += 1;

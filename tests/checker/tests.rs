@@ -1,4 +1,4 @@
-//! One small history per anomaly, both ways: the anomalous one is found and named, its nearest clean twin is not.
+//! Each anomaly has a small history that must be flagged and a nearly identical one that must pass.
 
 mod anomalies;
 mod history;

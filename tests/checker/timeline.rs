@@ -1,4 +1,4 @@
-//! Rates and gaps over time: whether the run was busy when a fault came, and how long nothing was acknowledged behind it.
+//! Measures the send rate before each fault, and the time without acknowledgements after it.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -15,8 +15,7 @@ const STEP_NS: u64 = 100_000_000;
 #[derive(Debug, Clone, Copy, Default)]
 struct Waiting {
     under_way: u64,
-    /// Since when something waits and nothing was acknowledged, and whose fault it is: that of the fault under way, else of
-    /// the next to begin.
+    /// The start of the current gap, and the fault it belongs to: the active one, or else the next.
     since: Option<(u64, usize)>,
 }
 
@@ -26,12 +25,12 @@ impl Waiting {
         self.since.get_or_insert((time_ns, fault));
     }
 
-    /// How long nothing was acknowledged, if this is the first again, or nobody waits any more: a client that was dropped waits for
-    /// nothing, however long it takes until somebody writes to the key again. And whose fault it was.
+    /// Ends a send. Returns the length and fault of the gap if this is the first acknowledgement or no send is waiting
+    /// any more. A dropped client does not count as waiting.
     fn end(&mut self, acked: bool, time_ns: u64, fault: usize) -> Option<(u64, usize)> {
         self.under_way = self.under_way.saturating_sub(1);
         let (since_ns, whose) = self.since.filter(|_| acked || self.under_way == 0)?;
-        // who still waits has waited since now: one acknowledgement shows that the key is there
+        // One acknowledgement shows that the key is available, so a new gap starts for the remaining sends.
         self.since = (self.under_way > 0).then_some((time_ns, fault));
         Some((time_ns - since_ns, whose))
     }
@@ -40,7 +39,7 @@ impl Waiting {
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
     pub(super) faults: Vec<FaultSeen>,
-    /// The last of them has not ended.
+    /// The last fault is still active.
     under_way: bool,
     first_ns: Option<u64>,
     steps: VecDeque<(u64, u64)>,
@@ -101,7 +100,7 @@ impl Timeline {
         }
     }
 
-    /// The fault that a gap belongs to which begins now.
+    /// The fault to which a gap that starts now belongs.
     fn fault_now(&self) -> usize {
         self.faults.len() - usize::from(self.under_way)
     }

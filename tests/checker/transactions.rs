@@ -1,4 +1,4 @@
-//! Transactions: what reads say about who came before whom. Facts are gathered while lines come, judged at the end.
+//! Checks the atomicity and ordering of transactions once the whole history is known.
 
 use super::{
     anomaly::Anomaly,
@@ -20,7 +20,7 @@ pub(super) struct Txn {
     pub(super) sends: (u32, u32),
     /// Transactions whose values it polled.
     pub(super) read_from: Vec<u32>,
-    /// What it committed for groups.
+    /// The group offsets that the transaction committed.
     pub(super) consumed: Vec<Consumed>,
 }
 
@@ -30,7 +30,7 @@ impl Txn {
         sends.all.get(first..first + count).unwrap_or_default()
     }
 
-    /// Ok, or unknown with a value that was seen.
+    /// Whether the transaction was acknowledged, or had an unknown outcome and one of its values was seen.
     pub(super) fn is_committed(&self, sends: &Sends) -> bool {
         match self.outcome {
             Kind::Ok => true,
@@ -81,7 +81,7 @@ pub(super) fn place(sent: &Sent) -> Option<(u32, i64)> {
     (sent.offset != NOWHERE).then_some((sent.key, sent.offset))
 }
 
-/// Order and neighbourhood of one transaction's own sends.
+/// Checks that each transaction's sends are ordered and adjacent.
 fn inside(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
     for txn in txns.iter().filter(|txn| txn.is_committed(sends)) {
         let sent: Vec<_> = txn.sent(sends).iter().filter(|sent| sent.offset != NOWHERE).collect();
@@ -100,7 +100,7 @@ fn inside(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
     }
 }
 
-/// Writer → reader.
+/// The graph with an edge from each writer to its readers.
 fn reads(txns: &[Txn], committed: &[bool]) -> Graph {
     let mut graph = Graph::new();
     let readers = txns.iter().enumerate().filter(|(reader, _)| committed[*reader]);
@@ -112,7 +112,7 @@ fn reads(txns: &[Txn], committed: &[bool]) -> Graph {
     graph
 }
 
-/// Neighbours in a key's log.
+/// The graph with edges between transactions that are adjacent in a key's log.
 fn writes(sends: &Sends, keys: &Keys, committed: &[bool]) -> Graph {
     let mut graph = Graph::new();
     for log in &keys.logs {

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter, Write};
 use super::line::{Event, Function, Kind, Line, MicroOp, Operation, Polled, State};
 
 impl Kind {
-    /// As a line says it.
+    /// The name in a history.
     pub fn name(self) -> &'static str {
         match self {
             Self::Invoke => "invoke",
@@ -17,7 +17,7 @@ impl Kind {
 }
 
 impl Function {
-    /// All of them.
+    /// All variants.
     pub(super) const ALL: [Self; 9] = [
         Self::Send,
         Self::Poll,
@@ -30,7 +30,7 @@ impl Function {
         Self::Crash,
     ];
 
-    /// As a line says it.
+    /// The name in a history.
     pub fn name(self) -> &'static str {
         match self {
             Self::Send => "send",

@@ -1,4 +1,4 @@
-//! Apache Kafka beside us, through `shared/kafka/kafka.sh`: the jars are shared, ports and data are each test's own.
+//! Runs Apache Kafka through `shared/kafka/kafka.sh`. Tests share the jars, but have their own ports and data.
 
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener},
@@ -17,14 +17,14 @@ const HEAP: &str = "-Xms256M -Xmx512M";
 /// `kafka.sh` puts a node's controller this far above its client port.
 const CONTROLLER_PORT_OFFSET: u16 = 100;
 
-/// A running Apache Kafka of one node. Dropped, it is stopped and its data are removed.
+/// A running Apache Kafka of one node. On drop, it is stopped and its data are removed.
 #[derive(Debug)]
 pub struct Apache {
     address: SocketAddr,
     _own: Option<Own>,
 }
 
-/// What a node of our own leaves behind when it goes.
+/// The resources to clean up for a node that this test started.
 #[derive(Debug)]
 struct Own {
     script: PathBuf,
@@ -54,7 +54,7 @@ impl Apache {
         let settings: Vec<_> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut command = bash(&script, &["up", "1"]);
         command.env("KAFKA_HOME", home.path()).env("KAFKA_PORT", port.to_string()).env("KAFKA_HEAP", HEAP);
-        // its output goes to files: a pipe would stay open in the broker that it leaves behind
+        // Its output goes to files: a pipe would stay open in the broker that it leaves behind.
         let said = home.path().join("up.log");
         let log = std::fs::File::create(&said).expect("a file in a temporary directory");
         command.env("KAFKA_SERVER_CONF", settings.join("\n")).stdout(log.try_clone().expect("a handle")).stderr(log);

@@ -1,6 +1,6 @@
-//! The real binary as a process: started on free ports over a temporary directory, killed, ended, started again.
+//! Runs the real binary as a process, on free ports and a temporary directory.
 //!
-//! The ports come from the banner's line `listening kafka=HOST:PORT http=HOST:PORT`, so no test names one.
+//! The ports are read from the banner line `listening kafka=HOST:PORT http=HOST:PORT`, so tests need no fixed ports.
 
 use std::{
     io::{Read, Write},
@@ -41,7 +41,7 @@ impl BrokerOptions {
         self
     }
 
-    /// Listens for Kafka clients there, and not on any free port.
+    /// Listens for Kafka clients on this address.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.listen = address;
@@ -61,7 +61,7 @@ impl BrokerOptions {
         self.argument("--set").argument(&format!("{key}={value}"))
     }
 
-    /// Adds an argument behind `tidemark server …`.
+    /// Appends an argument to `tidemark server …`.
     #[must_use]
     pub fn argument(mut self, argument: &str) -> Self {
         self.arguments.push(argument.to_owned());
@@ -88,10 +88,10 @@ impl BrokerOptions {
         self.try_start().unwrap_or_else(|said| panic!("the broker did not start; it said:\n{said}"))
     }
 
-    /// Starts it.
+    /// Starts the broker.
     ///
     /// # Errors
-    /// What it printed, if it ended instead of listening.
+    /// Returns its output if it exits before listening.
     pub fn try_start(self) -> Result<Broker, String> {
         let temporary = self.data.is_none().then(|| Arc::new(tempfile::tempdir().expect("a temporary directory")));
         let data =
@@ -99,10 +99,10 @@ impl BrokerOptions {
         self.launch(data, temporary)
     }
 
-    /// Starts it, and does not wait: one of a cluster listens once most of the others run.
+    /// Starts the broker without waiting, because a cluster member listens only once a majority is running.
     ///
     /// # Panics
-    /// If no directory was given: nobody would own it.
+    /// Panics if no data directory was given.
     pub fn begin(self) -> Starting {
         let data = self.data.clone().expect("a directory");
         self.begin_over(data, None)
@@ -125,7 +125,7 @@ impl BrokerOptions {
     }
 }
 
-/// A broker that may not listen yet. Dropped, it is killed.
+/// A broker that may not listen yet. On drop, it is killed.
 #[derive(Debug)]
 pub struct Starting {
     process: Process,
@@ -135,7 +135,7 @@ pub struct Starting {
 }
 
 impl Starting {
-    /// Its process id.
+    /// The process id.
     pub fn id(&self) -> u32 {
         self.process.id()
     }
@@ -149,10 +149,10 @@ impl Starting {
         said.unwrap_or_else(|said| panic!("the broker did not say `{words}`; it said:\n{said}"));
     }
 
-    /// Waits until it listens.
+    /// Waits until the broker listens.
     ///
     /// # Errors
-    /// What it printed, if it ended instead.
+    /// Returns its output if it exits first.
     pub fn listening(self) -> Result<Broker, String> {
         let Self { process, data, options, temporary } = self;
         let (kafka, http) = process.await_line(PATIENCE, listening)?;
@@ -160,14 +160,14 @@ impl Starting {
     }
 }
 
-/// The banner's line, wherever it stands in a log line.
+/// Parses the addresses from the banner, anywhere in a log line.
 fn listening(line: &str) -> Option<(SocketAddr, Option<SocketAddr>)> {
     let said = line.split_once("listening")?.1;
     let address = |name: &str| said.split_whitespace().find_map(|word| word.strip_prefix(name)?.parse().ok());
     Some((address("kafka=")?, address("http=")))
 }
 
-/// A running broker. Dropped, it is killed and its temporary data are removed.
+/// A running broker. On drop, it is killed and its temporary data are removed.
 #[derive(Debug)]
 pub struct Broker {
     process: Process,
@@ -184,15 +184,15 @@ impl Broker {
         self.kafka
     }
 
-    /// Where HTTP is spoken, if it is.
+    /// The HTTP address, if HTTP is enabled.
     pub fn http(&self) -> Option<SocketAddr> {
         self.http
     }
 
-    /// Its page of metrics, with the answer's head.
+    /// The raw HTTP response of the metrics page.
     ///
     /// # Panics
-    /// If HTTP is not open.
+    /// Panics if HTTP is not enabled.
     pub fn metrics(&self) -> String {
         let mut page = String::new();
         let mut http = TcpStream::connect(self.http.expect("HTTP is open")).expect("it listens");
@@ -201,7 +201,7 @@ impl Broker {
         page
     }
 
-    /// Its data directory.
+    /// The data directory.
     pub fn data(&self) -> &Path {
         &self.data
     }
@@ -211,7 +211,7 @@ impl Broker {
         Connection::open(self.kafka)
     }
 
-    /// What it has printed.
+    /// The broker's output so far.
     pub fn printed(&self) -> String {
         self.process.printed()
     }
@@ -221,7 +221,7 @@ impl Broker {
         self.process.is_running()
     }
 
-    /// Its process id.
+    /// The process id.
     pub fn id(&self) -> u32 {
         self.process.id()
     }
@@ -248,7 +248,7 @@ impl Broker {
         self.process.wait(PATIENCE)
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.process.signal(Signal::TERM);
         self.process.wait(PATIENCE)
@@ -259,7 +259,7 @@ impl Broker {
         self.process.signal(signal);
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     pub fn wait(&mut self) -> ExitStatus {
         self.process.wait(PATIENCE)
     }
@@ -271,7 +271,7 @@ impl Broker {
         self.start_again(listen)
     }
 
-    /// The same on the same port, for clients that are to find it again.
+    /// Restarts on the same port, so that clients can reconnect.
     #[must_use]
     pub fn restart_in_place(self) -> Self {
         let listen = self.kafka;

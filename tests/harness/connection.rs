@@ -14,7 +14,7 @@ use kafka_protocol::{
 
 use crate::wait::PATIENCE;
 
-/// Largest answer that a test takes.
+/// The largest response that a test accepts.
 const FRAME_BYTES_MAX: i32 = 256 << 20;
 
 /// One socket.
@@ -24,15 +24,15 @@ pub struct Connection {
     correlation_id: i32,
 }
 
-/// Bytes behind their length.
+/// Adds the length prefix.
 pub fn frame(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes(), body].concat()
 }
 
-/// Header and body of a request, without the length in front.
+/// Encodes a request's header and body without the length prefix.
 ///
 /// # Panics
-/// If the request cannot be said in that version.
+/// Panics if the request cannot be encoded in this version.
 pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32) -> Bytes {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
@@ -46,10 +46,10 @@ pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32
     out.freeze()
 }
 
-/// Reads the answer's header and body; the bytes behind them are given back.
+/// Decodes a response and returns it with any trailing bytes.
 ///
 /// # Errors
-/// What the decoder says.
+/// Returns the decoder's error.
 pub fn decode_response<R: Request>(mut bytes: Bytes, version: i16) -> Result<(R::Response, Bytes), String> {
     let header = ResponseHeader::decode(&mut bytes, R::Response::header_version(version));
     header.map_err(|error| format!("response header: {error}"))?;
@@ -66,10 +66,10 @@ impl Connection {
         Self::try_open(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
     }
 
-    /// Connects.
+    /// Connects to a broker.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn try_open(address: SocketAddr) -> io::Result<Self> {
         Self::over(TcpStream::connect_timeout(&address, PATIENCE)?)
     }
@@ -99,10 +99,10 @@ impl Connection {
         self.stream.set_read_timeout(Some(limit)).expect("a limit above zero");
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     ///
     /// # Errors
-    /// The socket's: the peer may have closed.
+    /// Fails on a socket error, for example if the peer has closed the connection.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)
     }
@@ -139,10 +139,10 @@ impl Connection {
         self.read_frame()
     }
 
-    /// Asks and decodes the answer.
+    /// Sends a request and decodes the response.
     ///
     /// # Panics
-    /// If there is no answer, or one that does not decode to its last byte.
+    /// Panics if there is no response, or if it is malformed or has trailing bytes.
     pub fn ask<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
         self.correlation_id += 1;
         let answer = self.exchange(&encode_request(request, version, self.correlation_id));
@@ -170,13 +170,13 @@ impl Connection {
         }
     }
 
-    /// Says that nothing more will be sent.
+    /// Shuts down the sending half of the connection.
     pub fn finish_sending(&self) {
         let _ = self.stream.shutdown(std::net::Shutdown::Write);
     }
 }
 
-/// A close and a reset are the same news.
+/// Whether the peer has closed or reset the connection.
 fn is_close(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe)

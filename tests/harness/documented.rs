@@ -1,16 +1,16 @@
-//! The objects that a command's help shows for `--json`, and whether what it prints is like them.
+//! Checks a command's `--json` output against the example objects in its help.
 
 use std::{path::Path, process::Command};
 
 use serde_json::Value;
 
-/// Objects whose keys are names of things, not of fields.
+/// The objects whose keys are data and so may vary.
 const MAPS: [&str; 2] = ["configs", "lags"];
 
-/// What the help of a command shows, an object per line.
+/// The example objects in a command's help, one per line.
 ///
 /// # Panics
-/// If there is none.
+/// Panics if there are none.
 pub fn objects(binary: &Path, words: &[&str]) -> Vec<Value> {
     let help = Command::new(binary).args(words).arg("--help").output().expect("the binary");
     let help = String::from_utf8(help.stdout).expect("UTF-8");
@@ -20,10 +20,10 @@ pub fn objects(binary: &Path, words: &[&str]) -> Vec<Value> {
     objects
 }
 
-/// Holds every line that a command printed with `--json` against its help.
+/// Compares every line of a command's `--json` output with its help.
 ///
 /// # Panics
-/// If it printed nothing, or an object of another shape.
+/// Panics if there is no output or an object has a different shape.
 pub fn hold(binary: &Path, words: &[&str], printed: &str) {
     let shown = objects(binary, words);
     assert!(!printed.is_empty(), "{words:?} printed nothing");

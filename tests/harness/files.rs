@@ -1,4 +1,4 @@
-//! Directories as tests keep them: copies of a broker's data from another moment.
+//! Copies data directories, so that tests can restore an earlier state.
 
 use std::path::Path;
 

@@ -9,14 +9,14 @@ use serde_json::Value;
 
 use crate::{Broker, wait::PATIENCE};
 
-/// An answer as it came.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Answer {
     /// The status code.
     pub status: u16,
     /// Names and values, in order.
     pub headers: Vec<(String, String)>,
-    /// All of it.
+    /// The complete body.
     pub body: Vec<u8>,
 }
 
@@ -27,25 +27,25 @@ impl Answer {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// The body.
+    /// Parses the body as JSON.
     ///
     /// # Panics
-    /// If it is no JSON.
+    /// Panics if it is not valid JSON.
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The name of the problem.
+    /// The problem type of an error response.
     ///
     /// # Panics
-    /// If the answer tells none.
+    /// Panics if the response is not a problem document.
     pub fn problem(&self) -> String {
         assert_eq!(self.header("content-type"), Some("application/problem+json"), "{self:?}");
         self.json()["type"].as_str().unwrap().strip_prefix("/problems/").unwrap().to_owned()
     }
 }
 
-/// A connection that is kept.
+/// A persistent HTTP connection.
 #[derive(Debug)]
 pub struct Http(BufReader<TcpStream>);
 
@@ -79,7 +79,7 @@ impl Http {
             request.push_str(&format!("Content-Length: {}\r\n", body.len()));
         }
         let bytes = [request.as_bytes(), b"\r\n", body].concat();
-        // a bridge that refuses may close before it has read all
+        // A bridge that refuses may close before it has read all.
         let _ = self.0.get_mut().write_all(&bytes);
     }
 
@@ -89,10 +89,10 @@ impl Http {
         let _ = self.0.get_mut().write_all(&[head.as_bytes(), body].concat());
     }
 
-    /// Waits for the next answer.
+    /// Waits for the next response.
     ///
     /// # Panics
-    /// If none comes, or what comes is none.
+    /// Panics if none arrives or it is malformed.
     pub fn receive(&mut self) -> Answer {
         let mut line = String::new();
         self.0.read_line(&mut line).unwrap();
@@ -132,18 +132,18 @@ impl Http {
         }
     }
 
-    /// Asks for a path.
+    /// Sends a GET request.
     pub fn get(&mut self, path: &str) -> Answer {
         self.get_with(path, &[])
     }
 
-    /// The same with headers.
+    /// Sends a GET request with headers.
     pub fn get_with(&mut self, path: &str, headers: &[(&str, &str)]) -> Answer {
         self.send("GET", path, headers, b"");
         self.receive()
     }
 
-    /// Asks what a path allows.
+    /// Sends an OPTIONS request.
     pub fn options(&mut self, path: &str, headers: &[(&str, &str)]) -> Answer {
         self.send("OPTIONS", path, headers, b"");
         self.receive()

@@ -20,7 +20,7 @@ struct Output {
 
 type SharedOutput = Arc<(Mutex<Output>, Condvar)>;
 
-/// A running child. Dropped, it is killed.
+/// A running child. On drop, it is killed.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
@@ -59,12 +59,12 @@ impl Process {
         }
     }
 
-    /// All it has printed.
+    /// The output so far.
     pub fn printed(&self) -> String {
         self.output.0.lock().unwrap().lines.join("\n")
     }
 
-    /// Its id.
+    /// The id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }

@@ -1,6 +1,5 @@
-//! Transactions by hand, where nobody coordinates them: batches in a transaction's name, markers by WriteTxnMarkers, and what
-//! readers of committed records are answered. Needs `transaction.partition.verification.enable=false`, which lets any batch
-//! begin one, as it does in Kafka.
+//! Writes transactional batches and markers without a coordinator, and fetches them with `read_committed`. As in Kafka,
+//! this needs `transaction.partition.verification.enable=false`.
 
 use bytes::Bytes;
 use kafka_protocol::{
@@ -20,7 +19,7 @@ use tidemark_record::BatchBuilder;
 
 use crate::connection::Connection;
 
-/// The broker's setting without which these are refused.
+/// The broker setting that these functions require.
 pub const UNVERIFIED: (&str, &str) = ("transaction.partition.verification.enable", "false");
 
 fn name(topic: &str) -> TopicName {
@@ -39,7 +38,7 @@ pub fn within(producer_id: i64, sequence: i32, value: &str) -> Bytes {
     batch(producer_id, 0, sequence, value).transactional().build().unwrap()
 }
 
-/// Writes a batch in the name of a transaction; error and offset.
+/// Produces a transactional batch, and returns the error code and offset.
 pub fn produce(connection: &mut Connection, topic: &str, batch: Bytes) -> (i16, i64) {
     let data = PartitionProduceData::default().with_records(Some(batch));
     let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
@@ -52,7 +51,7 @@ pub fn produce(connection: &mut Connection, topic: &str, batch: Bytes) -> (i16, 
     (answer.error_code, answer.base_offset)
 }
 
-/// Ends a producer's transaction; the partition's error.
+/// Writes a transaction marker and returns the partition's error code.
 pub fn end(
     connection: &mut Connection,
     topic: &str,
@@ -103,7 +102,7 @@ pub fn aborted(data: &PartitionData) -> Option<Vec<(i64, i64)>> {
     Some(aborted.iter().map(|aborted| (aborted.producer_id.0, aborted.first_offset)).collect())
 }
 
-/// The offset where reading would begin that wants only what is new.
+/// The latest offset at the given isolation level.
 pub fn latest(connection: &mut Connection, topic: &str, committed: bool) -> i64 {
     let partition = ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(-1);
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

@@ -1,14 +1,14 @@
-//! Waiting with a limit, for what no socket or pipe announces.
+//! Polls for conditions that no socket or pipe signals.
 
 use std::time::{Duration, Instant};
 
 /// How long a test waits for something that should take a moment; generous, for a loaded machine of two cores.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Asks until there is an answer.
+/// Polls `ask` until it returns a value.
 ///
 /// # Panics
-/// If there is none within `limit`; `what` says what was awaited.
+/// Panics after `limit`, with `what` in the message.
 pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + limit;
     loop {

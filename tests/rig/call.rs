@@ -1,4 +1,4 @@
-//! One connection through a front: who is at its ends, and what that means for its bytes at the moment.
+//! One proxied connection, its two endpoints and the current condition of their link.
 
 use std::{
     net::SocketAddr,
@@ -15,15 +15,15 @@ use super::{
     network::{Condition, Links, OUTSIDE},
 };
 
-/// Of [`Call::asked`], before anything is.
+/// The value of [`Call::asked`] before the first lookup.
 const NEVER: u64 = u64::MAX;
 
-/// Which way bytes go.
+/// The way bytes go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Way {
-    /// From who called.
+    /// From the caller to the broker.
     There,
-    /// To who called.
+    /// From the broker to the caller.
     Back,
 }
 
@@ -31,14 +31,14 @@ pub(super) enum Way {
 #[derive(Debug)]
 pub(super) struct Call {
     peer: SocketAddr,
-    /// Who called. Asked for only where it matters: the answer takes a machine full of sockets tens of milliseconds, and on a
-    /// busy one the brokers would lose patience with a network that does nothing else.
+    /// The calling node. It is looked up only when needed, because that takes tens of milliseconds on a machine with
+    /// many sockets and could make brokers time out.
     from: AtomicUsize,
-    /// What was known when it was last asked for: a broker may call before anybody knows its process.
+    /// The version of the process table at the last lookup. A broker may connect before its process id is known.
     asked: AtomicU64,
     to: usize,
     links: watch::Receiver<Links>,
-    /// How the links were when it began.
+    /// The state of the links when the connection was opened.
     begun: Links,
     carried: Arc<AtomicU64>,
 }
@@ -53,7 +53,7 @@ impl Call {
         self.links.clone()
     }
 
-    /// Who called, as far as is known.
+    /// The calling node, as far as it is known.
     fn from(&self, links: &Links) -> usize {
         let from = self.from.load(Ordering::Relaxed);
         let asked = self.asked.swap(links.processes_known, Ordering::Relaxed);
@@ -80,7 +80,7 @@ impl Call {
         [Way::There, Way::Back].into_iter().all(|way| self.condition(links, way).is_passing())
     }
 
-    /// Waits until both ways pass; false if it was a cut that ended.
+    /// Waits until both directions are open. Returns false if the link was cut.
     pub(super) async fn may_connect(&self) -> bool {
         let mut links = self.links();
         let is_cut = {

@@ -1,4 +1,4 @@
-//! What the workload needs of a client: a producer and a consumer that are one process of the history.
+//! The client interface of the workload. A producer and a consumer together form one process of the history.
 
 use std::{fmt, time::Duration};
 
@@ -11,7 +11,7 @@ use super::content::Content;
 pub struct Key {
     /// The topic.
     pub topic: String,
-    /// From 0.
+    /// The partition number.
     pub partition: i32,
 }
 
@@ -21,18 +21,18 @@ impl fmt::Display for Key {
     }
 }
 
-/// What became of a send.
+/// The outcome of a send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendOutcome {
     /// Ok, fail or info.
     pub kind: Kind,
-    /// Where it was stored, if that was told.
+    /// The offset, if the client reported one.
     pub offset: Option<i64>,
-    /// What the client said.
+    /// The client's error message.
     pub error: Option<String>,
 }
 
-/// Is told the outcome of a send, once.
+/// The callback for the outcome of a send.
 pub type Done = Box<dyn FnOnce(SendOutcome) + Send + Sync>;
 
 /// Where a consumer begins.
@@ -44,23 +44,23 @@ pub enum Start {
     Offset(i64),
 }
 
-/// What a poll brought of one key.
+/// The records that a poll returned for one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolledKey {
     /// The key.
     pub key: Key,
-    /// In the order given.
+    /// The records in the order received.
     pub records: Vec<Polled>,
-    /// If the client tells it.
+    /// The high watermark, if the client reports it.
     pub high_watermark: Option<i64>,
 }
 
 /// The producing half.
 pub trait Writer: Send {
-    /// Hands a record over; it is not waited for longer than a few seconds.
+    /// Queues a record, blocking for at most a few seconds.
     fn send(&mut self, key: &Key, content: Content, done: Done);
 
-    /// Lets outcomes come in for about so long.
+    /// Processes delivery reports for about `wait`.
     fn serve(&mut self, wait: Duration);
 
     /// Sends what is queued, and waits for outcomes up to a limit.
@@ -72,27 +72,27 @@ pub trait Reader: Send {
     /// From now on these keys are polled, from these places.
     ///
     /// # Errors
-    /// In the client's words.
+    /// Returns the client's error message.
     fn assign(&mut self, keys: &[(Key, Start)]) -> Result<(), String>;
 
-    /// What came within about `wait`.
+    /// Returns the records that arrive within about `wait`.
     ///
     /// # Errors
-    /// In the client's words; nothing was taken then.
+    /// Returns the client's error message. No records were consumed.
     fn poll(&mut self, wait: Duration) -> Result<Vec<PolledKey>, String>;
 
-    /// LATEST as the producing half's client is told it.
+    /// Queries the latest offset through the producer's client.
     ///
     /// # Errors
-    /// In the client's words.
+    /// Returns the client's error message.
     fn latest(&mut self, key: &Key) -> Result<i64, String>;
 }
 
-/// Both halves. They share what a client knows of the cluster.
+/// A producer and a consumer that share their cluster metadata.
 pub struct Session {
-    /// Sends.
+    /// The producer.
     pub writer: Box<dyn Writer>,
-    /// Polls.
+    /// The consumer.
     pub reader: Box<dyn Reader>,
 }
 
@@ -101,9 +101,9 @@ pub trait Factory: Send + Sync {
     /// Name and version.
     fn name(&self) -> &str;
 
-    /// A new process.
+    /// Connects a new process.
     ///
     /// # Errors
-    /// In the client's words: nobody is there, for example.
+    /// Returns the client's error message, for example if no broker is reachable.
     fn connect(&self) -> Result<Session, String>;
 }

@@ -1,6 +1,7 @@
-//! Does faults to a set of broker processes: finds out who leads and who controls, and undoes what it did. Works for one
-//! broker as for many; what needs more brokers than there are, or rights that we do not have, is not done. Not here: when
-//! (`schedule`); changes of who holds what (`membership`).
+//! Injects faults into one or more broker processes and heals them again.
+//!
+//! Faults that need more brokers or privileges than are available are skipped. `schedule` decides the timing, and
+//! `membership` handles reassignments.
 
 use std::{
     net::SocketAddr,
@@ -28,12 +29,12 @@ use super::{
 };
 use crate::BrokerOptions;
 
-/// How long the cluster may take to say who leads.
+/// The timeout for finding a leader.
 const ASK_LIMIT: Duration = Duration::from_secs(5);
 /// How long replicas may take to catch up with each other when nothing is wrong any more.
 pub const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Brokers without which a replica that lost its data cannot be refilled.
+/// The number of brokers needed to refill a replica that lost its data.
 const WIPE_NODES_MIN: usize = 3;
 
 /// How long a broker is alone when brokers start in bad order.
@@ -42,7 +43,7 @@ const BAD_ORDER_PAUSE: Duration = Duration::from_millis(700);
 /// How long each sync of a slow disk takes: shortest and longest.
 const SYNC_MS: (u64, u64) = (20, 500);
 
-/// What a step does, decided before it is done.
+/// The concrete action for a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Deed {
     Kill(usize),
@@ -52,36 +53,36 @@ enum Deed {
     CutOneWay(usize, usize),
     Wipe(usize),
     Fill(usize),
-    /// Each sync takes so many milliseconds.
+    /// Delays each sync by this many milliseconds.
     SlowDisk(usize, u64),
-    /// The clock is off by so many milliseconds.
+    /// Shifts the clock by this many milliseconds.
     Jump(usize, i64),
     BadOrder(usize),
-    /// Perhaps one dies meanwhile.
+    /// A reassignment, optionally with a broker to kill during it.
     Change(Change, Option<usize>),
 }
 
 /// A cluster under test.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Its processes.
+    /// The processes.
     pub fleet: Fleet,
-    /// What lies between them; None if they call each other directly.
+    /// The proxies between the brokers, or `None` if they connect directly.
     pub network: Option<Network>,
-    /// By place, what the data lie on, where that can run full.
+    /// Each broker's volume, if it has one that can be filled.
     pub volumes: Vec<Option<Volume>>,
-    /// By place, their clocks, where these can jump.
+    /// Each broker's adjustable clock, if clock jumps are enabled.
     pub clocks: Vec<WallClock>,
-    /// Whether kill -9 is a power cut for what a broker keeps.
+    /// Whether `kill -9` loses a broker's unsynced data.
     pub loses_power: bool,
     /// A broker that can be added: its id, how it starts, and where its data go.
     pub newcomer: Option<(i32, BrokerOptions, PathBuf)>,
-    /// That changes something now.
+    /// The admin command that is currently running.
     pub(super) command: Option<Child>,
     slow_disk: Option<SlowDisk>,
     /// Kafka's broker ids, by place in the fleet.
     node_ids: Vec<i32>,
-    /// Those from the first that vote on the metadata.
+    /// The number of metadata voters, which are the first brokers.
     voters: usize,
     keys: Arc<LiveKeys>,
     runtime: Runtime,
@@ -89,10 +90,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Fleet, the ids of its brokers, and the keys whose leaders are to be struck.
+    /// Creates a cluster from a fleet, its broker ids and the keys whose leaders are targeted.
     ///
     /// # Panics
-    /// If the system gives no thread.
+    /// Panics if the runtime cannot be created.
     pub fn new(fleet: Fleet, network: Option<Network>, node_ids: Vec<i32>, keys: Arc<LiveKeys>) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let cluster = Self {
@@ -122,7 +123,7 @@ impl Cluster {
         }
     }
 
-    /// Asks whoever answers; a fresh client, so that nothing is remembered.
+    /// Queries any reachable broker with a new client, so that no cached metadata is used.
     pub(super) fn ask<T>(&self, question: impl AsyncFn(Client) -> Result<T, ClientError>) -> Option<T> {
         let mut config = ClientConfig::new(self.direct());
         (config.request_timeout, config.connect_timeout) = (ASK_LIMIT, ASK_LIMIT);
@@ -131,7 +132,7 @@ impl Cluster {
         self.runtime.block_on(async { tokio::time::timeout(ASK_LIMIT, asked).await.ok()?.ok() })
     }
 
-    /// Where the brokers listen, whatever stands in front.
+    /// The brokers' own addresses, bypassing the proxies.
     pub(super) fn direct(&self) -> Vec<String> {
         (0..self.fleet.len()).map(|node| self.fleet.address(node).to_string()).collect()
     }
@@ -155,7 +156,7 @@ impl Cluster {
         self.name_processes();
     }
 
-    /// The fleet's last broker is no more.
+    /// Forgets the broker that was removed from the fleet.
     pub(super) fn forget_last(&mut self) {
         self.node_ids.truncate(self.fleet.len());
     }
@@ -164,14 +165,14 @@ impl Cluster {
         self.node_ids.iter().position(|known| *known == node_id)
     }
 
-    /// Who leads a key, as the cluster says it.
+    /// The leader of a key according to the metadata.
     pub fn leader(&self, key: &Key) -> Option<usize> {
         let topic = self.ask(async |client| client.topic(&key.topic).await)?;
         let partition = topic.partitions.iter().find(|partition| partition.partition == key.partition)?;
         self.place_of(partition.leader?)
     }
 
-    /// Who is the controller: who leads the metadata's log, or the only broker.
+    /// The controller, which is the leader of the metadata log or the only broker.
     pub fn controller(&self) -> Option<usize> {
         if self.fleet.len() == 1 {
             return Some(0);
@@ -188,7 +189,7 @@ impl Cluster {
         self.await_settled(limit, equal);
     }
 
-    /// Waits until every partition is led, nothing moves, and `also` is content with the brokers at these addresses.
+    /// Waits until every partition has a leader, no reassignment is running and `also` succeeds.
     pub(super) fn await_settled(&self, limit: Duration, also: impl Fn(&[SocketAddr]) -> Result<(), String>) {
         let end = Instant::now() + limit;
         while let Err(missing) = self.settled(&also) {
@@ -200,7 +201,7 @@ impl Cluster {
         }
     }
 
-    /// What the cluster lacks, if anything.
+    /// Returns the reason why the cluster has not settled, if any.
     fn settled(&self, also: impl Fn(&[SocketAddr]) -> Result<(), String>) -> Result<(), String> {
         let addresses: Vec<_> = self.fleet.alive().into_iter().map(|node| self.fleet.address(node)).collect();
         let described = self.ask(async |client| {
@@ -236,7 +237,7 @@ impl Cluster {
         short.collect()
     }
 
-    /// Whom a broker can be cut off from: the other brokers, or the clients if there is no other.
+    /// The nodes from which a broker can be isolated: the other brokers, or the clients if it is alone.
     fn others(&self, node: usize) -> Vec<usize> {
         let others: Vec<_> = (0..self.fleet.len()).filter(|other| *other != node).collect();
         if others.is_empty() { vec![OUTSIDE] } else { others }
@@ -262,7 +263,7 @@ impl Cluster {
             Fault::AllKill => Some(Deed::KillAll),
             Fault::Stop => Some(Deed::Stop(any)),
             Fault::Wipe if alive.len() >= WIPE_NODES_MIN => {
-                // of two lost disks nobody would know all
+                // Wait for all replicas first, because losing two disks could legitimately lose data.
                 self.await_settled(WHOLE_WITHIN, |_| match self.out_of_sync() {
                     short if short.is_empty() => Ok(()),
                     short => Err(format!("not in sync: {}", short.join(", "))),
@@ -272,7 +273,7 @@ impl Cluster {
             Fault::Cut if self.network.is_some() => Some(Deed::Isolate(any)),
             Fault::CutOneWay if self.network.is_some() => {
                 let other = step.pick(&self.others(any))?;
-                // the low bit chose the broker already
+                // The low bit chose the broker already.
                 let (from, to) = if step.pick >> 32 & 1 == 0 { (any, other) } else { (other, any) };
                 Some(Deed::CutOneWay(from, to))
             }
@@ -289,7 +290,7 @@ impl Cluster {
             Fault::PowerCutAll if self.loses_power => Some(Deed::KillAll),
             Fault::BadOrder if self.voters > 1 => Some(Deed::BadOrder(any % self.voters)),
             Fault::Move | Fault::Factor | Fault::Newcomer | Fault::Drain => {
-                // each must find all in order, or it would only show what the one before left
+                // Start from a settled cluster, so that a failure is not caused by the previous change.
                 self.await_settled(WHOLE_WITHIN, |_| Ok(()));
                 let dies = step.pick >> 33 & 1 == 0;
                 Some(Deed::Change(self.decide_change(step)?, self.struck(step).filter(|_| dies)))
@@ -305,7 +306,7 @@ impl Cluster {
         }
     }
 
-    /// Who is to die: who leads a key, or anybody.
+    /// Chooses the broker to kill: the leader of a key, or any broker.
     fn struck(&self, step: &Step) -> Option<usize> {
         let (mut random, alive) = (Random::new(step.pick), self.fleet.alive());
         let any = alive.get(random.below(alive.len() as u64) as usize).copied();
@@ -313,7 +314,7 @@ impl Cluster {
         leader.or(any)
     }
 
-    /// The order in which brokers start again: a number decides it.
+    /// A restart order derived from `pick`.
     fn any_order(&self, pick: u64) -> Vec<usize> {
         let mut random = Random::new(pick);
         let (mut left, mut order): (Vec<_>, Vec<_>) = ((0..self.fleet.len()).collect(), Vec::new());
@@ -323,7 +324,7 @@ impl Cluster {
         order
     }
 
-    /// One that missed something starts before those that know it.
+    /// Restarts a stale broker before the up-to-date ones.
     fn start_in_bad_order(&mut self, first: usize, pick: u64) {
         self.fleet.kill_all();
         let (mut second, mut rest): (Vec<_>, Vec<_>) =
@@ -333,7 +334,7 @@ impl Cluster {
         self.fleet.start_one_by_one(&order, BAD_ORDER_PAUSE);
     }
 
-    /// All run and reach each other; who is dead starts again, in an order that `pick` decides.
+    /// Undoes all faults, and restarts dead brokers in an order derived from `pick`.
     pub fn heal(&mut self, pick: u64) {
         self.slow_disk = None;
         self.volumes.iter().flatten().for_each(Volume::free);
@@ -398,14 +399,14 @@ impl Faults for Cluster {
     }
 }
 
-/// Lets brokers of a run that has failed live for a while, if that was asked for, so that one can look at them.
+/// Keeps the brokers of a failed run alive for `FAULTS_HOLD` seconds, for inspection.
 pub(super) fn hold(why: &str) {
     let Some(seconds) = std::env::var("FAULTS_HOLD").ok().and_then(|text| text.parse().ok()) else { return };
     println!("held for {seconds} s: {why}");
     std::thread::sleep(Duration::from_secs(seconds));
 }
 
-/// Minutes, hours or days.
+/// Formats a duration in minutes, hours or days.
 fn span(ms: i64) -> String {
     let minutes = ms / 60_000;
     match minutes.abs() {

@@ -1,5 +1,5 @@
-//! Which of some processes holds the other end of a local connection, from /proc: so a proxy knows which broker calls,
-//! whatever the brokers say to each other.
+//! Finds the process at the other end of a local connection through `/proc`, so that a proxy can identify the calling
+//! broker without parsing its traffic.
 
 use std::{net::SocketAddr, path::Path};
 
@@ -16,7 +16,7 @@ pub(super) fn owner(peer: SocketAddr, candidates: impl Iterator<Item = (usize, u
 /// The socket whose local address is `local`, in the kernel's table of IPv4 sockets.
 fn inode_of(table: &str, local: SocketAddr) -> Option<u64> {
     let SocketAddr::V4(local) = local else { return None };
-    // the address is printed as a number in the machine's own order
+    // The address is printed as a number in the machine's own order.
     let wanted = format!("{:08X}:{:04X}", u32::from_ne_bytes(local.ip().octets()), local.port());
     table.lines().find_map(|line| {
         let mut words = line.split_whitespace().skip(1);

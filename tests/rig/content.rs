@@ -1,19 +1,18 @@
-//! The record that carries a value: all of it follows from the value, so that a reader can tell whether it is as it was
-//! sent.
+//! Derives a whole record from its value, so that a consumer can verify that it is unchanged.
 
 use super::random::Random;
 
-/// Longest filler behind a value.
+/// The maximum padding after a value.
 const FILLER_BYTES_MAX: u64 = 200;
 
 /// A record's bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Content {
-    /// None for some.
+    /// The key, which some records lack.
     pub key: Option<Vec<u8>>,
     /// The value's eight bytes, then filler.
     pub value: Vec<u8>,
-    /// None to two.
+    /// Zero to two headers.
     pub headers: Vec<(String, Vec<u8>)>,
 }
 
@@ -30,8 +29,8 @@ impl Content {
         Self { key, value: bytes, headers }
     }
 
-    /// The value that a record carries, and what of it is not as it was sent. A record without a value has none that was
-    /// ever sent.
+    /// Returns the record's value and any difference from what was sent. A record that is too short yields a value that
+    /// was never sent.
     pub fn judge(self) -> (u64, Option<String>) {
         let Some(head) = self.value.first_chunk() else {
             return (u64::MAX, Some(format!("{} bytes hold no value", self.value.len())));

@@ -1,5 +1,5 @@
-//! The end of a run: no fault, nobody writes, and a fresh process of every kind reads all keys from their starts to the
-//! highest offset that anybody was told.
+//! The final phase of a run. Without faults or writes, a new client of each kind reads every key from its start to the
+//! highest reported offset.
 
 use std::{
     collections::HashMap,
@@ -31,11 +31,11 @@ pub fn final_phase(recorder: &Recorder, factories: &[Arc<dyn Factory>], keys: &[
     all
 }
 
-/// Writes a record behind everything else of each key: who reads to the end looks for that, and where transactions were, a
-/// marker would be the last.
+/// Appends a last record to each key, so that consumers can recognise the end even if it would otherwise be a
+/// transaction marker.
 ///
 /// # Panics
-/// If nobody can be reached.
+/// Panics if no broker is reachable.
 pub fn last_records(recorder: &Arc<Recorder>, factory: &dyn Factory, keys: &[Key], limit: Duration) {
     let mut writer = factory.connect().expect("a client connects to a healed cluster").writer;
     let process = recorder.new_process();
@@ -63,7 +63,7 @@ fn read_all(recorder: &Recorder, factory: &dyn Factory, keys: &[Key], deadline: 
         }
     };
     let reader = &mut *session.reader;
-    // what was acknowledged without an offset lies below LATEST too
+    // The latest offset also covers sends that were acknowledged without an offset.
     let mut wanted: HashMap<Key, i64> = HashMap::new();
     for key in keys {
         let known = recorder.highest(&key.to_string()).unwrap_or(-1);

@@ -1,4 +1,4 @@
-//! A set of broker processes, each with its arguments: killed, stopped for a while, started again as they were.
+//! A set of broker processes that can be killed, paused and restarted with their original arguments.
 
 use std::{
     fs::OpenOptions,
@@ -14,21 +14,21 @@ use rustix::process::Signal;
 use crate::{Broker, BrokerOptions, Starting, wait::PATIENCE};
 
 struct Node {
-    /// Says where its data are and, once it has run, where it listens.
+    /// The options, including the data directory and, after the first start, the port.
     options: BrokerOptions,
     data: PathBuf,
     address: SocketAddr,
-    /// Where clients find it; another than `address` if something stands in front.
+    /// The address for clients, which differs from `address` if there is a proxy.
     reached_at: SocketAddr,
     broker: Option<Broker>,
 }
 
-/// Broker processes, by their place from 0. Dropped, all are killed.
+/// Broker processes, by their place from 0. On drop, all are killed.
 pub struct Fleet {
     nodes: Vec<Node>,
-    /// Where what they print is kept; else it goes with each process.
+    /// The path prefix for saving the brokers' output, if it is saved.
     output: Option<PathBuf>,
-    /// Data of all of them, if the fleet owns it.
+    /// The parent of all data directories, if the fleet owns it.
     home: Option<tempfile::TempDir>,
 }
 
@@ -58,38 +58,38 @@ impl Fleet {
         let node = |(starting, options, data): (Starting, BrokerOptions, PathBuf)| {
             let broker = starting.listening().unwrap_or_else(|said| panic!("a broker did not start; it said:\n{said}"));
             let address = broker.kafka();
-            // from now on it is to be found where it is
+            // Reuse this address on every restart.
             Node { options: options.listen(address), data, address, reached_at: address, broker: Some(broker) }
         };
         Self { nodes: begun.into_iter().map(node).collect(), output: None, home: None }
     }
 
-    /// How many there are, dead or alive.
+    /// The number of brokers, including dead ones.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Whether there is none at all.
+    /// Whether the fleet has no brokers.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// `host:port` at which clients find all.
+    /// The `host:port` addresses for clients.
     pub fn bootstrap(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.reached_at.to_string()).collect()
     }
 
-    /// From now on clients find one there; it must advertise that address itself.
+    /// Sets the address at which clients reach a broker. The broker must advertise it.
     pub fn reach_at(&mut self, node: usize, address: SocketAddr) {
         self.nodes[node].reached_at = address;
     }
 
-    /// Where one listens.
+    /// The address on which a broker listens.
     pub fn address(&self, node: usize) -> SocketAddr {
         self.nodes[node].address
     }
 
-    /// Where its data are.
+    /// A broker's data directory.
     pub fn data(&self, node: usize) -> &PathBuf {
         &self.nodes[node].data
     }
@@ -99,7 +99,7 @@ impl Fleet {
         self.nodes[node].broker.as_ref().map(Broker::id)
     }
 
-    /// Those that have a process, which may be stopped.
+    /// The brokers that have a process, which may be paused.
     pub fn alive(&self) -> Vec<usize> {
         (0..self.len()).filter(|node| self.nodes[*node].broker.is_some()).collect()
     }
@@ -109,7 +109,7 @@ impl Fleet {
         self.output = Some(stem.to_path_buf());
     }
 
-    /// Removes what was kept, and keeps nothing more.
+    /// Deletes the saved output and stops saving more.
     pub fn forget_output(&mut self) {
         let Some(stem) = self.output.take() else { return };
         for node in 0..self.len() {
@@ -123,16 +123,16 @@ impl Fleet {
         let _ = file.and_then(|mut file| writeln!(file, "--- process {}\n{}", broker.id(), broker.printed()));
     }
 
-    /// `kill -9`; one that is dead stays so.
+    /// Kills a broker with `kill -9`, unless it is already dead.
     ///
     /// # Panics
-    /// If it had ended by itself: whatever we do to it, that is its fault. The message holds what it printed.
+    /// Panics with the broker's output if it had exited by itself, which no fault may cause.
     pub fn kill(&mut self, node: usize) {
         self.expect_running(node);
         self.bury(node, Broker::kill);
     }
 
-    /// Ends one, by us.
+    /// Stops a broker with `end`.
     fn bury(&mut self, node: usize, end: impl FnOnce(&mut Broker) -> ExitStatus) {
         if let Some(mut broker) = self.nodes[node].broker.take() {
             end(&mut broker);
@@ -197,10 +197,11 @@ impl Fleet {
         self.start_all_again(&[node]);
     }
 
-    /// The same for several, in this order and without waiting between them: one of a cluster listens once most others run.
+    /// Restarts several brokers in this order without waiting in between, because each listens only once a majority is
+    /// running.
     ///
     /// # Panics
-    /// As [`Self::start_again`].
+    /// See [`Self::start_again`].
     pub fn start_all_again(&mut self, order: &[usize]) {
         order.iter().for_each(|node| self.expect_running(*node));
         let dead = order.iter().filter(|node| self.nodes[**node].broker.is_none());
@@ -228,7 +229,7 @@ impl Fleet {
         while let Some((node, begun)) = starting.pop() {
             match begun.listening() {
                 Ok(broker) => self.nodes[node].broker = Some(broker),
-                // a client that looked for the broker may hold its port for a moment
+                // A client that looked for the broker may hold its port for a moment.
                 Err(said) if said.contains("in use") && Instant::now() < end => {
                     std::thread::sleep(Duration::from_millis(50));
                     starting.push((node, self.nodes[node].options.clone().begin()));
@@ -258,7 +259,7 @@ impl Fleet {
         std::fs::remove_dir_all(&node.data).expect("a data directory");
     }
 
-    /// How one was started.
+    /// The options with which a broker was started.
     pub fn options(&self, node: usize) -> &BrokerOptions {
         &self.nodes[node].options
     }

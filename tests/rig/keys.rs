@@ -1,11 +1,10 @@
-//! The keys of a run: all that were made, and the few that live at the moment. Topics rotate: the oldest goes when the next
-//! comes.
+//! The keys of a run. Only a few topics are active at a time, and they rotate.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{client::Key, random::Random};
 
-/// Topics that live at once.
+/// The number of active topics.
 const LIVE_TOPICS: usize = 3;
 
 /// Keys, shared by all processes.
@@ -17,12 +16,12 @@ pub struct LiveKeys {
 }
 
 impl LiveKeys {
-    /// Topics that exist, each with so many partitions.
+    /// Creates the keys for existing topics with `partitions` partitions each.
     pub fn new(topics: Vec<String>, partitions: i32) -> Self {
         Self { topics, partitions, oldest: AtomicUsize::new(0) }
     }
 
-    /// The next topic replaces the oldest, round and round.
+    /// Replaces the oldest active topic with the next one, wrapping around.
     pub fn rotate(&self) {
         self.oldest.fetch_add(1, Ordering::Relaxed);
     }
@@ -34,7 +33,7 @@ impl LiveKeys {
         self.of((0..live).map(|place| &self.topics[(oldest + place) % self.topics.len()]))
     }
 
-    /// One of them.
+    /// A random active key.
     pub fn any_live(&self, random: &mut Random) -> Key {
         let mut live = self.live();
         live.swap_remove(random.below(live.len() as u64) as usize)
@@ -45,7 +44,7 @@ impl LiveKeys {
         self.of(self.topics.iter())
     }
 
-    /// Their topics.
+    /// All topics of the run.
     pub fn topics(&self) -> &[String] {
         &self.topics
     }

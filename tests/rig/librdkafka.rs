@@ -1,9 +1,9 @@
-//! librdkafka as a process of a history, enable.idempotence on, through the crate rdkafka.
+//! A workload client on librdkafka with idempotence enabled.
 //!
-//! It promises less than a history demands in two places, so it is kept from both. A record that it gives up makes it begin
-//! a new producer epoch, and what it had in flight to other partitions may be written twice: its delivery timeout must be
-//! longer than any outage. The same happens where the second of two requests in flight fails for the first one's sake: it
-//! has one in flight (github.com/confluentinc/librdkafka/issues/4953).
+//! Its settings avoid two cases in which librdkafka writes duplicates. When it gives up on a record, it starts a new
+//! producer epoch and may repeat batches in flight to other partitions, so the delivery timeout must exceed any outage.
+//! The same happens if a second request in flight fails because of the first, so only one is allowed
+//! (github.com/confluentinc/librdkafka/issues/4953).
 
 use std::{
     collections::HashMap,
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::checker::{Kind, Polled, refusal};
 
-/// How long a question is waited for.
+/// The timeout for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Records of one poll.
 const POLL_RECORDS_MAX: usize = 2_000;
@@ -46,12 +46,12 @@ impl Librdkafka {
         Self { bootstrap: bootstrap.join(","), delivery_timeout, name: format!("librdkafka {version}") }
     }
 
-    /// What producers and consumers have in common.
+    /// The settings that producers and consumers share.
     pub(super) fn config(&self) -> ClientConfig {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", &self.bootstrap);
         config.set("reconnect.backoff.max.ms", "500").set("socket.timeout.ms", "5000");
-        // many metadata requests while no broker is there are no news
+        // Failed metadata requests are expected while brokers are down.
         config.set("log_level", "0");
         config
     }
@@ -79,7 +79,7 @@ impl Factory for Librdkafka {
     }
 }
 
-/// Hands outcomes to those who wait for them.
+/// Passes delivery reports to their callbacks.
 struct Outcomes;
 
 impl rdkafka::ClientContext for Outcomes {
@@ -91,7 +91,7 @@ impl ProducerContext for Outcomes {
 
     fn delivery(&self, result: &DeliveryResult<'_>, done: Box<Done>) {
         done(match result {
-            // -1 for a repeat whose original offset it was not told
+            // The offset is -1 for a duplicate whose original offset is unknown.
             Ok(message) => {
                 let offset = Some(message.offset()).filter(|offset| *offset >= 0);
                 SendOutcome { kind: Kind::Ok, offset, error: None }
@@ -103,7 +103,8 @@ impl ProducerContext for Outcomes {
 
 fn refused(error: &KafkaError) -> SendOutcome {
     let kind = match error.rdkafka_error_code() {
-        // it does not say whether an earlier attempt went unanswered: only what no broker takes at any attempt is certain
+        // librdkafka does not report unanswered earlier attempts, so only errors that every attempt would get are
+        // certain failures.
         Some(code @ (RDKafkaErrorCode::MessageSizeTooLarge | RDKafkaErrorCode::TopicAuthorizationFailed)) => {
             i16::try_from(code as i32).map_or(Kind::Info, |code| refusal(code, false))
         }
@@ -134,14 +135,14 @@ impl Writer for RdWriter {
             record = record.key(key.as_slice());
         }
         if let Err((error, record)) = self.producer.send(record) {
-            // refused by the client itself
+            // Refused by the client itself.
             let error = Some(error.to_string());
             (record.delivery_opaque)(SendOutcome { kind: Kind::Fail, offset: None, error });
         }
     }
 
     fn serve(&mut self, wait: Duration) {
-        // with a timeout, the crate's own loop spins for the last millisecond of it
+        // With a timeout, the crate's own loop spins for the last millisecond of it.
         self.producer.poll(Timeout::After(Duration::ZERO));
         std::thread::sleep(wait);
     }
@@ -153,7 +154,7 @@ impl Writer for RdWriter {
 
 struct RdReader {
     consumer: BaseConsumer,
-    /// Asks as the producing half's client.
+    /// The producer, through which offsets are queried.
     producer: Arc<BaseProducer<Outcomes>>,
 }
 
@@ -172,7 +173,7 @@ fn polled(message: &BorrowedMessage<'_>) -> Polled {
     Polled { offset: message.offset(), value, flaw }
 }
 
-/// Whether an event only says that nobody answers at the moment.
+/// Whether an error only means that no broker is reachable at the moment.
 fn is_news_of_absence(error: &KafkaError) -> bool {
     use RDKafkaErrorCode::{AllBrokersDown, BrokerTransportFailure, OperationTimedOut, Resolve};
     error
@@ -180,7 +181,7 @@ fn is_news_of_absence(error: &KafkaError) -> bool {
         .is_some_and(|code| matches!(code, AllBrokersDown | BrokerTransportFailure | OperationTimedOut | Resolve))
 }
 
-/// What comes within about `wait`, up to so many records.
+/// Returns up to `records_max` records that arrive within about `wait`.
 pub(super) fn poll<C: ConsumerContext>(
     consumer: &BaseConsumer<C>,
     records_max: usize,
@@ -190,7 +191,7 @@ pub(super) fn poll<C: ConsumerContext>(
     let mut places: HashMap<Key, usize> = HashMap::new();
     let end = Instant::now() + wait;
     for _ in 0..records_max {
-        // the first record is waited for, those that came with it are not
+        // Wait only for the first record.
         let left = if out.is_empty() { end.saturating_duration_since(Instant::now()) } else { Duration::ZERO };
         let Some(message) = consumer.poll(Timeout::After(left)) else { break };
         let message = match message {
@@ -214,8 +215,8 @@ impl Reader for RdReader {
         let mut assignment = TopicPartitionList::new();
         for (key, start) in keys {
             let start = match start {
-                // librdkafka 2.12 asks for the beginning again and again while no broker answers, and an answer that comes
-                // behind the next assignment moves that one back; no topic of the rig loses its first record
+                // Use offset 0, since the rig never deletes records. librdkafka 2.12 repeats its query for the
+                // beginning during an outage, and a late response would rewind the next assignment.
                 Start::Earliest => Offset::Offset(0),
                 Start::Offset(offset) => Offset::Offset(*offset),
             };

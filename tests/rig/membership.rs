@@ -1,6 +1,8 @@
-//! Changes of who holds what, while clients write and brokers die: partitions move, a topic has one replica for a while, a
-//! fourth broker comes and goes, a broker is drained. Each is begun, may be struck by the death of a broker, and must have come
-//! to its end when the fault is over. Not here: when (`schedule`); the other faults (`cluster`).
+//! Reassignments under load: moving partitions, changing the replication factor, adding and removing a fourth broker,
+//! and draining a broker.
+//!
+//! A broker may be killed during a change, which must still complete by the end of the fault. `cluster` has the other
+//! faults.
 
 use std::{
     process::{Child, Command, Stdio},
@@ -20,7 +22,7 @@ use super::{
 const REPLICAS: usize = 3;
 /// Partitions that move at once, at most.
 const MOVES_MAX: u64 = 4;
-/// How long after its begin a broker may die.
+/// The latest time after the start of a change at which a broker is killed.
 const STRUCK_AFTER_MS: u64 = 700;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -29,11 +31,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 pub(super) enum Change {
     /// These partitions go to these brokers.
     Move(Vec<(Key, Vec<i32>)>),
-    /// All partitions of a topic to one broker, and to three again.
+    /// Reduces a topic to one replica and then restores three.
     Factor(Vec<(Key, Vec<i32>)>),
-    /// A broker comes and is given these.
+    /// Adds a broker and moves these partitions to it.
     Add(Vec<(Key, Vec<i32>)>),
-    /// All that is on the broker of this id goes to others; the newcomer is then taken out.
+    /// Moves all replicas off this broker. `Remove` then also removes the added broker.
     Drain(i32),
     Remove(i32),
 }
@@ -53,7 +55,7 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// So many of some brokers, in any order.
+/// Picks `count` random brokers.
 fn some_of(random: &mut Random, from: &[i32], count: usize) -> Vec<i32> {
     let (mut left, mut out) = (from.to_vec(), Vec::new());
     while out.len() < count.min(from.len()) {
@@ -71,7 +73,7 @@ impl Cluster {
         }
         Some(match step.fault {
             Fault::Move => {
-                // of three brokers a partition can only leave one, and come back
+                // With three brokers, a partition can only drop one replica and regain it.
                 let count = if grown { REPLICAS } else { REPLICAS - 1 };
                 let moved = 1 + random.below(MOVES_MAX) as usize;
                 let first = random.below(keys.len() as u64) as usize;
@@ -96,7 +98,7 @@ impl Cluster {
         })
     }
 
-    /// Begins it, and lets a broker die in it if one is named.
+    /// Starts a change and kills `victim` during it.
     pub(super) fn begin_change(&mut self, change: &Change, victim: Option<usize>, pick: u64) {
         match change {
             Change::Move(moves) | Change::Factor(moves) => self.order(moves),
@@ -114,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// Waits for its end; all brokers run.
+    /// Waits for a change to complete. All brokers must be running.
     pub(super) fn end_change(&mut self, change: &Change) {
         match change {
             Change::Move(moves) | Change::Factor(moves) => {
@@ -137,7 +139,7 @@ impl Cluster {
         self.await_settled(WHOLE_WITHIN, |_| Ok(()));
     }
 
-    /// As it was at the start: without the newcomer.
+    /// Restores the initial cluster by removing the added broker.
     pub fn restore(&mut self) {
         if let Some(id) = self.node_ids().get(REPLICAS).copied() {
             let change = Change::Remove(id);
@@ -146,7 +148,7 @@ impl Cluster {
         }
     }
 
-    /// Has the controller begin these moves.
+    /// Submits these reassignments to the controller.
     fn order(&self, moves: &[(Key, Vec<i32>)]) {
         let one = |(key, to): &(Key, Vec<i32>)| PartitionMove {
             topic: key.topic.clone(),
@@ -174,7 +176,7 @@ impl Cluster {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the binary")
     }
 
-    /// Waits for the command that runs, if one does, and gives it again until it works.
+    /// Waits for the running command, if any, and reruns it until it succeeds.
     fn finish_command(&mut self, arguments: &[&str]) {
         let end = Instant::now() + WHOLE_WITHIN;
         loop {

@@ -1,17 +1,13 @@
-//! The fault rig: real broker processes, faults by a seeded plan, clients that write down what they did and saw, and the
-//! final phase after which `checker` judges.
+//! The fault rig injects seeded faults into real broker processes while clients record a history for `checker`.
 //!
-//! ```text
-//! Fleet     a set of broker processes with their arguments: kill -9, stop and go on, start again, wipe
-//! Network   TCP proxies in front of brokers: cut, cut one way, stall, delay, heal, per pair of brokers
-//! Schedule  which fault when, from a seed; `Cluster` does them to a fleet and its network
-//! Transactions  processes of librdkafka that send, poll and commit their groups' offsets in transactions
-//! Workload  processes of a client (`Factory`: own, librdkafka) that send, poll and ask, and log to a `Recorder`
-//! ```
-//! Threads: one per half of a client process (producer, consumer), one that runs the schedule (the caller's), one for the
-//! proxies. Everything ends when its value is dropped.
+//! - `Fleet` kills, pauses, restarts and wipes broker processes.
+//! - `Network` puts TCP proxies between brokers to cut, stall and delay their links.
+//! - `Schedule` derives the faults and their timing from a seed, and `Cluster` carries them out.
+//! - `Workload` sends, polls and queries offsets with Tidemark's client or librdkafka, and logs to a `Recorder`.
+//! - `Transactions` does the same in transactions, including offset commits.
 //!
-//! Not here: what a history means (`checker`), how a cluster is told to form (the story that starts it).
+//! Each producer and each consumer has a thread, the proxies share one, and the caller's thread runs the schedule.
+//! Everything stops when it is dropped. Each test configures its own cluster.
 
 mod call;
 mod client;

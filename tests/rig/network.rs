@@ -1,13 +1,11 @@
-//! TCP proxies between brokers: what one sends to another can be cut, held, delayed and healed while they run. A front
-//! stands for one listener of a broker, and its address is what others are told; who calls is found by process id.
+//! TCP proxies between brokers. A *front* is the proxy for one listener, and other nodes are given its address. Callers
+//! are identified by process id, and those that are not brokers count as the node [`OUTSIDE`].
 //!
-//! Conditions are per direction, from → to:
-//! - *cut*: nothing arrives, nobody is told; connections that lived through it end when it heals, as if their peers' timers
-//!   had run out meanwhile;
-//! - *stalled*: the same, but connections go on when it heals;
-//! - *delayed*: bytes arrive so much later, in order.
+//! Each direction of a link can be:
 //!
-//! Calls of those who are no broker (clients, the test) are the node [`OUTSIDE`].
+//! - *cut*: traffic is dropped silently. Affected connections close when the link heals, as if they had timed out.
+//! - *stalled*: traffic is held, and connections continue when the link heals.
+//! - *delayed*: traffic arrives late but in order.
 
 use std::{
     collections::HashMap,
@@ -27,20 +25,20 @@ use tokio::{
 
 use super::{call::Call, pump::join};
 
-/// Everybody who is no broker.
+/// The node number for all callers that are not brokers.
 pub const OUTSIDE: usize = usize::MAX;
 
-/// How a direction is.
+/// The condition of one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Condition {
-    /// As if nothing stood between.
+    /// Traffic passes normally.
     #[default]
     Open,
     /// Nothing arrives; connections do not survive it.
     Cut,
     /// Nothing arrives until it heals.
     Stalled,
-    /// All arrives so much later.
+    /// Traffic is delayed by this duration.
     Delayed(Duration),
 }
 
@@ -54,7 +52,7 @@ impl Condition {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Links {
     conditions: HashMap<(usize, usize), Condition>,
-    /// How often each was cut so far.
+    /// How often each direction has been cut.
     cuts: HashMap<(usize, usize), u64>,
     processes: HashMap<usize, u32>,
     /// Grows whenever a process becomes known.
@@ -66,7 +64,7 @@ impl Links {
         self.conditions.get(&(from, to)).copied().unwrap_or_default()
     }
 
-    /// Nothing stands between anybody.
+    /// Whether all links are open.
     pub(super) fn are_open(&self) -> bool {
         self.conditions.is_empty()
     }
@@ -76,7 +74,7 @@ impl Links {
         self.cuts != before.cuts
     }
 
-    /// How often anything between two was cut.
+    /// How often the link between two nodes has been cut in either direction.
     pub(super) fn cuts(&self, one: usize, other: usize) -> u64 {
         let of = |direction| self.cuts.get(&direction).copied().unwrap_or(0);
         of((one, other)) + of((other, one))
@@ -95,7 +93,7 @@ struct Shared {
     calls: AtomicU64,
 }
 
-/// All proxies of a cluster. Dropped, they end and their connections with them.
+/// All proxies of a cluster. On drop, they end and their connections with them.
 #[derive(Debug)]
 pub struct Network {
     shared: Arc<Shared>,
@@ -110,7 +108,7 @@ pub struct Front {
 }
 
 impl Front {
-    /// What others are to be told.
+    /// The address to advertise to other nodes.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -129,7 +127,7 @@ impl Network {
     /// No proxy yet, all directions open.
     ///
     /// # Panics
-    /// If the system gives no thread.
+    /// If the runtime cannot be created.
     pub fn start() -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -155,13 +153,13 @@ impl Network {
         front
     }
 
-    /// As they are, and become.
+    /// Subscribes to the state of the links.
     #[cfg(test)]
     pub(super) fn links(&self) -> watch::Receiver<Links> {
         self.shared.links.subscribe()
     }
 
-    /// Calls of this process are from that broker; also those that it made already.
+    /// Attributes a process's connections, including existing ones, to a broker.
     pub fn set_process(&self, node: usize, pid: u32) {
         self.shared.links.send_modify(|links| {
             links.processes.insert(node, pid);
@@ -179,13 +177,13 @@ impl Network {
         });
     }
 
-    /// Nothing between two brokers, either way.
+    /// Cuts both directions between two brokers.
     pub fn cut(&self, one: usize, other: usize) {
         self.set(one, other, Condition::Cut);
         self.set(other, one, Condition::Cut);
     }
 
-    /// Nothing between a broker and these others, either way; clients still reach it.
+    /// Cuts a broker off from these nodes in both directions. Clients can still reach it.
     pub fn isolate(&self, node: usize, others: impl IntoIterator<Item = usize>) {
         others.into_iter().filter(|other| *other != node).for_each(|other| self.cut(node, other));
     }
@@ -195,7 +193,7 @@ impl Network {
         self.shared.links.send_modify(|links| links.conditions.clear());
     }
 
-    /// Calls that were taken so far, also those that wait.
+    /// The number of accepted connections, including waiting ones.
     pub fn calls(&self) -> u64 {
         self.shared.calls.load(Ordering::Relaxed)
     }
@@ -215,7 +213,7 @@ async fn accept(shared: Arc<Shared>, listener: TcpListener, node: usize, front: 
     }
 }
 
-/// A call goes through only if both directions do; one that comes while they do not waits, and ends when they heal.
+/// Proxies a connection if both directions are open. Otherwise it waits, and is closed when a cut heals.
 async fn serve(caller: TcpStream, call: Call, front: Front) {
     if !call.may_connect().await {
         return;

@@ -1,4 +1,4 @@
-//! Our own client as a process of a history, idempotence on.
+//! A workload client on Tidemark's client library, with idempotence enabled.
 
 use std::{
     collections::VecDeque,
@@ -23,7 +23,7 @@ use crate::checker::{Kind, Polled, refusal};
 
 /// How long a request is waited for; far below a fault's length.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Short, so that a calm between two faults is not missed.
+/// The pause is short, so that the client does not miss the quiet time between two faults.
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(300);
 /// How long a call is repeated.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -70,7 +70,7 @@ impl Factory for Own {
 struct OwnWriter {
     producer: Producer,
     runtime: Arc<Runtime>,
-    /// Wakes who serves.
+    /// Wakes the thread that is waiting in `serve`.
     settled: Sender<()>,
     outcomes: Receiver<()>,
 }
@@ -79,7 +79,7 @@ fn refused(error: &ProduceError) -> SendOutcome {
     let kind = match error {
         ProduceError::Refused { error, maybe_written, .. } => refusal(error.code, *maybe_written),
         _ if error.maybe_written() => Kind::Info,
-        // nothing was sent
+        // Nothing was sent.
         _ => Kind::Fail,
     };
     SendOutcome { kind, offset: None, error: Some(error.to_string()) }
@@ -113,7 +113,7 @@ impl Writer for OwnWriter {
                 self.runtime.spawn(settle(delivery, done, self.settled.clone()));
             }
             Ok(Err(error)) => done(refused(&error)),
-            // it was not queued
+            // It was not queued.
             Err(_) => done(SendOutcome { kind: Kind::Fail, offset: None, error: Some("no room in time".to_owned()) }),
         }
     }
@@ -131,7 +131,7 @@ impl Writer for OwnWriter {
 struct OwnReader {
     client: Client,
     runtime: Arc<Runtime>,
-    /// The one that waits next comes first.
+    /// The readers, starting with the one that does the next blocking fetch.
     readers: VecDeque<tidemark_client::Reader>,
 }
 
@@ -162,7 +162,7 @@ async fn fetch(reader: &mut tidemark_client::Reader, wait: Duration) -> Result<O
 
 impl Reader for OwnReader {
     fn assign(&mut self, keys: &[(Key, Start)]) -> Result<(), String> {
-        // as librdkafka does if it is not told otherwise
+        // This matches librdkafka's default.
         let limits = FetchLimits { isolation: Isolation::ReadCommitted, ..FetchLimits::default() };
         let opened = async {
             let mut readers = VecDeque::new();
@@ -193,7 +193,7 @@ impl Reader for OwnReader {
                 match fetched {
                     Ok(found) => out.extend(found),
                     Err(error) if out.is_empty() => return Err(error),
-                    // the others are asked next time, before this one
+                    // The others are asked next time, before this one.
                     Err(_) => break,
                 }
             }

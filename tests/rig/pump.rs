@@ -1,5 +1,5 @@
-//! Carries bytes between two sockets, each direction under its condition. What is read waits in a bounded queue with the
-//! time at which it may arrive; while nothing passes, the queue fills and the sender's window closes.
+//! Carries bytes between two sockets, each direction under its condition. What is read waits in a bounded queue with
+//! the time at which it may arrive; while nothing passes, the queue fills and the sender's window closes.
 
 use std::{io, time::Duration};
 
@@ -22,7 +22,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// Chunks on their way in one direction.
 const CHUNKS_MAX: usize = 64;
 
-/// Bytes, and when they were read; none: the end.
+/// Bytes with the time at which they were read. An empty chunk marks the end of the stream.
 struct Chunk {
     bytes: Vec<u8>,
     read_at: Instant,
@@ -83,7 +83,7 @@ async fn write(mut to: OwnedWriteHalf, mut receiver: mpsc::Receiver<Chunk>, call
     Ok(())
 }
 
-/// Until when a chunk must wait, if it must; what is cut or stalled waits for a change.
+/// The time until which a chunk must be held, if any. On a cut or stalled link, it waits for a change.
 fn held(condition: Condition, read_at: Instant) -> Option<Instant> {
     /// Longer than any run.
     const LONG: Duration = Duration::from_secs(24 * 3600);

@@ -1,5 +1,5 @@
-//! Questions to a broker that our client does not ask: who leads the metadata's log, and whether all replicas are where they
-//! should be and hold the same. No answer is an answer.
+//! Raw queries for the metadata leader and the state of all replicas. A missing response counts as a cluster that is
+//! not ready.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -34,12 +34,12 @@ pub(super) fn quorum(address: SocketAddr) -> Option<describe_quorum_response::Pa
     answer.topics.pop()?.partitions.pop().filter(|partition| partition.error_code == 0)
 }
 
-/// What a cluster of these brokers lacks, if anything; under load too.
+/// Returns the reason why the cluster has not settled, if any. This also works under load.
 pub(super) fn settled(addresses: &[SocketAddr], brokers: usize) -> Result<(), String> {
     if brokers == 1 {
         return Ok(());
     }
-    // only who leads knows how far the others are
+    // Only the leader knows the progress of the other voters.
     let leads = |quorum: &describe_quorum_response::PartitionData| {
         quorum.current_voters.iter().all(|voter| voter.log_end_offset >= quorum.high_watermark)
             && quorum.current_voters.len() == brokers
@@ -58,7 +58,7 @@ pub(super) fn settled(addresses: &[SocketAddr], brokers: usize) -> Result<(), St
     Ok(())
 }
 
-/// Where logs of these brokers are not as long as others, when nobody writes.
+/// Checks that the logs have the same size on all brokers. Writes must have stopped.
 pub(super) fn equal(addresses: &[SocketAddr]) -> Result<(), String> {
     let sizes: Vec<_> = addresses.iter().map(|address| sizes(*address)).collect::<Option<_>>().ok_or("no sizes")?;
     match sizes.iter().position(|of| *of != sizes[0]) {

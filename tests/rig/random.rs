@@ -1,4 +1,4 @@
-//! Numbers that a seed decides (splitmix64), so that a failing run can be told again.
+//! Seeded random numbers (splitmix64), so that a failing run can be repeated.
 
 /// A stream of numbers.
 #[derive(Debug, Clone)]
@@ -18,17 +18,17 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// One below `bound`, which is above 0.
+    /// A number below `bound`, which must be positive.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.draw() % bound.max(1)
     }
 
-    /// One of a range, both ends included.
+    /// A number in the inclusive range.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// Whether a chance of one in `many` came.
+    /// Returns true with a probability of one in `many`.
     pub fn one_in(&mut self, many: u64) -> bool {
         self.below(many) == 0
     }

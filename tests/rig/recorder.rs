@@ -1,4 +1,5 @@
-//! Writes a history while it happens: one line after the other, each with its index and the time at which it was written.
+//! Writes a history while it happens: one line after the other, each with its index and the time at which it was
+//! written.
 
 use std::{
     collections::HashMap,
@@ -18,11 +19,11 @@ use crate::checker::{Event, Function, Kind, Line, MicroOp, Operation, Settings, 
 struct Inner {
     out: BufWriter<File>,
     next_index: u64,
-    /// Highest offset per key that any operation told.
+    /// The highest reported offset per key.
     highest: HashMap<String, i64>,
 }
 
-/// A history in the making; shared by all who have something to say.
+/// The history writer that all clients share.
 #[derive(Debug)]
 pub struct Recorder {
     path: PathBuf,
@@ -34,10 +35,10 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Begins a history in a file.
+    /// Creates a history file.
     ///
     /// # Errors
-    /// The file's.
+    /// Fails on an I/O error.
     pub fn create(path: &Path, settings: Settings) -> io::Result<Self> {
         let inner = Inner { out: BufWriter::new(File::create(path)?), next_index: 0, highest: HashMap::new() };
         let recorder = Self {
@@ -52,7 +53,7 @@ impl Recorder {
         Ok(recorder)
     }
 
-    /// Where it is written.
+    /// The path of the history file.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -61,10 +62,10 @@ impl Recorder {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes a line; gives its index.
+    /// Writes a line and returns its index.
     ///
     /// # Panics
-    /// If the disk refuses it: what is not written down proves nothing.
+    /// Panics if the write fails, because an incomplete history proves nothing.
     pub fn event(&self, event: Event) -> u64 {
         if let Event::Operation(operation) = &event {
             self.count(operation);
@@ -72,7 +73,7 @@ impl Recorder {
         let mut inner = self.inner();
         let index = inner.next_index;
         inner.next_index += 1;
-        // taken under the lock, so that time never goes back
+        // Taken under the lock, so that time never goes back.
         let time_ns = u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let line = Line { index, time_ns, event };
         writeln!(inner.out, "{line}").expect("the history's file takes a line");
@@ -94,12 +95,12 @@ impl Recorder {
         self.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A value that nobody sent yet.
+    /// An unused value.
     pub fn new_value(&self) -> u64 {
         self.next_value.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// An operation begins; gives the index that its end names.
+    /// Records the start of an operation, and returns the index that its completion refers to.
     pub fn invoke(&self, process: u32, client: &str, function: Function, ops: Vec<MicroOp>) -> u64 {
         self.event(Event::Operation(Operation {
             process,
@@ -118,7 +119,7 @@ impl Recorder {
         self.end_amid(what, kind, ops, error, Vec::new());
     }
 
-    /// The same, of one that saw its group give or take keys.
+    /// Like [`Self::end`], for an operation that saw rebalances.
     pub fn end_amid(
         &self,
         (process, function, invoke): (u32, Function, u64),
@@ -149,15 +150,15 @@ impl Recorder {
         self.acked.load(Ordering::Relaxed)
     }
 
-    /// The highest offset that any operation told of a key.
+    /// The highest reported offset of a key.
     pub fn highest(&self, key: &str) -> Option<i64> {
         self.inner().highest.get(key).copied()
     }
 
-    /// Hands all lines to the file.
+    /// Flushes the history file.
     ///
     /// # Errors
-    /// The file's.
+    /// Fails on an I/O error.
     pub fn flush(&self) -> io::Result<()> {
         self.inner().out.flush()
     }

@@ -1,10 +1,10 @@
-//! The last look: brokers end, and what they left on disk is compared, batch by batch. Findings become lines of the history.
+//! Stops the brokers and compares their logs batch by batch. Differences are added to the history.
 
 use super::{client::Key, fleet::Fleet, recorder::Recorder};
 use crate::checker::{Event, Replica, compare_directories};
 
-/// Ends all brokers and compares every key over those that hold it, up to the highest offset that anybody was told. All
-/// replicas must have caught up before. Gives the number of logs that were read.
+/// Stops all brokers and compares the replicas of every key up to the highest reported offset. They must have caught
+/// up. Returns the number of logs read.
 pub fn compare_replicas(fleet: &mut Fleet, keys: &[Key], recorder: &Recorder) -> usize {
     fleet.terminate_all();
     let mut compared = 0;

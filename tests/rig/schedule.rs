@@ -1,5 +1,5 @@
-//! Which fault comes when: a plan that a seed decides, and the loop that follows it. Who can do the faults is a story's
-//! affair (`Faults`): the plan knows no brokers, only numbers to choose them by.
+//! A seeded plan of faults, and the loop that runs it. The plan holds only random numbers for choosing brokers, and an
+//! implementation of `Faults` carries it out.
 
 use std::{
     fmt,
@@ -9,12 +9,12 @@ use std::{
 use super::{random::Random, recorder::Recorder};
 use crate::checker::State;
 
-/// What may be done to a cluster.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Fault {
     /// kill -9 of a partition's leader.
     LeaderKill,
-    /// kill -9 of one that leads nothing of a partition.
+    /// `kill -9` of a partition's follower.
     FollowerKill,
     /// kill -9 of the controller.
     ControllerKill,
@@ -36,9 +36,9 @@ pub enum Fault {
     ClockJump,
     /// Power of one broker's machine fails: kill -9, and what was not synced is gone.
     PowerCut,
-    /// Of all.
+    /// A power cut on all brokers.
     PowerCutAll,
-    /// kill -9 of one, a while later of the others; it starts first, with what it missed.
+    /// Kills one broker and later the others, and then restarts the stale one first.
     BadOrder,
     /// Partitions go to other brokers.
     Move,
@@ -46,12 +46,12 @@ pub enum Fault {
     Factor,
     /// A broker is added, or taken out again.
     Newcomer,
-    /// All partitions go from a broker.
+    /// All partitions are moved off a broker.
     Drain,
 }
 
 impl Fault {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 18] = [
         Self::LeaderKill,
         Self::FollowerKill,
@@ -73,7 +73,7 @@ impl Fault {
         Self::Drain,
     ];
 
-    /// As histories say it.
+    /// The name in a history.
     pub fn name(self) -> &'static str {
         match self {
             Self::LeaderKill => "leader kill",
@@ -121,11 +121,11 @@ impl Fault {
 pub struct Step {
     /// From the plan's start.
     pub at_ms: u64,
-    /// What.
+    /// The kind of fault.
     pub fault: Fault,
-    /// From its begin to its end.
+    /// The duration of the fault.
     pub lasts_ms: u64,
-    /// Chooses who: modulo the number of candidates.
+    /// A random number that selects the target.
     pub pick: u64,
 }
 
@@ -146,7 +146,7 @@ impl fmt::Display for Step {
 /// How often faults come and how long they may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// Of the whole plan; the last fault ends before it.
+    /// The duration of the whole plan. The last fault ends within it.
     pub total_ms: u64,
     /// Quiet time before each fault: shortest and longest.
     pub calm_ms: (u64, u64),
@@ -157,11 +157,11 @@ pub struct Pace {
 /// A plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// What decided it.
+    /// The seed of the plan.
     pub seed: u64,
-    /// How it was drawn.
+    /// The timing parameters.
     pub pace: Pace,
-    /// In the order of their begin; none overlaps another.
+    /// The faults in order. They never overlap.
     pub steps: Vec<Step>,
 }
 
@@ -173,7 +173,7 @@ impl Schedule {
         let (mut steps, mut now_ms) = (Vec::new(), 0);
         loop {
             let at_ms = now_ms + random.between(pace.calm_ms.0, pace.calm_ms.1);
-            // of an empty mix none is found
+            // An empty mix yields no fault.
             let mut ticket = random.below(weights);
             let drawn = mix.iter().find(|(_, weight)| {
                 let found = ticket < *weight;
@@ -185,7 +185,7 @@ impl Schedule {
             let longest = longest.min(pace.lasts_ms_max);
             let lasts_ms = random.between(shortest.min(longest), longest);
             let pick = random.draw();
-            // time must pass, whatever the pace says
+            // Time must pass, whatever the pace says.
             now_ms = at_ms + lasts_ms.max(1);
             if now_ms > pace.total_ms {
                 break;
@@ -196,7 +196,7 @@ impl Schedule {
     }
 }
 
-/// Enough to tell a run again.
+/// Prints everything needed to repeat a run.
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Pace { total_ms, calm_ms, lasts_ms_max } = self.pace;
@@ -212,20 +212,20 @@ impl fmt::Display for Schedule {
     }
 }
 
-/// Who can do faults to a cluster.
+/// Injects faults into a cluster.
 pub trait Faults {
-    /// Says exactly what it would do; None if it cannot.
+    /// Describes the action for a step, or returns `None` if it is not possible.
     fn describe(&mut self, step: &Step) -> Option<String>;
 
-    /// Does it.
+    /// Starts the fault.
     fn begin(&mut self, step: &Step);
 
-    /// Undoes it.
+    /// Heals the fault.
     fn end(&mut self, step: &Step);
 }
 
-/// Follows a plan, writes down when faults begin and end, and gives how many were done. A fault whose end takes long, such as
-/// a restart, moves all behind it: each has its quiet time before it.
+/// Runs a plan, records each fault, and returns their number. A fault that heals slowly postpones all later ones, so
+/// that each keeps its quiet time.
 pub fn run(schedule: &Schedule, faults: &mut impl Faults, recorder: &Recorder) -> usize {
     let mut began = Instant::now();
     let wait_until = |began: Instant, at_ms: u64| {
@@ -236,7 +236,7 @@ pub fn run(schedule: &Schedule, faults: &mut impl Faults, recorder: &Recorder) -
     for step in &schedule.steps {
         wait_until(began, step.at_ms);
         let Some(detail) = faults.describe(step) else { continue };
-        // the line comes first: what happens meanwhile is the fault's
+        // Record the fault first, so that everything during its injection is attributed to it.
         recorder.fault(step.fault.name(), State::Begin, &detail);
         let begun = Instant::now();
         faults.begin(step);

@@ -1,5 +1,4 @@
-//! Syncs of a running process that take long: strace holds each of them back before it begins. Without strace there is no
-//! such fault.
+//! Delays the syncs of a running process with strace. The fault is unavailable without strace.
 
 use std::{
     process::{Child, Command, Stdio},
@@ -8,10 +7,10 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// How long strace may take to hold a process.
+/// The timeout for strace to attach.
 const HOLD_LIMIT: Duration = Duration::from_secs(10);
 
-/// A process whose syncs are held back. Dropped, they are not any more.
+/// Delays a process's syncs until it is dropped.
 #[derive(Debug)]
 pub struct SlowDisk {
     strace: Child,
@@ -26,7 +25,7 @@ impl SlowDisk {
         held
     }
 
-    /// Holds every sync of a process back for so long, from when it returns; None if it cannot be done.
+    /// Delays every later sync of a process by `delay_ms`. Returns `None` if strace cannot attach.
     pub fn hold(pid: u32, delay_ms: u64) -> Option<Self> {
         let syncs = "fsync,fdatasync,sync_file_range,syncfs,msync";
         let mut command = Command::new("strace");
@@ -52,7 +51,7 @@ fn is_held(pid: u32) -> bool {
 
 impl Drop for SlowDisk {
     fn drop(&mut self) {
-        // asked, not killed: it lets go of the process first
+        // Use SIGTERM, so that strace detaches first.
         let runs = matches!(self.strace.try_wait(), Ok(None));
         if let Some(pid) = Pid::from_raw(self.strace.id().cast_signed()).filter(|_| runs) {
             let _ = kill_process(pid, Signal::TERM);

@@ -1,5 +1,4 @@
-//! A process of transactions: librdkafka's transactional producer, and a consumer of a group whose offsets are committed with
-//! what is sent. Not here: what it does (`transactions`).
+//! A transactional librdkafka producer with a group consumer whose offsets it commits. `transactions` drives it.
 
 use std::{
     cell::Cell,
@@ -24,11 +23,11 @@ use super::{
 };
 use crate::checker::Kind;
 
-/// A coordinator gives a transaction up after so long: nobody else is held back for longer by one that was left open.
+/// The transaction timeout, which limits how long an abandoned transaction blocks consumers.
 const TRANSACTION_TIMEOUT_MS: &str = "10000";
 /// How long each step may take, outages included.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
-/// Of one call.
+/// The timeout for one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Records of one poll: as many transactions as possible should consume something.
 const POLL_RECORDS_MAX: usize = 20;
@@ -53,7 +52,7 @@ impl ProducerContext for Offsets {
     }
 }
 
-/// What a group gave and took.
+/// The assignments and revocations seen so far.
 #[derive(Default)]
 struct Rebalances(Mutex<Vec<String>>);
 
@@ -74,19 +73,19 @@ impl ConsumerContext for Rebalances {
 /// How a transaction ended, and what the client said.
 pub(super) type Ending = (Kind, Option<String>);
 
-/// Both halves. Dropped, it leaves its transaction open, as one that dies.
+/// A producer and a consumer. Dropping it leaves its transaction open, like a crash.
 pub(super) struct Transactional {
     producer: Arc<ThreadedProducer<Offsets>>,
     consumer: BaseConsumer<Rebalances>,
-    /// A call did not return: every other would wait for it.
+    /// A call has hung, and any further call would block on it.
     stuck: Cell<bool>,
 }
 
 impl Transactional {
-    /// Ends what the one before it under this id has left open.
+    /// Connects, which ends any open transaction of the previous producer with this id.
     ///
     /// # Errors
-    /// In the client's words.
+    /// Returns the client's error message.
     pub(super) fn connect(client: &Librdkafka, id: &str, group: &str, topics: &[String]) -> Result<Self, String> {
         let mut config = client.config();
         config.set("transactional.id", id).set("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS).set("linger.ms", "0");
@@ -116,14 +115,14 @@ impl Transactional {
         poll(&self.consumer, POLL_RECORDS_MAX, wait)
     }
 
-    /// What the group gave and took since the last question.
+    /// The assignments and revocations since the last call.
     pub(super) fn rebalances(&self) -> Vec<String> {
         std::mem::take(&mut *self.consumer.context().0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Lets the group's offsets, the next ones to read, be part of the transaction. librdkafka 2.16 may never return from this
-    /// call, whatever its timeout, if a coordinator dies meanwhile (its issue 3013 was like it). Such a client stays behind, and
-    /// its process ends as one that dies.
+    /// Adds the group's next offsets to the transaction. If a coordinator dies meanwhile, librdkafka 2.16 may hang here
+    /// regardless of the timeout (similar to its issue 3013). The client is then abandoned, and its process counts as
+    /// crashed.
     pub(super) fn send_offsets(&self, next: &[(Key, i64)]) -> Result<(), String> {
         let group = self.consumer.group_metadata().ok_or("the consumer is in no group")?;
         let mut offsets = TopicPartitionList::new();
@@ -133,7 +132,7 @@ impl Transactional {
         let (producer, (told, answer)) = (Arc::clone(&self.producer), mpsc::channel());
         std::thread::spawn(move || {
             let send = || producer.send_offsets_to_transaction(&offsets, &group, Timeout::After(CALL_TIMEOUT));
-            // whoever waits may have given it up
+            // The caller may have stopped waiting.
             drop(told.send(retried(send).map_err(words)));
         });
         answer.recv_timeout(STEP_LIMIT + CALL_TIMEOUT * 2).unwrap_or_else(|_| {
@@ -142,7 +141,7 @@ impl Transactional {
         })
     }
 
-    /// Where it was told that a value is stored.
+    /// The acknowledged offset of a value.
     pub(super) fn offset_of(&self, value: u64) -> Option<i64> {
         self.producer.context().0.lock().unwrap_or_else(PoisonError::into_inner).get(&value).copied()
     }
@@ -150,12 +149,12 @@ impl Transactional {
     pub(super) fn commit(&self) -> Ending {
         match retried(|| self.producer.commit_transaction(Timeout::After(CALL_TIMEOUT))) {
             Ok(()) => (Kind::Ok, None),
-            // nobody tells whether the commit came through before it was given up
+            // It is unknown whether the commit succeeded before the client gave up.
             Err(failed) => (Kind::Info, Some(words(failed))),
         }
     }
 
-    /// For one of which no commit was tried.
+    /// Aborts a transaction for which no commit was attempted.
     pub(super) fn abort(&self) -> Ending {
         if self.stuck.get() {
             return (Kind::Info, None);
@@ -204,7 +203,7 @@ fn words(error: KafkaError) -> String {
     error.to_string()
 }
 
-/// Calls again while the client says that this is the way on.
+/// Repeats a call while its error is retriable.
 fn retried<T>(call: impl Fn() -> Result<T, KafkaError>) -> Result<T, KafkaError> {
     let deadline = Instant::now() + STEP_LIMIT;
     loop {

@@ -1,5 +1,5 @@
-//! Load of transactions: processes that send and poll in them, one to four steps each, and commit their group's offsets with
-//! what they sent; some are aborted, some are left open. Not here: the client (`transactional`).
+//! A workload of transactions with one to four sends and polls each, which also commit their group's offsets. Some are
+//! aborted and some are left open. `transactional` has the client.
 
 use std::{
     sync::{
@@ -22,17 +22,17 @@ use super::{
 };
 use crate::checker::{Function, Kind, MicroOp};
 
-/// One transaction in so many is aborted.
+/// One in this many transactions is aborted.
 const ABORT_ONE_IN: u64 = 8;
-/// One in so many is left open by a process that ends there.
+/// One in this many transactions is left open by a simulated crash.
 const CRASH_ONE_IN: u64 = 200;
 /// Most steps of a transaction.
 const STEPS_MAX: u64 = 4;
-/// The group of every other process; the rest have one each.
+/// Every second process uses this group. The others have a group each.
 const SHARED_GROUP: &str = "shared";
 const POLL_WAIT: Duration = Duration::from_millis(20);
 const CONNECT_PAUSE: Duration = Duration::from_millis(200);
-/// Between two questions for a group's offsets.
+/// The interval between two fetches of the group's offsets.
 const ASK_EVERY: Duration = Duration::from_millis(200);
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -44,14 +44,14 @@ struct Shared {
     committed: AtomicU64,
 }
 
-/// A running load. Dropped, it stops.
+/// A running load. On drop, it stops.
 pub struct Transactions {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Transactions {
-    /// Starts so many processes at a time; the seed decides what each does.
+    /// Starts `places` concurrent processes, whose behaviour follows from the seed.
     pub fn start(recorder: &Arc<Recorder>, keys: &Arc<LiveKeys>, client: Librdkafka, places: u64, seed: u64) -> Self {
         let (recorder, keys) = (Arc::clone(recorder), Arc::clone(keys));
         let (stop, committed) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -73,10 +73,10 @@ impl Transactions {
         self.shared.committed.load(Ordering::Relaxed)
     }
 
-    /// Ends all processes; none leaves a transaction open.
+    /// Stops all processes without leaving a transaction open.
     ///
     /// # Panics
-    /// If a process did.
+    /// Panics if one of their threads panicked.
     pub fn stop(mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut self.threads) {
@@ -101,7 +101,7 @@ fn group_of(place: u64) -> String {
     if place.is_multiple_of(2) { SHARED_GROUP.to_owned() } else { format!("alone-{place}") }
 }
 
-/// One process after the other, each under the transactional id of the one before it.
+/// Runs successive processes with the same transactional id.
 fn processes(shared: &Shared, place: u64, mut random: Random) {
     let (id, group) = (format!("place-{place}"), group_of(place));
     let connect = || Transactional::connect(&shared.client, &id, &group, shared.keys.topics());
@@ -113,7 +113,7 @@ fn processes(shared: &Shared, place: u64, mut random: Random) {
         let process = Process { shared, id: shared.recorder.new_process(), group: group.clone(), session };
         while !shared.is_stopped() && process.transact(&mut random) {}
     }
-    // ends what the last one left open
+    // Ends what the last one left open.
     while connect().is_err() {
         std::thread::sleep(CONNECT_PAUSE);
     }
@@ -129,7 +129,7 @@ struct Process<'a> {
 /// What was done in a transaction before its end.
 #[derive(Default)]
 struct Done {
-    /// Each key once.
+    /// The polled records, with one entry per key.
     polled: Vec<PolledKey>,
     rebalances: Vec<String>,
     /// Group offsets that are part of it, and the line that began their commit.
@@ -152,7 +152,7 @@ impl Process<'_> {
     fn transact(&self, random: &mut Random) -> bool {
         let recorder = &self.shared.recorder;
         let steps = random.between(1, STEPS_MAX);
-        // what polls only leaves nothing by which it could be told whether it was committed
+        // Include a send, because otherwise nothing would show whether the transaction committed.
         let send = random.below(steps);
         let steps: Vec<Option<(Key, u64)>> = (0..steps)
             .map(|step| {
@@ -199,7 +199,7 @@ impl Process<'_> {
             None => self.session.poll(POLL_WAIT).map(|polled| done.take(polled)),
         });
         done.rebalances = self.session.rebalances();
-        // what was polled may be another member's now
+        // After a rebalance, the polled records may belong to another member.
         let moved = !done.rebalances.is_empty() && !done.polled.is_empty();
         let worked = worked.and_then(|()| if moved { Err("the group has moved".to_owned()) } else { Ok(()) });
         let worked = worked.and_then(|()| self.send_offsets(done));
@@ -229,7 +229,7 @@ impl Process<'_> {
     }
 }
 
-/// Asks for what the shared group has committed, as a member that begins would.
+/// Fetches the shared group's committed offsets, as a new member would.
 fn ask(shared: &Shared) {
     let (recorder, process) = (&shared.recorder, shared.recorder.new_process());
     let Ok(consumer) = member(&shared.client, SHARED_GROUP) else { return };

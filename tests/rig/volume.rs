@@ -1,5 +1,5 @@
-//! A small file system of its own, so that it can run full without touching the machine's: a tmpfs, which outlives the
-//! processes that use it as a disk does. Only root may mount one; others get none, and leave that fault out.
+//! A small tmpfs that can be filled without affecting the machine. Like a disk, it outlives the broker processes.
+//! Mounting needs root, so other users skip this fault.
 
 use std::{
     fs::File,
@@ -10,20 +10,20 @@ use std::{
 use rustix::fs::{FallocateFlags, fallocate};
 
 const FILLER: &str = "filler";
-/// The smallest piece that is taken.
+/// The smallest allocation when filling the volume.
 const PIECE_BYTES_MIN: u64 = 4096;
 
-/// A mounted volume. Dropped, it is gone with all that is on it.
+/// A mounted volume. Dropping it unmounts it and discards its contents.
 #[derive(Debug)]
 pub struct Volume {
     mounted_at: tempfile::TempDir,
 }
 
 impl Volume {
-    /// Mounts one of so many bytes; None where that is not permitted.
+    /// Mounts a volume of `bytes`. Returns `None` if that is not permitted.
     ///
     /// # Panics
-    /// If there is no temporary directory.
+    /// Panics if no temporary directory can be created.
     pub fn mount(bytes: u64) -> Option<Self> {
         let mounted_at = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("mount");
@@ -32,7 +32,7 @@ impl Volume {
         status.is_ok_and(|status| status.success()).then_some(Self { mounted_at })
     }
 
-    /// Where files go.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         self.mounted_at.path()
     }
@@ -56,7 +56,7 @@ impl Volume {
         }
     }
 
-    /// Gives it back.
+    /// Frees the space again.
     pub fn free(&self) {
         let _ = std::fs::remove_file(self.filler());
     }
@@ -64,7 +64,7 @@ impl Volume {
 
 impl Drop for Volume {
     fn drop(&mut self) {
-        // lazily: a process that was just killed may hold it for a moment
+        // Unmount lazily, because a killed process may still hold the volume briefly.
         let _ = Command::new("umount").arg("-l").arg(self.path()).status();
     }
 }

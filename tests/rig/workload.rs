@@ -1,5 +1,5 @@
-//! Processes that send, poll and ask while faults come, and write down all of it. After an unknown result a process is
-//! retired and a new one starts; now and then one is dropped as if it had crashed.
+//! Client processes that send, poll and query offsets during faults, and record every operation. A process is replaced
+//! after an unknown outcome, and occasionally dropped as if it had crashed.
 
 use std::{
     sync::{
@@ -24,23 +24,23 @@ use crate::checker::{Function, Kind, MicroOp};
 pub struct Load {
     /// Processes per kind of client at a time.
     pub processes: usize,
-    /// Sends per second of each.
+    /// The sends per second of each process.
     pub sends_per_s: u64,
-    /// Sends of each that may wait for an outcome.
+    /// The maximum number of sends in flight per process.
     pub in_flight_max: usize,
     /// About how long a process lives before it is dropped.
     pub crash_every: Duration,
-    /// How often the oldest topic goes.
+    /// The interval at which topics rotate.
     pub rotate_every: Duration,
     /// Decides what each process does.
     pub seed: u64,
 }
 
-/// One poll in so many is followed by a new assignment.
+/// One in this many polls is followed by a new assignment.
 const ASSIGN_ONE_IN: u64 = 64;
-/// One poll in so many is followed by a question for LATEST.
+/// One in this many polls is followed by a query for the latest offset.
 const LATEST_ONE_IN: u64 = 32;
-/// How far behind the known end a consumer that begins anew starts.
+/// How many offsets before the known end a newly assigned consumer starts.
 const LOOK_BACK: i64 = 100;
 /// Sends that may go at once after a pause.
 const BURST_MAX: u64 = 50;
@@ -58,7 +58,7 @@ struct Shared {
     stop: AtomicBool,
 }
 
-/// A running workload. Dropped, it stops.
+/// A running workload. On drop, it stops.
 pub struct Workload {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
@@ -86,10 +86,10 @@ impl Workload {
         Self { shared, threads }
     }
 
-    /// Ends all processes, after the outcomes of what they sent came or a limit passed.
+    /// Stops all processes after their sends have completed or timed out.
     ///
     /// # Panics
-    /// If a process did.
+    /// Panics if one of their threads panicked.
     pub fn stop(mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut self.threads) {
@@ -121,7 +121,7 @@ fn rotate(shared: &Shared) {
     }
 }
 
-/// One process after the other.
+/// Runs one process after another.
 fn processes(shared: &Arc<Shared>, factory: &dyn Factory, mut random: Random) {
     let mut halves: Vec<JoinHandle<()>> = Vec::new();
     while !shared.is_stopped() {
@@ -144,7 +144,7 @@ fn processes(shared: &Arc<Shared>, factory: &dyn Factory, mut random: Random) {
             std::thread::spawn(move || process.consume(reader, random))
         };
         let writer = process.produce(writer, Random::new(random.draw()));
-        // the next one does not wait for what this one still waits for
+        // Finish this process in the background, so that the next one starts at once.
         halves.extend([consumer, std::thread::spawn(move || process.end(writer))]);
         let (finished, running) = halves.into_iter().partition(JoinHandle::is_finished);
         halves = running;
@@ -244,7 +244,7 @@ impl Process {
         }
     }
 
-    /// The keys that live now, from a little before their ends; none if that failed.
+    /// Assigns the active keys, starting shortly before their ends. Returns no keys on failure.
     fn assign(&self, reader: &mut dyn Reader) -> Vec<Key> {
         let recorder = &self.shared.recorder;
         let live = self.shared.keys.live();
@@ -268,7 +268,7 @@ impl Process {
     }
 }
 
-/// Polls once and writes it down; gives the last offsets that came, by key.
+/// Polls once and writes it down, and returns the last offsets that came, by key.
 pub(super) fn poll(
     recorder: &Recorder,
     (process, client): (u32, &str),

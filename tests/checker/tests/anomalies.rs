@@ -20,7 +20,7 @@ fn duplicate() {
         history.send_ends(1, Kind::Info, "a-0", 2);
         history.poll(2, "a-0", &[(0, 1), (1, if anomalous { 1 } else { 2 })]);
     });
-    // counted only, where a producer may repeat
+    // Without idempotence, a duplicate is only counted.
     let mut history = History::default();
     history.send(0, "a-0", 1, 0);
     history.poll(2, "a-0", &[(0, 1), (1, 1)]);
@@ -34,7 +34,7 @@ fn lost_write() {
     both_ways(&[Anomaly::LostWrite, Anomaly::Unseen], |anomalous, history| {
         history.send(0, "a-0", 1, 0);
         history.send(0, "a-0", 2, 1);
-        // who begins behind it skips nothing, so only the log as a whole tells
+        // A consumer that starts after the lost value skips nothing, so only the whole log reveals the loss.
         if !anomalous {
             history.poll(1, "a-0", &[(0, 1)]);
         }
@@ -42,7 +42,7 @@ fn lost_write() {
     });
 }
 
-/// What was given to a consumer is a promise, even if its poll failed afterwards.
+/// A record that a consumer has received must not be lost, even if that poll failed afterwards.
 #[test]
 fn lost_write_that_only_a_failed_poll_showed() {
     both_ways(&[Anomaly::LostWrite, Anomaly::Unseen], |anomalous, history| {
@@ -60,7 +60,7 @@ fn unseen() {
         history.send(0, "a-0", 2, 1);
         history.poll(1, "a-0", if anomalous { &[(0, 1)] } else { &[(0, 1), (1, 2)] });
     });
-    // a value whose fate nobody knows may be gone, and deleted ones are
+    // Deleted values and those with an unknown outcome may be missing.
     let mut history = History::default();
     history.send_ends(0, Kind::Info, "a-0", 1);
     history.send(1, "a-0", 2, 0);
@@ -71,7 +71,7 @@ fn unseen() {
     assert_found(&history.judge(), &[]);
 }
 
-/// A consumer saw the end of the log, which was then cut off: no later value tells, only the final phase does.
+/// A consumer saw the end of the log, which was then truncated. Only the final phase can detect this.
 #[test]
 fn unseen_although_it_was_seen_before() {
     for anomalous in [true, false] {
@@ -95,12 +95,12 @@ fn phantom() {
         }
         history.poll(1, "a-0", &[(0, 1), (1, 9)]);
     });
-    // sent, but to another key
+    // Sent, but to another key.
     both_ways(&[Anomaly::Phantom], |anomalous, history| {
         history.send_ends(0, Kind::Info, "a-0", 1);
         history.poll(1, if anomalous { "b-0" } else { "a-0" }, &[(0, 1)]);
     });
-    // sent, but not with these bytes
+    // Sent, but not with these bytes.
     both_ways(&[Anomaly::Phantom], |anomalous, history| {
         history.send(0, "a-0", 1, 0);
         let flaw = anomalous.then(|| "header missing".to_owned());
@@ -120,7 +120,7 @@ fn aborted_read() {
 #[test]
 fn poll_skip() {
     both_ways(&[Anomaly::PollSkip], |anomalous, history| {
-        // a hole at 1, where a control record stands, is skipped by all
+        // A hole at 1, where a control record stands, is skipped by all.
         (0..3).for_each(|n| history.send(0, "a-0", n + 1, 2 * n as i64));
         history.poll(1, "a-0", &[(0, 1)]);
         if !anomalous {
@@ -138,7 +138,7 @@ fn nonmonotonic_poll() {
         history.send(0, "a-0", 2, 1);
         history.poll(1, "a-0", &[(0, 1), (1, 2)]);
         if !anomalous {
-            // a transaction that fails rewinds
+            // A transaction that fails rewinds.
             history.txn(1, Kind::Fail, vec![polled("a-0", &[])]);
         }
         history.poll(1, "a-0", &[(1, 2)]);

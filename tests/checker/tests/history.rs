@@ -1,4 +1,4 @@
-//! Histories in few words.
+//! A builder for short test histories.
 
 use crate::checker::{
     Anomaly, Checker, Event, Function, Kind, Line, MicroOp, Operation, Polled, Report, Settings, State, Verdict,
@@ -8,7 +8,7 @@ use crate::checker::{
 #[derive(Default)]
 pub struct History {
     pub lines: Vec<Line>,
-    /// Of the next line.
+    /// The time of the next line.
     pub time_ns: u64,
 }
 
@@ -41,7 +41,7 @@ impl History {
         self.event(Event::Operation(operation(process, kind, function, ops)))
     }
 
-    /// An operation that ends at once; what it asks is `ops` of its end without offsets.
+    /// Adds an operation that completes immediately. Its invocation has the same `ops` without offsets.
     pub fn whole(&mut self, process: u32, kind: Kind, function: Function, ops: Vec<MicroOp>) {
         let asked = ops.iter().map(|op| match op {
             MicroOp::Send { key, value, .. } => send(key, *value),
@@ -106,7 +106,7 @@ fn unknown(answers: &[(String, Option<i64>)]) -> Vec<(String, Option<i64>)> {
     answers.iter().map(|(key, _)| (key.clone(), None)).collect()
 }
 
-/// Exactly these anomalies are found, and they make the verdict.
+/// Asserts that exactly these anomalies were found and that they determine the verdict.
 pub fn assert_found(report: &Report, expected: &[Anomaly]) {
     let found: Vec<_> = report.found.keys().copied().collect();
     assert_eq!(found, expected, "{report}");
@@ -114,7 +114,7 @@ pub fn assert_found(report: &Report, expected: &[Anomaly]) {
     assert_eq!(report.verdict, if forbidden { Verdict::Violated } else { Verdict::Valid }, "{report}");
 }
 
-/// The history that `build` makes when told whether to make it anomalous, judged both ways.
+/// Checks both the anomalous and the clean variant of the history that `build` creates.
 pub fn both_ways(expected: &[Anomaly], build: impl Fn(bool, &mut History)) {
     for anomalous in [true, false] {
         let mut history = History::default();

@@ -1,4 +1,4 @@
-//! Histories of a correct log in memory raise nothing; one change of the log is always found.
+//! Histories of a correct in-memory log must pass, and any single corruption of the log must be detected.
 
 use proptest::{prelude::*, sample::Index};
 
@@ -10,10 +10,10 @@ const KEYS: [&str; 3] = ["a-0", "a-1", "b-0"];
 /// What a client does next.
 #[derive(Debug, Clone)]
 enum Step {
-    /// To which key, by which process, and with what outcome: stored and acknowledged, stored and unknown, unknown and not
-    /// stored, failed.
+    /// To which key, by which process, and with what outcome: stored and acknowledged, stored and unknown, unknown and
+    /// not stored, failed.
     Send { key: usize, process: u32, outcome: u8 },
-    /// The next records of a key, at most so many.
+    /// Polls up to `records_max` records of a key.
     Poll { key: usize, process: u32, records_max: usize },
     /// A control record takes an offset.
     Hole { key: usize },
@@ -31,7 +31,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a log that is not correct does to one record that was acknowledged, before the final phase.
+/// A corruption of one acknowledged record before the final phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Drop,
@@ -118,7 +118,7 @@ impl Model {
             }
             Change::Alter => log[offset] = Some(u64::MAX),
         }
-        // a record that stays where it is was not moved
+        // A record that stays where it is was not moved.
         match change {
             Change::Swap => other != offset,
             Change::Move => offset + 1 != log.len(),
@@ -186,14 +186,14 @@ proptest! {
                 }
                 ops.push(polled(name, &records));
             }
-            // an aborted transaction's records lie in the log, where consumers leave them out
+            // An aborted transaction's records lie in the log, where consumers leave them out.
             for key in keys.iter().copied() {
                 model.next_value += 1;
                 ops.push(sent(KEYS[key], model.next_value, model.logs[key].len() as i64));
                 model.logs[key].push((outcome < 4).then_some(model.next_value));
             }
             if outcome < 4 {
-                // both markers stand behind
+                // The transaction's markers follow its records.
                 keys.iter().for_each(|key| model.logs[*key].push(None));
             }
             model.history.whole(process, if outcome < 4 { Kind::Ok } else { Kind::Fail }, Function::Txn, ops);

@@ -1,4 +1,4 @@
-//! Lines as text: they read back, and hostile ones are named by their numbers.
+//! Lines survive a round trip through JSON, and errors name the malformed line.
 
 use super::history::{History, operation, polled, sent};
 use crate::checker::{BadLine, Event, Function, Kind, Line, MicroOp, Polled, Settings, State, check, parse};

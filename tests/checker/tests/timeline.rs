@@ -1,11 +1,11 @@
-//! Void runs, and the windows behind faults.
+//! Tests void runs and the outage windows after faults.
 
 use super::history::{History, send, sent};
 use crate::checker::{Event, Function, Kind, State, Verdict};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// Sends that are all seen, so many per second for so many seconds; the values go on from `value`.
+/// Adds successful sends at the given rate, numbered from `value` on.
 fn busy(history: &mut History, value: &mut u64, per_second: u64, seconds: u64) {
     for _ in 0..per_second * seconds {
         history.send(0, "a-0", *value + 1, *value as i64);
@@ -24,8 +24,8 @@ fn kill(history: &mut History) {
     fault(history, State::End);
 }
 
-/// Acknowledgements that were on their way still come when a fault has begun; the silence behind them is that fault's, even
-/// if it lasts until the next.
+/// Acknowledgements in flight still arrive after a fault has begun. The gap after them belongs to that fault, even if
+/// it lasts until the next one.
 #[test]
 fn a_silence_that_begins_in_a_fault_is_its_own() {
     let (mut history, mut value) = (History::default(), 0);
@@ -74,7 +74,7 @@ fn a_fault_that_finds_too_little_to_do_does_not_count() {
     assert!(report.to_string().contains(": 1 times, ") && report.to_string().contains(", and 1 void"), "{report}");
 }
 
-/// A transaction takes many steps: few sends are acknowledged in a second, and a fault strikes all the same.
+/// Transactions have a low send rate, but a fault during one is still meaningful.
 #[test]
 fn a_fault_that_finds_transactions_open_is_not_void() {
     for (is_open, verdict) in [(true, Verdict::Valid), (false, Verdict::Void)] {
@@ -104,7 +104,7 @@ fn a_history_without_a_final_phase_proves_nothing() {
     assert_eq!(report.verdict.exit_code(), 3);
 }
 
-/// A send that waits so long.
+/// Adds a send that takes `ns`.
 fn waits(history: &mut History, value: &mut u64, ns: u64) {
     history.line(0, Kind::Invoke, Function::Send, vec![send("a-0", *value + 1)]);
     history.time_ns += ns;
@@ -113,7 +113,7 @@ fn waits(history: &mut History, value: &mut u64, ns: u64) {
     *value += 1;
 }
 
-/// A key that nobody writes to is not out of reach.
+/// A key without sends does not count as unavailable.
 #[test]
 fn idle_time_is_no_outage() {
     let (mut history, mut value) = (History::default(), 0);
@@ -126,7 +126,7 @@ fn idle_time_is_no_outage() {
     assert_eq!(report.faults[0].key_gap_ns / (SECOND_NS / 10), 10, "{report}");
 }
 
-/// A client that is dropped does not know what became of its record: nobody waits for that key until the next one writes.
+/// After a client is dropped, its key has no waiting send until the next client writes.
 #[test]
 fn a_client_that_gave_up_waits_for_nothing() {
     let (mut history, mut value) = (History::default(), 0);

@@ -72,7 +72,7 @@ fn a_torn_transaction() {
         history.poll(1, "a-0", &[(0, 1)]);
         history.poll(1, "b-0", if anomalous { &[] } else { &[(0, 2)] });
     });
-    // nothing of it was seen: it was not committed
+    // Nothing of it was seen: it was not committed.
     let mut history = History::default();
     history.txn(0, Kind::Info, vec![send("a-0", 1), send("b-0", 2)]);
     history.finals();
@@ -109,7 +109,7 @@ fn a_group_consumes_each_record_in_one_transaction() {
         let mut history = History::default();
         input(&mut history);
         consumes(&mut history, Kind::Ok, &[(0, 0), (1, 1)], 2, 10);
-        // what was aborted does not count, whatever it was about
+        // What was aborted does not count, whatever it was about.
         consumes(&mut history, Kind::Fail, &[(1, 1), (2, 2)], 3, 11);
         consumes(&mut history, Kind::Info, second, next, 12);
         history.poll(2, "in-0", &[(0, 0), (1, 1), (2, 2), (3, 3)]);

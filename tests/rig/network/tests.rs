@@ -76,7 +76,7 @@ fn a_cut_is_silent_and_connections_end_when_it_heals() {
     callee.write_all(b"lost").unwrap();
     assert!(is_silent(&mut callee) && is_silent(&mut caller));
     let mut late = TcpStream::connect(front.address()).unwrap();
-    // taken only after the heal, it would be a call like any other
+    // A connection that is accepted only after the heal would not be affected.
     crate::eventually("the late call is taken", PATIENCE, || (network.calls() == 2).then_some(()));
     assert!(accepted.recv_timeout(QUIET).is_err(), "a call went through the cut");
     network.heal();
@@ -140,7 +140,7 @@ fn a_cut_between_brokers_does_not_touch_who_is_none() {
     assert!(is_silent(&mut callee));
 }
 
-/// A broker calls others before its starter knows its process.
+/// A broker can connect before the test has learned its process id.
 #[test]
 fn a_caller_may_become_known_late() {
     let network = Network::start();
