@@ -13,6 +13,9 @@
 
 mod allowed;
 mod apart;
+#[path = "../security/api_cases/mod.rs"]
+mod api_cases;
+mod authorization;
 mod commands;
 mod compare;
 mod hanging;

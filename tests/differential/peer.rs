@@ -159,16 +159,21 @@ impl Peer {
     ) -> R::Response {
         let decoded = harness::connection::decode_response::<R>(bytes.clone(), version);
         let (response, rest) = decoded.unwrap_or_else(|error| panic!("{case}: {} {error}: {bytes:?}", self.address));
-        let tree = tree::parse(&format!("{response:?}"));
+        self.keep_text(case, &format!("{response:?}"), rest.len());
+        response
+    }
+
+    /// Records a response from its `Debug` text and the number of bytes that followed it.
+    pub fn keep_text(&mut self, case: &str, response: &str, trailing_len: usize) {
+        let tree = tree::parse(response);
         tree.pairs("topic_id", "name", &mut |id, name| {
             if !id.starts_with("00000000-") && name != "None" {
                 self.topic_names.insert(id.to_owned(), name.replace(&self.prefix, ""));
             }
         });
         let mut leaves = tree.leaves(|field, value| self.meaning(field, value));
-        leaves.insert(OUTCOME.to_owned(), format!("answered, {} bytes behind", rest.len()));
+        leaves.insert(OUTCOME.to_owned(), format!("answered, {trailing_len} bytes behind"));
         self.keep(case, leaves);
-        response
     }
 
     /// Sends a request that must not be answered, and keeps whether the connection still serves afterwards.

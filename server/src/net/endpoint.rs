@@ -31,6 +31,8 @@ pub struct ListenerSecurity {
     pub certificate_session_max: Option<Duration>,
     /// The sources of users.
     pub logins: LoginConfig,
+    /// The listener's own `max.connection.creation.rate`, which applies in addition to the broker's.
+    pub connections_per_s: Option<u32>,
 }
 
 impl ListenerSecurity {

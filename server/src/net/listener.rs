@@ -11,7 +11,7 @@ use super::{
     close::Close,
     connection::Connection,
     endpoint::{Channel, ClientEndpoint},
-    quota::{Admission, NotAdmitted},
+    quota::{Admission, NotAdmitted, next_turn},
     serve::Net,
 };
 use crate::{
@@ -52,10 +52,14 @@ pub(super) async fn accept_loop(
 ) {
     // never carries anything: it is closed once the last connection has dropped its end
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
+    let mut even_until = None;
     while let Some(accepted) = listener.accept_until(&mut shutdown).await {
         match accepted {
             Ok((stream, peer)) => {
                 let peer = peer.to_canonical();
+                if let Some(per_s) = endpoint.security.connections_per_s {
+                    sleep(next_turn(&mut even_until, per_s)).await;
+                }
                 match admitted(&net, &stream, peer).await {
                     Ok(admission) => {
                         let accepted = Accepted { stream, peer, admission, principal: None };

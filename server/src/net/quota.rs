@@ -101,11 +101,7 @@ impl Quota {
 
     /// How long the next connection has to wait where so many may be made in a second.
     pub(super) fn turn(&self, per_s: u32) -> Duration {
-        let (now, mut state) = (Instant::now(), self.state());
-        let before = state.even_until.map_or(now, |until| until.max(now));
-        let until = before + Duration::from_secs(1) / per_s.max(1);
-        state.even_until = Some(until);
-        (until - now).saturating_sub(BURST)
+        next_turn(&mut self.state().even_until, per_s)
     }
 
     /// Lets a connection in, or says why not.
@@ -136,6 +132,15 @@ impl Quota {
         state.open += 1;
         Ok(Admission { quota: self.clone(), ip, budget })
     }
+}
+
+/// Counts a new connection against a rate and returns how long it must wait. `even_until` is the time at which all
+/// earlier connections would have been accepted at exactly that rate.
+pub(super) fn next_turn(even_until: &mut Option<Instant>, per_s: u32) -> Duration {
+    let now = Instant::now();
+    let until = even_until.map_or(now, |until| until.max(now)) + Duration::from_secs(1) / per_s.max(1);
+    *even_until = Some(until);
+    (until - now).saturating_sub(BURST)
 }
 
 impl Drop for Admission {

@@ -5,7 +5,7 @@ settings() {
   # one test commits its place in the second partition of a topic that is made for it
   echo "num.partitions=4"
   # for the tests of ACLs
-  [ "$broker" != kafka ] || printf '%s\n' authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS
+  printf '%s\n' authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS
 }
 
 tests() { # HOST:PORT

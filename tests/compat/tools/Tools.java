@@ -25,6 +25,7 @@ public class Tools {
     static final String PACKAGE = "org.apache.kafka.tools.";
     static final Map<String, String> MAINS = Map.ofEntries(
         Map.entry("kafka-topics", PACKAGE + "TopicCommand"),
+        Map.entry("kafka-acls", PACKAGE + "AclCommand"),
         Map.entry("kafka-configs", "kafka.admin.ConfigCommand"),
         Map.entry("kafka-log-dirs", PACKAGE + "LogDirsCommand"),
         Map.entry("kafka-get-offsets", PACKAGE + "GetOffsetShell"),

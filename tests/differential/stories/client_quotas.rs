@@ -45,7 +45,7 @@ pub fn tell(peer: &mut Peer) {
     peer.ask("AlterClientQuotas v1, set", &alter(vec![entry(user, &[("request_percentage", Some(12.5))])]), 1);
     let defaults: Entity = &[("user", None), ("client-id", Some("c"))];
     peer.ask("AlterClientQuotas, a pair", &alter(vec![entry(defaults, &[("consumer_byte_rate", Some(7.0))])]), 1);
-    let address: Entity = &[("ip", Some("127.0.0.1"))];
+    let address: Entity = &[("ip", Some("127.0.0.9"))];
     peer.ask("AlterClientQuotas, ip", &alter(vec![entry(address, &[("connection_creation_rate", Some(9.0))])]), 1);
     refused(peer);
     let tried = alter(vec![entry(user, &[("consumer_byte_rate", Some(5.0))])]).with_validate_only(true);
@@ -123,7 +123,7 @@ fn described(peer: &mut Peer) {
         ("any user alone", &any_user, true),
         ("a default", &[("user", 1, None)], false),
         ("a pair", &[("user", 1, None), ("client-id", 2, None)], true),
-        ("an address", &[("ip", 0, Some("127.0.0.1"))], true),
+        ("an address", &[("ip", 0, Some("127.0.0.9"))], true),
         ("all", &[], false),
         ("nobody", &[], true),
         ("an empty type", &[("", 0, Some("x"))], false),

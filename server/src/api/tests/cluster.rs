@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use kafka_protocol::{
     error::ResponseError::*,
     messages::{
-        alter_configs_request, alter_partition_reassignments_request::*, create_topics_request::*,
+        alter_configs_request, alter_partition_reassignments_request::*,
+        alter_user_scram_credentials_request::ScramCredentialUpsertion, create_topics_request::*,
         describe_quorum_request, elect_leaders_request, list_partition_reassignments_request::*, metadata_request::*,
         *,
     },
@@ -153,6 +154,61 @@ fn create(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
 fn metadata(name: &str) -> MetadataRequest {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true)
+}
+
+/// A broker of a release that knows only plain Kafka requests between brokers.
+#[derive(Debug)]
+struct OlderRelease(Reach);
+
+impl Forward for OlderRelease {
+    fn forward(&self, to: i32, frame: Bytes) -> Forwarding {
+        match frame[0] {
+            0xff => Box::pin(async { Err(ForwardError::Refused("unknown API key".into())) }),
+            _ => self.0.forward(to, frame),
+        }
+    }
+}
+
+fn new_user() -> AlterUserScramCredentialsRequest {
+    let user = ScramCredentialUpsertion::default().with_name("alice".into()).with_mechanism(1).with_iterations(4096);
+    AlterUserScramCredentialsRequest::default().with_upsertions(vec![user.with_salt("salt".into())])
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_broker_gets_plain_requests_and_no_security_records() {
+    let pair = Pair::new().await;
+    let among_older = |index: usize, authorizer| {
+        let other = broker_over(
+            pair.brokers[index].node_id,
+            Memory::default(),
+            ApiConfig { authorizer, ..ApiConfig::default() },
+            |made| made,
+        );
+        let controller = pair.brokers[index].controller.clone();
+        Client::of(Arc::new(BrokerServices {
+            forward: Some(Arc::new(OlderRelease(pair.reach.clone()))),
+            controller,
+            ..other
+        }))
+    };
+    let request = || create(vec![assigned("t", &[1])]);
+    assert_ne!(among_older(1, Some(Arc::default())).ask(7, request()).await.topics[0].error_code, 0);
+    assert_eq!(among_older(1, None).ask(7, request()).await.topics[0].error_code, 0);
+    let refused = among_older(0, None).ask(0, new_user()).await;
+    assert_eq!(refused.results[0].error_code, UnsupportedVersion.code());
+    assert!(!pair.log.0.lock().unwrap().iter().any(|record| matches!(record, MetadataRecord::Security(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_password_from_another_machine_needs_tls() {
+    let pair = Pair::new().await;
+    pair.reach.0.lock().unwrap().insert(2, pair.brokers[1].clone());
+    for (is_encrypted, code) in [(false, PolicyViolation.code()), (true, 0)] {
+        let connection = Arc::new(ConnectionInfo { peer: [10, 0, 0, 1].into(), is_encrypted, ..connection_info() });
+        let client = Client { connection, ..pair.client(2) };
+        assert_eq!(client.ask(0, new_user()).await.results[0].error_code, code);
+        assert_eq!(pair.brokers[0].controller.image().users().contains_key("alice"), is_encrypted);
+    }
 }
 
 #[tokio::test]

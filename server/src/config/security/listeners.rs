@@ -128,7 +128,9 @@ fn listener(
     // Clients compare the advertised host with the certificate, so a TLS listener keeps its host name.
     let host = if has_tls { host_port(LISTENERS, text)?.0 } else { address.ip().to_string() };
     let scope = Scope::new(settings, &name);
-    let mut security = ListenerSecurity::default();
+    let rate = scope.prefixed_only().number("max.connection.creation.rate", u32::MAX)?;
+    let mut security =
+        ListenerSecurity { connections_per_s: (rate < u32::MAX).then_some(rate), ..ListenerSecurity::default() };
     if has_tls || has_sasl {
         scope.reject_plugin("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
     }

@@ -69,7 +69,14 @@ impl SecurityConfig {
     /// reported as unknown, so that a typing error does not go unnoticed.
     pub(in crate::config) fn is_listener_key(&self, key: &str) -> bool {
         const MECHANISMS: [&str; 4] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer."];
-        const FAMILIES: [&str; 5] = ["ssl.", "sasl.", "principal.", "connections.max.reauth.", "connection.failed."];
+        const FAMILIES: [&str; 6] = [
+            "max.connection.creation.",
+            "ssl.",
+            "sasl.",
+            "principal.",
+            "connections.max.reauth.",
+            "connection.failed.",
+        ];
         let Some((name, key)) = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) else {
             return false;
         };

@@ -1,0 +1,65 @@
+//! Sends every API of the dispatch table without and with exactly the permissions that it needs.
+
+use std::collections::BTreeSet;
+
+use harness::{Broker, BrokerOptions, Connection};
+use tidemark_client::wire::{append::*, mirror::*};
+use uuid::Uuid;
+
+use crate::api_cases::{case::*, scenario};
+
+/// A topic that is a mirror's copy.
+const COPY: Resource = (2, "replica");
+
+/// Starts a broker with ACLs on, and with the resources of [`scenario::prepare`].
+pub fn prepared_broker() -> (Broker, Uuid) {
+    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http();
+    let broker = scenario::SETTINGS.iter().fold(options, |options, (key, value)| options.set(key, value)).start();
+    let topic_id = scenario::prepare(&mut broker.connect());
+    (broker, topic_id)
+}
+
+fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
+    build(|request: &mut AlterMirrorsRequest| {
+        let topic = add(&mut request.topics);
+        (topic.topic, topic.action, topic.partitions) = (name.into(), action, 1);
+        (topic.source_cluster_id, topic.source_topic) = ("source".into(), "original".into());
+        topic.source_topic_id = Uuid::from_u128(7);
+    })
+}
+
+/// The cases of the APIs that only Tidemark has.
+pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
+    let copy_id = admin.ask(&alter_mirror(COPY.1, CLAIM), 0).topics[0].topic_id;
+    vec![
+        case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id).needs(WRITE, COPY),
+case::<ReportMirroredRequest>(move |request, _| request.topic_id = copy_id).needs(ALTER, COPY),
+        case::<DescribeMirrorsRequest>(|_, _| {}).lists(COPY),
+        case(|request, _| *request = alter_mirror("new", CLAIM)).needs(ALTER, (2, "new")).needs(CREATE, (2, "new")),
+        case(|request, _| *request = alter_mirror(COPY.1, PROMOTE)).needs(ALTER, COPY),
+case(|request, _| *request = alter_mirror(COPY.1, RECREATE)).needs(ALTER, COPY).needs(DELETE, COPY).needs(CREATE, COPY),
+case::<DigestBatchesRequest>(|request, _| request.topic = TOPIC.1.into()).needs(READ, TOPIC),
+        case::<ConditionalAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<IdempotentAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<DescribeSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
+        case::<DescribeReadinessRequest>(|_, _| {}),
+    ]
+}
+
+#[test]
+fn every_api_needs_exactly_its_permissions() {
+    let (broker, topic_id) = prepared_broker();
+    let mut cases = own_cases(&mut broker.connect());
+    cases.extend(scenario::kafka_cases(topic_id));
+    let outcomes = scenario::run(broker.kafka(), &cases);
+    let unexpected = outcomes.iter().filter(|outcome| !outcome.is_as_expected);
+    let unexpected: Vec<_> = unexpected.map(|outcome| format!("{}: {}", outcome.name, outcome.response)).collect();
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
+
+    // The broker has one series for each row of its dispatch table, including the rows that ApiVersions does not list.
+    let metrics = broker.metrics();
+    let rows = metrics.lines().filter_map(|line| line.strip_prefix("tidemark_requests_total{api=\"")?.split('"').next());
+    let (rows, tested): (BTreeSet<_>, BTreeSet<_>) = (rows.collect(), cases.iter().map(|case| case.api).collect());
+    let unmatched: Vec<_> = rows.symmetric_difference(&tested).collect();
+    assert!(unmatched.is_empty(), "every row of the dispatch table needs a case in tests/security: {unmatched:?}");
+}
