@@ -23,7 +23,6 @@ mod partition;
 mod position;
 mod produce;
 mod progress;
-mod propagation;
 mod quota;
 mod report;
 mod separator;

@@ -8,7 +8,7 @@ use super::rule::{CLUSTER_NAME, Rule, spelling};
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    output, propagation,
+    output,
     user::user_name,
 };
 
@@ -90,11 +90,6 @@ impl Change {
         }
         let admin = self.bootstrap.client().await?.admin();
         admin.create_acls(&acls).await?;
-        propagation::wait(&self.bootstrap, &admin, async |broker| {
-            let applied = broker.describe_acls(&self.principal_filter()).await?;
-            Ok(acls.iter().all(|acl| applied.binary_search(acl).is_ok()))
-        })
-        .await;
         print(self.json, acls)
     }
 
@@ -131,11 +126,6 @@ impl Remove {
         } else if removed.len() < filters.len() {
             output::note(&format!("warning: only {} of the {} ACLs existed", removed.len(), filters.len()));
         }
-        propagation::wait(&change.bootstrap, &admin, async |broker| {
-            let remaining = broker.describe_acls(&change.principal_filter()).await?;
-            Ok(removed.iter().all(|acl| remaining.binary_search(acl).is_err()))
-        })
-        .await;
         print(change.json, removed)
     }
 }

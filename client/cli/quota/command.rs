@@ -11,7 +11,7 @@ use super::rate;
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    output, propagation,
+    output,
     user::user_name,
 };
 
@@ -108,13 +108,16 @@ impl Selection {
     }
 
     async fn change(&self, admin: &Admin, changes: &[(&str, Option<f64>)]) -> Result<(), Failure> {
+        let mut values = self.values(admin).await?;
         admin.alter_quotas(&self.entity(), changes).await?;
-        propagation::wait(&self.bootstrap, admin, async |broker| {
-            let values = self.values(broker).await?;
-            Ok(changes.iter().all(|(key, value)| values.get(*key) == value.as_ref()))
-        })
-        .await;
-        self.print([(self.entity(), self.values(admin).await?)])
+        // The result is computed here, because Apache Kafka may still describe the old values.
+        for &(key, value) in changes {
+            match value {
+                Some(value) => values.insert(key.to_owned(), value),
+                None => values.remove(key),
+            };
+        }
+        self.print([(self.entity(), values)])
     }
 
     fn print(&self, quotas: impl IntoIterator<Item = (QuotaEntity, QuotaValues)>) -> Result<(), Failure> {

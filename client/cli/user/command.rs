@@ -11,7 +11,7 @@ use crate::{
     address,
     connect::{self, Bootstrap},
     failure::Failure,
-    output, propagation,
+    output,
 };
 
 const ADD_EXAMPLES: &str = r#"Examples:
@@ -96,7 +96,7 @@ impl User {
         for mechanism in self.require(&admin).await? {
             admin.delete_scram_credential(&self.name, mechanism).await?;
         }
-        self.report(&admin, &[], "removed").await
+        self.report("removed")
     }
 
     async fn mechanisms(&self, admin: &Admin) -> Result<Vec<Mechanism>, ClientError> {
@@ -118,9 +118,7 @@ impl User {
         Ok(mechanisms)
     }
 
-    /// Prints the result once all brokers list the expected mechanisms.
-    async fn report(&self, admin: &Admin, expected: &[Mechanism], result: &str) -> Result<(), Failure> {
-        propagation::wait(&self.bootstrap, admin, async |broker| Ok(self.mechanisms(broker).await? == expected)).await;
+    fn report(&self, result: &str) -> Result<(), Failure> {
         let object = json!({ "user": self.name, "result": result });
         Ok(output::result(self.json, &object, &format!("user {} {result}", self.name))?)
     }
@@ -170,7 +168,7 @@ impl SetPassword {
             Failure::new(error)
                 .next("only SCRAM-SHA-256 has the new password; set it again with `tidemark user password`")
         })?;
-        self.user.report(admin, &Mechanism::ALL, result).await
+        self.user.report(result)
     }
 }
 
