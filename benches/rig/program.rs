@@ -47,9 +47,10 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
     let mut command = if kind.is_floor() { Command::new(std::env::current_exe()?) } else { Command::new(program) };
     command.stdin(Stdio::null());
     if !kind.is_floor() {
-        command.args(["server", "--no-http", "--listen", &format!("127.0.0.1:{}", node.port), "--data"]);
+        command.args(["server", "--no-http", "--listen", &listeners(node)]);
+        command.args(node.keystore.iter().map(|path| format!("--set=ssl.keystore.location={}", path.display())));
         // as `kafka.sh` has it
-        command.arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
+        command.arg("--data").arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
         if nodes.len() > 1 {
             let voter = |(place, node): (usize, &Node)| format!("{}@127.0.0.1:{}", place + 1, node.peer_port);
             let voters: Vec<_> = nodes.iter().enumerate().map(voter).collect();
@@ -74,6 +75,26 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
     Ok(command)
 }
 
+fn listeners(node: &Node) -> String {
+    let tls = node.keystore.as_ref().map(|_| format!(",SSL://127.0.0.1:{}", node.peer_port));
+    format!("PLAINTEXT://127.0.0.1:{}{}", node.port, tls.unwrap_or_default())
+}
+
+fn kafka_settings(nodes: &[Node]) -> String {
+    let mut settings = "log.segment.delete.delay.ms=100\nlog.retention.check.interval.ms=5000\n".to_owned();
+    if let [node @ Node { keystore: Some(keystore), .. }] = nodes {
+        let (listeners, controller_port, keystore) = (listeners(node), node.port + 100, keystore.display());
+        settings += &format!(
+            "listeners={listeners},CONTROLLER://127.0.0.1:{controller_port}
+             advertised.listeners={listeners}
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL
+             ssl.keystore.type=PEM
+             ssl.keystore.location={keystore}"
+        );
+    }
+    settings
+}
+
 /// `kafka.sh` numbers its nodes' ports from the first one on.
 pub(super) fn follow_on(nodes: &mut [Node]) {
     let first = nodes.first().map_or(0, |node| node.port);
@@ -91,7 +112,7 @@ fn kafka_sh(dir: &Path, nodes: &[Node], args: &[&str]) -> Result<(), Failure> {
         .args(args)
         .env("KAFKA_HOME", dir)
         .env("KAFKA_PORT", nodes.first().map_or(0, |node| node.port).to_string())
-        .env("KAFKA_SERVER_CONF", "log.segment.delete.delay.ms=100\nlog.retention.check.interval.ms=5000")
+        .env("KAFKA_SERVER_CONF", kafka_settings(nodes))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .status()?;

@@ -4,7 +4,7 @@
 use std::{
     fs,
     net::{Ipv4Addr, TcpListener, TcpStream},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
@@ -27,6 +27,8 @@ pub(super) struct Node {
     /// Where the others of its cluster find it.
     pub peer_port: u16,
     pub dir: PathBuf,
+    /// The key and certificate of a TLS listener. Only a single node can have one; it uses `peer_port`.
+    pub keystore: Option<PathBuf>,
     /// Of Apache Kafka: how `kafka.sh` started it.
     command: Vec<String>,
     /// 0 if it does not run.
@@ -54,6 +56,20 @@ impl Server {
 
     /// Starts so many that replicate, with no data, and waits until their ports are open.
     pub fn start_nodes(kind: Kind, nodes: usize, options: &Options) -> Result<Self, Failure> {
+        Self::create(kind, nodes, None, options)
+    }
+
+    /// Starts a single node that also has a TLS listener.
+    pub fn start_with_tls(kind: Kind, keystore: &Path, options: &Options) -> Result<Self, Failure> {
+        Self::create(kind, 1, Some(keystore), options)
+    }
+
+    /// Returns the `host:port` of the TLS listener.
+    pub fn tls_address(&self) -> String {
+        format!("127.0.0.1:{}", self.nodes[0].peer_port)
+    }
+
+    fn create(kind: Kind, nodes: usize, keystore: Option<&Path>, options: &Options) -> Result<Self, Failure> {
         let dir = machine::data_dir().join(kind.name().replace([' ', ','], "-"));
         fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
             std::io::ErrorKind::NotFound => Ok(()),
@@ -63,7 +79,8 @@ impl Server {
         let node = |(place, ports): (usize, &[u16])| {
             let dir = dir.join((place + 1).to_string());
             fs::create_dir_all(&dir)?;
-            Ok(Node { port: ports[0], peer_port: ports[1], dir, command: Vec::new(), pid: 0, child: None })
+            let keystore = keystore.map(Path::to_path_buf);
+            Ok(Node { port: ports[0], peer_port: ports[1], dir, keystore, command: Vec::new(), pid: 0, child: None })
         };
         let mut nodes = ports.chunks(2).enumerate().map(node).collect::<Result<Vec<_>, Failure>>()?;
         if kind == Kind::Kafka {

@@ -7,5 +7,7 @@
     reason = "tests use real clocks, files and processes"
 )]
 
+mod client;
+mod commands;
 mod fixture;
 mod listeners;

@@ -1,0 +1,66 @@
+//! The files that `tidemark cert` writes.
+
+use std::os::unix::fs::MetadataExt;
+
+use serde_json::{Value, json};
+
+use crate::fixture::Workspace;
+
+#[test]
+fn certificates_are_private_and_can_be_added_and_renewed() {
+    let workspace = Workspace::new();
+    workspace
+        .run("cert init certs --node A.example,192.0.2.1 --node b.example --install-dir /etc/tidemark --json")
+        .success();
+    workspace.run("cert node certs b.example --json").success();
+    let settings = workspace.read("certs/b.example-3/server.properties");
+    for line in [
+        "node.id=3",
+        "controller.quorum.voters=1@a.example:9093",
+        "tidemark.raft.advertised=b.example:9097",
+        "advertised.listeners=SSL://b.example:9098,SASL_SSL://b.example:9099",
+        "ssl.keystore.location=/etc/tidemark/server.pem",
+    ] {
+        assert!(settings.lines().any(|found| found == line), "{line} is not in:\n{settings}");
+    }
+
+    let show = |file| -> Value {
+        serde_json::from_str(&workspace.run(&format!("cert show certs/{file} --json")).success()).unwrap()
+    };
+    workspace.write("certs/a.example/server.properties", "edited");
+    workspace.run("cert renew certs a.example --days 10 --json").success();
+    let (server, peer) = (show("a.example/server.pem"), show("a.example/peer.pem"));
+    assert_eq!(server["hosts"], json!(["a.example", "192.0.2.1"]));
+    assert_eq!([&server["days_left"], &peer["days_left"], &show("admin/client.pem")["days_left"]], [9, 9, 729]);
+    assert_ne!(server["issuer"], peer["issuer"]);
+    assert_eq!(workspace.read("certs/a.example/server.properties"), "edited");
+
+    for folder in ["ca", "admin", "a.example"] {
+        for entry in workspace.path("certs").join(folder).read_dir().unwrap().map(Result::unwrap) {
+            assert_eq!(entry.metadata().unwrap().mode() & 0o777, 0o600, "{entry:?}");
+        }
+    }
+}
+
+#[test]
+fn a_mistake_never_replaces_a_key() {
+    let workspace = Workspace::new();
+    workspace.run("cert init certs --node ca --node admin").success();
+    let keys = || ["ca/ca-key", "admin/client", "ca-1/server"].map(|name| workspace.read(&format!("certs/{name}.pem")));
+    let before = keys();
+    for (line, message) in [
+        ("init certs --node a.example", "is not empty"),
+        ("init other --node a.example:9092", "leave out any port"),
+        ("init other --node ../a", "not a host name"),
+        ("init other --node a.example --first-port 65534", "too few ports"),
+        ("node certs c.example --id 1", "already has the folder"),
+        ("client certs admin", "already used"),
+        ("client certs ../admin", "letters, digits"),
+        ("client other alice", "cert init"),
+        ("renew certs admin nobody", "choose from"),
+        ("show certs/admin/client.properties", "no certificate"),
+    ] {
+        workspace.run(&format!("cert {line}")).fails_with(message);
+    }
+    assert!(keys() == before && !workspace.path("other").exists());
+}

@@ -1,0 +1,5 @@
+//! The commands that an operator uses to secure a cluster.
+
+mod access;
+mod certificates;
+mod clusters;
