@@ -1,4 +1,5 @@
-//! What is run for each kind of server: ours, the floor, Apache Kafka through `kafka.sh`. Not here: its life (`server`).
+//! What is run for each kind of server: ours, the floor, Apache Kafka through `kafka.sh`. Not here: its life
+//! (`server`).
 
 use std::{
     fs,
@@ -8,7 +9,7 @@ use std::{
 
 use super::{Failure, server::Node};
 
-/// Which server.
+/// The server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// The least there is, answering from the page cache.
@@ -24,7 +25,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As a table names it.
+    /// The name in result tables.
     pub fn name(self) -> &'static str {
         match self {
             Self::Floor => "floor",
@@ -49,7 +50,7 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
     if !kind.is_floor() {
         command.args(["server", "--no-http", "--listen", &listeners(node)]);
         command.args(node.keystore.iter().map(|path| format!("--set=ssl.keystore.location={}", path.display())));
-        // as `kafka.sh` has it
+        // As `kafka.sh` has it.
         command.arg("--data").arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
         if nodes.len() > 1 {
             let voter = |(place, node): (usize, &Node)| format!("{}@127.0.0.1:{}", place + 1, node.peer_port);
@@ -119,7 +120,7 @@ fn kafka_sh(dir: &Path, nodes: &[Node], args: &[&str]) -> Result<(), Failure> {
     if status.success() { Ok(()) } else { Err(format!("kafka.sh {args:?} failed").into()) }
 }
 
-/// Its jars are the installed ones; its data is the bench's. Gives each process's id and command line.
+/// Its jars are the installed ones; its data is the bench's. Returns each process's id and command line.
 pub(super) fn start_kafka(dir: &Path, nodes: &[Node]) -> Result<Vec<(u32, Vec<String>)>, Failure> {
     let installed = std::env::var("HOME").map(|home| PathBuf::from(home).join(".cache/apache-kafka"))?;
     for entry in fs::read_dir(&installed)? {

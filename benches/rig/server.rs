@@ -1,5 +1,5 @@
-//! A server under test: one process, or three that replicate, killed and removed at its end. Not here: what is run for each
-//! kind (`program`).
+//! A server under test: one process, or three that replicate, killed and removed at its end. Not here: what is run for
+//! each kind (`program`).
 
 use std::{
     fs,
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// One process of it.
 #[derive(Debug)]
 pub(super) struct Node {
-    /// Its port on loopback.
+    /// The port on loopback.
     pub port: u16,
     /// Where the others of its cluster find it.
     pub peer_port: u16,
@@ -39,7 +39,7 @@ pub(super) struct Node {
 /// A running server; it is killed and its data removed when this is dropped.
 #[derive(Debug)]
 pub struct Server {
-    /// Which one it is.
+    /// The one it is.
     pub kind: Kind,
     /// From the start of the processes until their ports were open.
     pub started_in: Duration,
@@ -121,7 +121,7 @@ impl Server {
             }
             return Ok(());
         }
-        // the last one first: the first one of a floor connects to the others
+        // The last one first: the first one of a floor connects to the others.
         (0..self.nodes.len()).rev().try_for_each(|place| self.spawn_node(place))
     }
 
@@ -219,7 +219,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // its last words, if it ended by itself
+        // Its last words, if it ended by itself.
         if let Err(error) = self.has_ended() {
             eprintln!("bench: {}: {error}", self.kind.name());
         }

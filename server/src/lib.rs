@@ -1,6 +1,7 @@
-//! The broker, from the door down to the disk.
+//! The Tidemark broker.
 //!
-//! Data falls: net → api → partition → raft → log and journal. No arrow goes up; `tests/architecture.rs` holds the table.
+//! A record flows from `net` through `api`, `partition` and `raft` to `log` and `journal`. Imports follow the same
+//! direction, which `tests/architecture` enforces.
 
 pub mod api;
 pub mod auth;

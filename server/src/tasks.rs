@@ -1,4 +1,4 @@
-//! The census of tasks, and the only place that starts one. Each kind says what a panic in it means.
+//! The list of task kinds, and the only function that spawns a task. The kind decides whether a panic ends the process.
 
 use std::{
     future::Future,
@@ -9,10 +9,10 @@ use std::{
 use futures_util::FutureExt;
 use tokio::task::JoinHandle;
 
-/// Exit code of a process that ended because a task that it cannot live without panicked.
+/// The exit code after a panic in a vital task.
 const EXIT_PANIC: i32 = 70;
 
-/// What a task is for.
+/// The purpose of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TaskKind {
     /// Accepts connections of one listener; ends at shutdown.
@@ -21,37 +21,37 @@ pub enum TaskKind {
     Connection,
     /// Carries the calls of one connection between brokers, at either end; ends with it.
     Peer,
-    /// Carries one change of the metadata, or one message of a broker to the controller, to its end, even if whoever asked leaves.
+    /// Completes one metadata change or one broker message to the controller, even if the caller has disconnected.
     Decision,
-    /// Carries one order of the controller to a partition's leader; ends with its answer.
+    /// Sends one controller command to a partition's leader and waits for the response.
     Order,
-    /// Lets another replica lead a partition that cannot be read here.
+    /// Transfers the leadership of a partition that cannot be read here.
     Handover,
-    /// Lets retention act, every `log.retention.check.interval.ms`.
+    /// Applies retention every `log.retention.check.interval.ms`.
     Retention,
-    /// Sees to it that compacted topics are compacted, every `log.cleaner.backoff.ms`.
+    /// Schedules compaction every `log.cleaner.backoff.ms`.
     Compaction,
     /// Follows the metadata's log and its leader.
     Metadata,
-    /// Talks to the controller.
+    /// Registers this broker with the controller and keeps its session alive.
     Membership,
     /// Starts and stops Raft groups.
     RaftGroups,
-    /// Changes the members of groups that are led here.
+    /// Changes the membership of the Raft groups that this broker leads.
     Reconcile,
-    /// Finds new leaders for groups whose leader's broker is gone, and the first leader of one new group.
+    /// Runs elections after a leader's broker has failed, or the first election of a new Raft group.
     Succession,
-    /// Lets one group give up what lies below its log start.
+    /// Purges one Raft group's entries below its log start offset.
     Purge,
-    /// Brings one group's member up again that ended here.
+    /// Restarts a Raft member that has stopped on this broker.
     Revive,
-    /// Puts one log that another broker sent in the place of the one here.
+    /// Installs a snapshot from another broker.
     Install,
-    /// Hands one group's proposals on once its leader may write.
+    /// Forwards one Raft group's queued proposals once its leader has a lease.
     Lease,
-    /// Has one member's log confirmed that may have lost its end.
+    /// Confirms the log of a Raft member that may have lost its tail.
     Confirm,
-    /// Coordinates consumer groups: their deadlines, their log's leaders, their writes.
+    /// Runs the group and transaction coordinators.
     Coordinator,
     /// Reloads the certificates of one port or the keys of one identity provider.
     KeyReload,
@@ -64,8 +64,8 @@ pub enum TaskKind {
 }
 
 impl TaskKind {
-    /// Without it the broker would look alive and not be: a panic ends the process. One connection's panic ends that
-    /// connection only, and the mirror's only the mirror: the edge goes on taking records.
+    /// Whether a panic must end the process, because the broker would otherwise only appear to work. A panic in a
+    /// connection or in the mirror ends just that task, and the broker keeps accepting records.
     fn is_vital(self) -> bool {
         !matches!(self, Self::Connection | Self::Peer | Self::Mirror)
     }
@@ -79,7 +79,7 @@ where
     F::Output: Send + 'static,
 {
     tokio::spawn(async move {
-        // caught where it happened: a test that panics while a runtime is its own drops tasks that are well
+        // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.
         match AssertUnwindSafe(future).catch_unwind().await {
             Ok(output) => output,
             Err(panic) if !kind.is_vital() => resume_unwind(panic),
@@ -104,7 +104,7 @@ mod tests {
     fn a_panic_beside_a_vital_task_is_not_its_own() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async { drop(spawn(TaskKind::Listener, pending::<()>())) });
-        // the runtime goes first, and its tasks with it, while this thread panics
+        // The runtime and its tasks are dropped while this thread unwinds.
         panic!("not a task's");
     }
 }

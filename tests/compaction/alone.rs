@@ -1,4 +1,4 @@
-//! One broker.
+//! Compaction on a single broker.
 
 use harness::{BrokerOptions, eventually, wait::PATIENCE};
 use rdkafka::{
@@ -32,7 +32,7 @@ fn the_last_value_of_each_key_stays_and_tombstones_go_in_time() {
     assert!(plain.bytes(broker.data()) > 2_500_000);
     let (records, tombstones) = kept.check(address);
     assert!(records < 1400 && tombstones > 20, "{records} records, {tombstones} tombstones");
-    // those of the sealed part go, though nothing more is written; the active segment keeps its own
+    // Tombstones in sealed segments expire even without further writes. Those in the active segment stay.
     let of_active = eventually("tombstones go", PATIENCE, || {
         let (_, tombstones) = gone.check(address);
         let first = first_tombstone(&broker.kafka().to_string(), gone.topic)?;

@@ -1,4 +1,4 @@
-//! Kafka's own topics: what coordinators write again and again leaves little behind, and what is left is all that they need.
+//! Compaction keeps the coordinators' internal topics small and preserves all the state that they need.
 
 use std::{net::SocketAddr, path::Path};
 
@@ -12,7 +12,7 @@ use rdkafka::{
 use crate::keyed::{Keyed, create};
 
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
-/// The least that a segment may have.
+/// The minimum segment size.
 const SEGMENT_BYTES: &str = "1048576";
 
 /// Writes records in transactions, and commits how many it has written as a group's offset.
@@ -24,7 +24,7 @@ struct Counting {
 }
 
 impl Counting {
-    /// Its transactional id and its group are `name`, which stands in each record of [`INTERNAL`].
+    /// Uses `name` as the transactional id and the group id, so that it appears in each record of [`INTERNAL`].
     fn start(address: SocketAddr, topic: &'static str, name: &str) -> Self {
         create(address, topic, 1, &[("cleanup.policy", "delete")]);
         let mut config = ClientConfig::new();
@@ -50,9 +50,9 @@ impl Counting {
             self.producer.send(BaseRecord::<(), str>::to(self.topic).partition(0).payload(&value)).unwrap();
             self.producer.commit_transaction(PATIENCE).unwrap();
             let place = self.partition(Offset::Offset(self.count));
-            // a transaction writes its state three times
+            // A transaction writes its state three times.
             for _ in 0..3 {
-                // one that has lost its coordinator says so, and looks for it
+                // The commit fails while the client is looking for the coordinator.
                 eventually("a commit", PATIENCE, || self.group.commit(&place, CommitMode::Sync).ok());
             }
         }
@@ -87,13 +87,13 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
             options.set(&format!("{topic}.num.partitions"), "1").set(&format!("{topic}.segment.bytes"), SEGMENT_BYTES)
         })
     };
-    // without compaction first: what is written stays
+    // Start without compaction, so that all records accumulate.
     let mut broker = options().set("log.cleaner.enable", "false").start();
     let address = broker.kafka();
-    // its records are the oldest, and soon nowhere but in the part that is compacted
+    // These records are the oldest, and will soon exist only in compacted segments.
     let mut quiet = Counting::start(address, "quiet", "quiet");
     quiet.count_on(1);
-    // a long name fills segments with few syncs
+    // A long name fills segments with few syncs.
     let mut busy = Counting::start(address, "busy", &"busy".repeat(7_500));
     busy.count_on(35);
     let written = bytes(&data);
@@ -102,7 +102,7 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
     broker.kill();
     let mut broker = options().listen(address).start();
     for (place, topic) in INTERNAL.iter().enumerate() {
-        // the active segment stays as it is
+        // The active segment stays as it is.
         eventually(&format!("{topic} shrinks"), PATIENCE, || (bytes(&data)[place] < 1_200_000).then_some(()));
     }
     broker.kill();

@@ -1,4 +1,4 @@
-//! Keyed records, what they add up to, and how they lie on the disk.
+//! Writes keyed records, tracks their expected final values, and inspects their files.
 
 use std::{collections::BTreeMap, net::SocketAddr, path::Path, time::Duration};
 
@@ -37,7 +37,7 @@ pub fn create(address: SocketAddr, topic: &str, replicas: i16, configs: &[(&str,
     });
 }
 
-/// Letters that no codec makes much smaller.
+/// Generates text that compresses poorly.
 fn noise(seed: u64) -> String {
     let mut state = seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let letters = (0..1300).map(|_| {
@@ -80,8 +80,7 @@ impl Keyed {
         });
     }
 
-    /// Reads all there is from the start, which must add up to what was written. How many records that were, and how many of
-    /// them tombstones.
+    /// Reads the whole partition and checks the final values. Returns the numbers of records and tombstones.
     pub fn check(&self, address: SocketAddr) -> (usize, usize) {
         let (mut state, mut records, mut tombstones) = (BTreeMap::new(), 0, 0);
         block_on(async {
@@ -116,11 +115,11 @@ impl Keyed {
     pub fn bytes(&self, data: &Path) -> u64 {
         let files = std::fs::read_dir(self.dir(data)).unwrap().map(|entry| entry.unwrap());
         let logs = files.filter(|file| file.file_name().to_string_lossy().ends_with(".log"));
-        // one that is replaced at this moment counts for nothing
+        // Skip a file that is being replaced.
         logs.map(|file| file.metadata().map_or(0, |known| known.len())).sum()
     }
 
-    /// Whether a pass is at work on it.
+    /// Whether a compaction pass is running.
     pub fn is_being_compacted(&self, data: &Path) -> bool {
         let files = std::fs::read_dir(self.dir(data)).unwrap().map(|entry| entry.unwrap().file_name());
         files.map(|name| name.to_string_lossy().into_owned()).any(|name| name.ends_with(".cleaned"))

@@ -1,4 +1,4 @@
-//! Kill -9 while a pass is at work.
+//! Kills the broker during a compaction pass.
 
 use harness::{BrokerOptions, eventually, wait::PATIENCE};
 
@@ -12,7 +12,7 @@ fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {
         let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).data(&data);
         options.set("log.cleaner.backoff.ms", "20")
     };
-    // so slow that each pass is met at work
+    // Throttle the cleaner, so that every kill hits a running pass.
     let slow = || options().set("log.cleaner.io.max.bytes.per.second", "400000").start();
     let mut keyed = Keyed::new("killed");
     let mut broker = slow();

@@ -1,4 +1,4 @@
-//! Compacted topics through the door that users take: what a reader from the start ends up with, over kills, over three brokers.
+//! End-to-end tests of compacted topics on one and three brokers, including crashes.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! Three brokers: each compacts its own log, and one that comes late gets it as it is.
+//! Each of three brokers compacts its own log, and a lagging one receives a compacted snapshot.
 
 use std::net::SocketAddr;
 
@@ -36,7 +36,7 @@ fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
     is_small(&three, &keyed, &[1, 2, 3]);
     keyed.check(three.broker(1).kafka());
 
-    // behind what the others have given up: it gets a snapshot, which is a compacted log
+    // This broker falls behind the purged entries, so it will need a snapshot.
     let leader = three.partitions(keyed.topic)[0]["leader"].as_u64().unwrap() as usize;
     let late = if leader == 3 { 2 } else { 3 };
     three.kill(late);
@@ -49,7 +49,7 @@ fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
     is_small(&three, &keyed, &[late]);
     keyed.check(three.broker(late).kafka());
 
-    // it must have all that the others had
+    // The lagging broker must now have all the data.
     three.kill(leader);
     (0..2).for_each(|_| keyed.write(&addresses(&three), 60));
     let left = (1..=3).find(|id| *id != leader).unwrap();

@@ -1,4 +1,4 @@
-//! Directories of partitions: with names as long as they may be, and one that is not there when the broker starts.
+//! Partition directories with the longest possible names, and one that is missing at startup.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -39,7 +39,7 @@ fn directories(data: &Path, topic: &str) -> Vec<String> {
     names.filter(|name| name.starts_with(&topic[..topic.len().min(200)])).collect()
 }
 
-/// 249 letters are the most that a topic's name may have; from 214 on it had no room for what a deletion appended.
+/// A topic name may have 249 characters. From 214 on, a long deletion suffix would exceed the limit for file names.
 #[test]
 fn a_topic_with_a_long_name_is_deleted_at_once_and_can_be_made_again() {
     let topics = [213, 214, 249].map(|len| char::from(b'a' + (len % 26) as u8).to_string().repeat(len));
@@ -66,7 +66,7 @@ fn a_topic_with_a_long_name_is_deleted_at_once_and_can_be_made_again() {
 fn a_partition_that_is_mounted_late_has_all_its_records() {
     let mut first = broker().start();
     write(&first, 0, 10);
-    // from then on a start needs the directory
+    // From then on a start needs the directory.
     assert!(first.terminate().success());
     let mut first = broker().data(first.data()).start();
     write(&first, 10, 20);

@@ -1,4 +1,4 @@
-//! How a running broker ends when it cannot go on, or may not: exit codes that a supervisor reads, and nothing lost.
+//! A broker that must stop exits with a meaningful code and loses no data.
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
@@ -13,8 +13,8 @@ const DISK: i32 = 74;
 /// 128 + SIGINT, as shells show it.
 const AT_ONCE: i32 = 130;
 
-/// A limit on the size of files makes the next write beyond it fail with EFBIG: no room would be another story, since
-/// a broker waits for room.
+/// A file size limit makes the next write fail with EFBIG. A full disk would not do, because the broker waits for
+/// space.
 #[test]
 fn a_failed_write_ends_the_broker_and_loses_nothing() {
     let mut first = broker().start();
@@ -34,7 +34,7 @@ fn a_failed_write_ends_the_broker_and_loses_nothing() {
     check_whole(&second, 25);
 }
 
-/// Both signals wait for the broker while it is stopped, so that the second is there before the clean stop is done.
+/// Both signals are sent while the broker is paused, so that the second arrives before the clean shutdown ends.
 #[test]
 fn a_second_signal_ends_the_broker_at_once_and_loses_nothing() {
     let mut first = broker().start();

@@ -1,6 +1,5 @@
-//! A real broker over files that rotted, went missing or belong to somebody else: it says which thing, why and what next,
-//! serves what is whole, and loses nothing. One file for refused starts, one for what is served all the same, one
-//! for the directories of partitions, one for how a broker ends.
+//! Runs a real broker on corrupt, missing or foreign files. It must name the file, the cause and the next step, serve
+//! the intact data and lose nothing.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -23,9 +23,9 @@ pub fn block_on<T>(story: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(story)
 }
 
-/// Connected, and soon told of errors.
+/// Connects a client that reports errors quickly.
 pub async fn client(broker: &Broker) -> Client {
-    // a storage error may pass, so the client asks again; these do not
+    // The client retries storage errors, but those in these tests are permanent.
     let retry = RetryConfig { timeout: Duration::from_secs(5), ..RetryConfig::default() };
     let config = ClientConfig::new([broker.kafka().to_string()]);
     Client::connect(ClientConfig { retry, ..config }).await.unwrap()
@@ -48,7 +48,7 @@ pub fn write(broker: &Broker, from: i64, to: i64) {
     });
 }
 
-/// What one write is answered.
+/// Writes one record and returns the result.
 pub fn write_once(broker: &Broker) -> Result<(), ProduceError> {
     block_on(async {
         let config = ProducerConfig { delivery_timeout: Duration::from_secs(2), ..ProducerConfig::default() };
@@ -100,7 +100,7 @@ pub fn flip(path: &Path, place: usize) {
     std::fs::write(path, bytes).unwrap();
 }
 
-/// Files of a directory whose names end so, by name.
+/// The files in a directory with this suffix, sorted by name.
 pub fn files(dir: &Path, suffix: &str) -> Vec<std::path::PathBuf> {
     let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let mut found: Vec<_> = entries.filter(|path| path.to_str().unwrap().ends_with(suffix)).collect();

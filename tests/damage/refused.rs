@@ -1,5 +1,5 @@
-//! Starts that are refused: the message names the thing, the cause and the next step, and nothing on disk is changed, so
-//! that the next start finds all of it.
+//! Failed startups. The message must name the file, the cause and the next step, and the data directory must stay
+//! unchanged.
 
 use std::{fs, path::Path};
 
@@ -12,7 +12,7 @@ use crate::{
 
 const RECORDS: i64 = 20;
 
-/// What is done to the directory, what the message must hold, and how it is mended.
+/// The damage, the expected message and the repair.
 struct Case {
     name: &'static str,
     spoil: fn(&Path),
@@ -100,7 +100,7 @@ fn each_says_why_and_changes_nothing() {
     }
 }
 
-/// Names and sizes, all the way down; not of the file that says whether a broker runs, or ended without saying so.
+/// The names and sizes of all files except `boot.properties`.
 fn listing(dir: &Path) -> Vec<(String, u64)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {

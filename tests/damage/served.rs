@@ -1,4 +1,4 @@
-//! Damage that is met and served around: derived files, the journal's tail, a stretch of a segment, a full disk.
+//! Damage that the broker tolerates: in derived files, the journal's tail or part of a segment, and a full disk.
 
 use std::{fs, os::unix::fs::FileExt, path::Path, time::Duration};
 
@@ -46,7 +46,7 @@ fn a_journal_that_rotted_after_kill_is_mended_from_the_segments() {
     write(&first, 0, 40);
     first.kill();
     let journal = files(&first.data().join("journal"), ".journal").remove(0);
-    // in the middle of what was synced: a later record knows that it was
+    // Corrupt a record that a later one proves to be synced.
     flip(&journal, 9000);
     let second = broker().data(first.data()).start();
     check_whole(&second, 40);
@@ -65,7 +65,7 @@ fn a_damaged_stretch_is_refused_and_the_rest_is_served_and_written_to() {
     let refused = read(&second, Start::Offset(59)).expect_err("the last record is damaged");
     assert_eq!(refused.kafka_error().map(|error| error.code), Some(STORAGE_ERROR), "{refused}");
     assert!(second.printed().contains("damaged"), "{}", second.printed());
-    // as in Kafka: older clients do not know that error, and look for another leader at this one
+    // As in Kafka, older clients that do not know the storage error get NOT_LEADER_OR_FOLLOWER.
     for (version, code) in [(4, NOT_LEADER), (5, NOT_LEADER), (6, STORAGE_ERROR), (11, STORAGE_ERROR)] {
         assert_eq!(fetch_error(&second, 59, version), code, "version {version}");
     }
@@ -74,7 +74,8 @@ fn a_damaged_stretch_is_refused_and_the_rest_is_served_and_written_to() {
     assert_eq!(read(&second, Start::Offset(60)).unwrap(), (60..65).collect::<Vec<_>>());
 }
 
-/// The answer's header has left by then: what is left is to close the connection, and to say it the next time.
+/// The response header is already sent when the read fails, so the broker closes the connection and reports the error
+/// on the next fetch.
 #[test]
 fn a_segment_whose_bytes_the_disk_does_not_give_is_no_broken_connection() {
     let broker = broker().start();
@@ -99,7 +100,7 @@ fn a_hole_in_the_middle_is_refused_and_both_sides_are_served() {
     let base = |place: usize| segments[place].file_stem().unwrap().to_str().unwrap().parse::<i64>().unwrap();
     let (from, to) = (base(1), base(2));
     fs::remove_file(&segments[1]).unwrap();
-    // at the second start the checkpoint knows what the first one set aside
+    // The checkpoint carries the quarantine over to the next startup.
     let mut second = small().data(first.data()).start();
     assert!(second.printed().contains("damaged or lost"), "{}", second.printed());
     assert!(second.terminate().success());
@@ -151,7 +152,7 @@ fn rot_in_a_closed_segment_is_found_by_the_running_broker() {
     let segments = files(&first.data().join(format!("{TOPIC}-0")), ".log");
     let base = |place: usize| segments[place].file_stem().unwrap().to_str().unwrap().parse::<i64>().unwrap();
     assert!(first.metrics().contains("\ntidemark_log_damages 0\n"));
-    // in the middle of some record's value
+    // In the middle of some record's value.
     rot(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
     eventually("the scrub to find it", Duration::from_secs(30), || {
         first.printed().contains("corruption in a sealed segment").then_some(())

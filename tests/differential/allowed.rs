@@ -1,8 +1,9 @@
-//! The differences from Apache Kafka 4.3 that are meant, each with its reason. At most 15, and none in an error code.
+//! The intended differences from Apache Kafka 4.3, each with its reason. There may be at most 15, and none in an error
+//! code.
 
 use crate::compare::Allowed;
 
-/// All of them.
+/// The allowed differences.
 pub const ALLOWED: &[Allowed] = &[
     Allowed {
         case: "ApiVersions*",

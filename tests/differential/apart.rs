@@ -1,7 +1,7 @@
-//! The few requests that Tidemark answers otherwise than Kafka 4.3.1 on purpose: a row of docs/bad-input.md or a
-//! rule of the design asks for it. Each is asked of both brokers, and both outcomes are held: neither can change unseen.
+//! The few requests that Tidemark deliberately answers differently from Kafka 4.3.1 (see docs/bad-input.md and
+//! docs/differences.md). Both outcomes are asserted, so that neither can change unnoticed.
 //!
-//! Not here: what is the same (`stories`), and fields that differ beside the same error code (`allowed`).
+//! `stories` has the requests with equal responses, and `allowed` the fields that may differ.
 
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ use crate::{
     tree::Leaves,
 };
 
-/// What came of a request, as far as it matters here.
+/// The outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// An answer whose error codes are all this one.
     Code(i16),
-    /// An answer, whatever it says.
+    /// Any response.
     Answered,
     /// The connection was closed.
     Closed,
@@ -35,13 +35,13 @@ pub enum Outcome {
     Silence,
 }
 
-/// A request and what becomes of it.
+/// A request with its expected outcome on each broker.
 pub struct Apart {
     pub case: &'static str,
     ask: Ask,
     pub kafka: Outcome,
     pub ours: Outcome,
-    /// What asks for our outcome.
+    /// The rule that requires Tidemark's outcome.
     pub rule: &'static str,
 }
 
@@ -63,12 +63,12 @@ const UNKNOWN_SERVER_ERROR: Outcome = Code(-1);
 const STORED: Outcome = Code(0);
 const INVALID_RECORD: Outcome = Code(87);
 
-/// What K5 and K6 ask for: a request that does not read the same to everybody is none.
+/// A malformed request, on which Tidemark closes the connection (rows K5 and K6).
 const fn malformed(case: &'static str, ask: Ask, rule: &'static str) -> Apart {
     Apart { case, ask, kafka: Answered, ours: Closed, rule }
 }
 
-/// All of them.
+/// All deliberate differences.
 pub const APART: &[Apart] = &[
     malformed(
         "an array count of -2",
@@ -162,10 +162,10 @@ pub const APART: &[Apart] = &[
     },
 ];
 
-/// Silence cannot be told from an answer that is slow, except by waiting.
+/// How long to wait before concluding that no response is coming.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Asks for all of it; says what was not as the table says.
+/// Sends all requests and returns the deviations from the table.
 pub fn differences(ours: &mut Peer, theirs: &mut Peer) -> Vec<String> {
     let mut out = Vec::new();
     for row in APART {
@@ -220,7 +220,7 @@ fn damaged() -> Bytes {
     with_header(&packed(20, Compression::Gzip), 61, &[0xff, 0x55, 0xaa])
 }
 
-/// Little to send, and 65 MiB to unpack.
+/// A small batch that decompresses to 65 MiB.
 fn bomb() -> Bytes {
     let mut builder = BatchBuilder::new().compression(Compression::Gzip, None);
     builder.append_plain(T0, Some(b"key"), Some(&vec![0; 65 << 20]));
@@ -245,7 +245,7 @@ fn grow(peer: &mut Peer, case: &str) {
     let topic =
         CreatePartitionsTopic::default().with_name(peer.topic("grown")).with_count(1_000_000).with_assignments(None);
     let request = CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    // only to be checked: Kafka 4.3.1 answers the error and makes ten thousand of them all the same
+    // Only validate, because Kafka 4.3.1 returns the error but still creates ten thousand of them.
     peer.ask(case, &request.with_validate_only(true), 3);
 }
 

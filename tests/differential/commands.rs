@@ -1,4 +1,4 @@
-//! The command line against Apache Kafka, where that has what Tidemark has not: quotas, and share groups.
+//! Runs the command line against Apache Kafka's quotas and share groups.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use kafka_protocol::{
 
 use crate::hanging::tidemark;
 
-/// Short windows, so that a quota is felt soon and for a moment only.
+/// Short quota windows, so that throttling starts and ends quickly.
 const WINDOWS: &[(&str, &str)] = &[("quota.window.num", "2"), ("controller.quota.window.num", "2")];
 
 fn text(text: &str) -> StrBytes {
@@ -35,7 +35,7 @@ fn work_above_a_quota_takes_longer_and_is_done() {
     let quotas =
         [("producer_byte_rate", 100_000.0), ("consumer_byte_rate", 100_000.0), ("controller_mutation_rate", 5.0)];
     limit(&kafka, &quotas);
-    // each takes more than a window's worth
+    // Each takes more than a window's worth.
     for topic in ["t", "u", "v"] {
         let made = tidemark(&kafka, &["topic", "create", topic, "--partitions", "10"]).0;
         assert_eq!(made, format!("topic {topic} created: partitions 10, replication factor 1\n"));
@@ -53,7 +53,7 @@ fn work_above_a_quota_takes_longer_and_is_done() {
 fn a_share_group_is_described_like_any_other() {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[]);
     tidemark(&kafka, &["topic", "create", "t", "--partitions", "2"]);
-    // Kafka has no coordinator before the first group that commits something
+    // Kafka has no coordinator before the first group that commits something.
     tidemark(&kafka, &["group", "reset", "other", "--to", "earliest", "--topic", "t", "--yes"]);
     let mut connection = kafka.connect();
     let joins = |epoch| {

@@ -2,7 +2,7 @@
 
 use crate::peer::Peer;
 
-/// A difference that may be: cases and paths it covers (`*` stands for anything), and why.
+/// An allowed difference: the cases and paths that it covers (`*` is a wildcard), and the reason.
 #[derive(Debug, Clone, Copy)]
 pub struct Allowed {
     pub case: &'static str,

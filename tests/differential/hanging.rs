@@ -1,4 +1,5 @@
-//! `tidemark txn` against Apache Kafka: a transaction that no coordinator knows holds up readers until it is ended by hand.
+//! `tidemark txn` against Apache Kafka: a transaction that no coordinator knows holds up readers until it is ended by
+//! hand.
 
 use std::{
     path::Path,

@@ -1,8 +1,8 @@
 //! The same requests, byte for byte, to Tidemark and to Apache Kafka; the decoded answers compared field by field.
 //!
-//! Needs Java and `shared/kafka`, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it with
-//! `--features differential`. Stories hold the requests, `allowed` the differences that may be, `apart` the requests
-//! that are answered otherwise on purpose.
+//! Needs Java and `shared/kafka`, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it
+//! with `--features differential`. Stories hold the requests, `allowed` the differences that may be, `apart` the
+//! requests that are answered otherwise on purpose.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -30,8 +30,8 @@ use harness::{Apache, BrokerOptions};
 
 use crate::peer::Peer;
 
-/// Kafka's shipped defaults where `kafka.sh` has its own, and the retries of its housekeeping short. Records of the stories are
-/// years old: retention must not take them while a story is told.
+/// Restores Kafka's defaults where `kafka.sh` overrides them, and shortens its retries. The test records have old
+/// timestamps, so retention must not run during a test.
 const KAFKA_SETTINGS: &[(&str, &str)] = &[
     ("num.partitions", "1"),
     ("delete.topic.enable", "true"),
@@ -44,7 +44,8 @@ fn kafka() -> Apache {
     Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), KAFKA_SETTINGS)
 }
 
-/// Two peers at one Kafka, told apart by their topics: the comparer must find nothing, and a planted difference at once.
+/// Two peers at one Kafka, told apart by their topics: the comparer must find nothing, and a planted difference at
+/// once.
 #[test]
 fn kafka_agrees_with_itself_and_a_planted_difference_is_found() {
     let kafka = kafka();
@@ -99,7 +100,7 @@ fn tidemark_answers_as_kafka_does() {
     }
 }
 
-/// Both without the coordinator's word: what logs, markers and readers do is the same.
+/// Compares logs, markers and fetches with transaction verification disabled.
 #[test]
 fn transactions_are_as_in_kafka() {
     let (key, value) = harness::transactions::UNVERIFIED;
@@ -114,10 +115,10 @@ fn transactions_are_as_in_kafka() {
     assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
 }
 
-/// With a coordinator that vouches for what is written.
+/// Compares transactions that go through the coordinator.
 #[test]
 fn transactions_are_coordinated_as_in_kafka() {
-    // the same place for a group's offsets
+    // Both brokers must map a group to the same partition.
     let partitions = ("offsets.topic.num.partitions", "4");
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[partitions]].concat());
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
@@ -134,7 +135,7 @@ fn transactions_are_coordinated_as_in_kafka() {
     assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
 }
 
-/// Both look for what may go all the time.
+/// Both brokers check retention frequently.
 #[test]
 fn retention_leaves_what_kafka_leaves() {
     let often = ("log.retention.check.interval.ms", "100");
@@ -158,7 +159,7 @@ fn the_list_of_differences_stays_short() {
     }
 }
 
-/// Kafka may have run before: names must be new. Shell, process id and time would do; the id is enough for a machine.
+/// A prefix that is unique on this machine, because Kafka may hold topics from an earlier run.
 fn unique(kind: &str) -> String {
     format!("{kind}{:06}-", std::process::id() % 1_000_000)
 }

@@ -1,7 +1,7 @@
-//! One of the two brokers, as stories see it: it is asked, and every answer is kept under its case's name.
+//! One of the two compared brokers. Every response is stored under the name of its case.
 //!
-//! What a broker may choose freely (topic ids, producer ids, session ids, its address, the time) is replaced by what it
-//! stands for; see [`Peer::meaning`].
+//! Values that a broker may choose freely (ids, its address, the time) are replaced by placeholders. See
+//! [`Peer::meaning`].
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use crate::tree::{self, Leaves};
 
-/// Numbers so near the present, in milliseconds, are a clock's.
+/// A number within this many milliseconds of the current time is treated as a timestamp.
 const NOW_MS: i64 = 6 * 60 * 60 * 1000;
 /// How long a broker may take for an answer.
 pub const PATIENCE: Duration = Duration::from_secs(20);
@@ -80,8 +80,8 @@ impl Peer {
         self.connection.set_patience(limit);
     }
 
-    /// Asks for the coordinator of a transaction until there is one: Kafka makes what it needs only then. A broker that serves
-    /// no transactions has none to wait for.
+    /// Waits for a transaction's coordinator, which Kafka creates on first use. Returns at once if the broker does not
+    /// support transactions.
     pub fn await_coordinator(&mut self, transactional_id: &str) {
         let served = self.prepare(&ApiVersionsRequest::default(), 0).api_keys;
         if !served.iter().any(|api| api.api_key == ApiKey::AddPartitionsToTxn as i16) {
@@ -121,7 +121,7 @@ impl Peer {
         self.keep_answer::<R>(case, &bytes, begun.version)
     }
 
-    /// Asks, keeps the answer, and gives it; `None` where the broker closed the connection.
+    /// Sends a request, and stores and returns the response. Returns `None` if the broker closed the connection.
     pub fn ask<R: Request<Response: std::fmt::Debug>>(
         &mut self,
         case: &str,
@@ -131,7 +131,7 @@ impl Peer {
         self.ask_bytes::<R>(case, &encode_request(request, version, 7), version)
     }
 
-    /// The same with a request of any bytes, header included, whose answer is that of `R`.
+    /// Like [`Self::ask`], for a raw request including its header.
     pub fn ask_bytes<R: Request<Response: std::fmt::Debug>>(
         &mut self,
         case: &str,
@@ -204,7 +204,7 @@ impl Peer {
         self.keep(case, Leaves::from([(OUTCOME.to_owned(), outcome)]));
     }
 
-    /// Asks without keeping the answer: what prepares a case.
+    /// Sends a setup request whose response is not compared.
     pub fn prepare<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
         self.connection.ask(request, version)
     }
@@ -223,7 +223,7 @@ impl Peer {
                 .count();
             (topic.error_code == 0 && led == partitions).then(|| (topic.topic_id, topic.partitions[0].leader_epoch))
         });
-        // Kafka shows a leader before that broker knows that it is one
+        // Kafka shows a leader before that broker knows that it is one.
         let asked = (0..partitions)
             .map(|index| ListOffsetsPartition::default().with_partition_index(index as i32).with_timestamp(-2));
         let asked = ListOffsetsTopic::default().with_name(self.topic(name)).with_partitions(asked.collect());
@@ -242,7 +242,7 @@ impl Peer {
         assert!(before.is_none(), "two cases are named {case}");
     }
 
-    /// What a value stands for, where brokers may choose it.
+    /// Replaces a value that brokers may choose with a placeholder.
     fn meaning(&mut self, field: &str, value: &str) -> String {
         let number = value.parse::<i64>().ok();
         match (field, number) {
@@ -251,7 +251,7 @@ impl Peer {
                 format!("<{field}>")
             }
             ("topic_id", _) if self.topic_names.contains_key(value) => format!("<id of {}>", self.topic_names[value]),
-            // those that stories make up are the same everywhere
+            // The ids that the tests choose are the same on both brokers.
             ("producer_id", Some(0..990_000 | 991_000..)) => {
                 let next = self.producer_ids.len();
                 format!("<producer {}>", self.producer_ids.entry(value.to_owned()).or_insert(next))
@@ -266,7 +266,7 @@ impl Peer {
                 format!("{client}<member {}>", self.member_ids.entry(value.to_owned()).or_insert(next))
             }
             ("session_id", Some(1..)) => "<session>".to_owned(),
-            // the epoch is an offset of the metadata log, which grows by itself
+            // The epoch is an offset of the metadata log, which grows by itself.
             ("total_bytes" | "usable_bytes" | "finalized_features_epoch", Some(0..)) => format!("<{field}>"),
             (_, Some(epoch @ 0..)) if field.ends_with("leader_epoch") || field == "epoch" => {
                 format!("<first epoch {:+}>", epoch - i64::from(self.base_epoch))

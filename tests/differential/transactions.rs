@@ -1,5 +1,4 @@
-//! Our producer's transactions against Apache Kafka: what readers of committed records see of them, and what becomes of them when
-//! something goes wrong.
+//! Runs the transactions of Tidemark's producer against Apache Kafka, including failures.
 
 use std::{path::Path, time::Duration};
 
@@ -64,9 +63,9 @@ async fn a_transaction_is_seen_whole_or_not_at_all() {
     first.send(record(0, "taken back")).await.unwrap();
     let unsent = first.queue(record(1, "taken back")).await.unwrap();
     first.abort().await.unwrap();
-    // it may have been on its way
+    // The record may already have been in flight.
     let _ = unsent.await;
-    // a record that is refused: nothing of the transaction is there
+    // A record that is refused: nothing of the transaction is there.
     first.begin().await.unwrap();
     first.send(record(0, "lost")).await.unwrap();
     assert_eq!(code(&first.send(record(1, &"x".repeat(5000))).await.unwrap_err()), Some(KafkaError::MESSAGE_TOO_LARGE));
@@ -76,7 +75,7 @@ async fn a_transaction_is_seen_whole_or_not_at_all() {
     first.commit().await.unwrap();
     first.begin().await.unwrap();
     first.send(record(0, "c")).await.unwrap();
-    // another one takes the name: what is open is aborted
+    // A second producer with the same id aborts the open transaction.
     let second = producer(&client);
     second.begin().await.unwrap();
     second.send(record(0, "d")).await.unwrap();

@@ -208,7 +208,7 @@ fn walk(tree: &Tree, path: &str, field: &str, name_value: NameValue, out: &mut L
                 while out.contains_key(&format!("{path}[{label}]")) {
                     label.push('\'');
                 }
-                // holds the label's place, so that a second element of the same identity gets another
+                // Holds the label's place, so that a second element of the same identity gets another.
                 out.insert(format!("{path}[{label}]"), "present".to_owned());
                 walk(element, &format!("{path}[{label}]"), field, name_value, out);
             }
@@ -225,7 +225,7 @@ fn identity(element: &Tree, name_value: NameValue) -> Option<String> {
         .or_else(|| entity(element))
 }
 
-/// Whom a quota is for, whatever comes first.
+/// The entity of a quota, independent of the order of its parts.
 fn entity(element: &Tree) -> Option<String> {
     let Some(Tree::List(parts)) = element.field("entity") else { return None };
     let of = |part: &Tree, field| part.field(field).and_then(Tree::plain).unwrap_or_default().to_owned();
@@ -234,7 +234,7 @@ fn entity(element: &Tree) -> Option<String> {
     Some(format!("entity={parts:?}"))
 }
 
-/// Batches header by header, and what is behind the headers as bytes.
+/// Adds each batch's header fields and a digest of its payload.
 fn batches(mut bytes: &[u8], path: &str, name_value: NameValue, out: &mut Leaves) {
     let mut count = 0;
     while bytes.len() > LENGTH_PREFIX {
@@ -262,7 +262,7 @@ fn batches(mut bytes: &[u8], path: &str, name_value: NameValue, out: &mut Leaves
         }
         let payload = &bytes[HEADER_LEN.min(whole)..whole];
         let records = match header.compression() {
-            // recompressed by the broker: two libraries may pack the same records differently
+            // Recompressed by the broker: two libraries may pack the same records differently.
             Some(codec) if whole == header.size_in_bytes() => codec.decompress(payload, 1 << 24).unwrap_or_default(),
             _ => payload.to_vec(),
         };
@@ -274,7 +274,7 @@ fn batches(mut bytes: &[u8], path: &str, name_value: NameValue, out: &mut Leaves
     out.insert(format!("{path}.bytes_behind"), bytes.len().to_string());
 }
 
-/// The checksum of a batch is taken from byte 21 on; the payload is put behind so many.
+/// A checksum of the payload. It is padded, because the batch checksum skips the first 21 bytes.
 fn crc(payload: &[u8]) -> u32 {
     tidemark_record::batch::checksum(&[&[0; 21], payload].concat())
 }

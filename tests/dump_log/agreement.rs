@@ -1,5 +1,4 @@
-//! Both tools over one partition's directory. What ours says is put into the words of Kafka's, and then each line must
-//! be the same.
+//! Runs both dump tools on one partition, converts Tidemark's output to Kafka's format, and compares the lines.
 
 use std::{
     path::Path,
@@ -56,7 +55,7 @@ fn dumped_by_kafka(dir: &Path) -> Vec<String> {
 fn lines(frame: &Value) -> Vec<String> {
     let number = |name: &str| frame[name].as_i64().unwrap_or_else(|| panic!("{name} in {frame}"));
     let (base_offset, count, base_sequence) = (number("base_offset"), number("records_count"), number("base_sequence"));
-    // a frame without records covers no offset
+    // A frame without records covers no offset.
     let last_offset = frame["last_offset"].as_i64().unwrap_or(base_offset - 1);
     let sequence_at = |offset: i64| if base_sequence < 0 { -1 } else { base_sequence + offset - base_offset };
     let last_sequence = sequence_at(last_offset);

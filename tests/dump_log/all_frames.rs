@@ -1,5 +1,5 @@
-//! A log with every kind of frame, written through the log's door: a broker of one node makes no void frames and no
-//! leader's entries, and begins no transaction that nobody coordinates.
+//! A log with every kind of frame. It is written through `Log` directly, because a single broker writes no void frames,
+//! blank entries or uncoordinated transactions.
 
 use std::{path::Path, sync::Arc};
 

@@ -1,8 +1,8 @@
-//! Segments beside Apache Kafka's own dump tool: both read the same files and agree batch by batch and field by field.
+//! Checks that Apache Kafka's dump tool and Tidemark's agree on every batch and field. Needs Java and shared/kafka.
 //!
-//! `broker` has them written by the real binary; `all_frames` writes through the log's door what no client can ask for today;
-//! `offsets` and `transactions` have the coordinators' topics written, whose records Kafka's tool decodes; `compacted` has segments compacted.
-//! `agreement` runs both tools. Needs Java and shared/kafka.
+//! `broker` uses segments from the real binary, and `all_frames` writes frames that no client can cause. `offsets` and
+//! `transactions` cover the coordinators' topics, and `compacted` covers compacted segments. `agreement` runs both
+//! tools.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -68,7 +68,7 @@ fn commit(joined: Option<&Joined>, offset: i64, retention_time_ms: Option<i64>) 
     }
 }
 
-/// A member joins, commits and leaves; then its group is deleted. Gives the member's id.
+/// A member joins, commits and leaves; then its group is deleted. Returns the member's id.
 async fn live(coordinator: &GroupCoordinator) -> String {
     let request = JoinGroup {
         group_id: GROUP.to_owned(),
@@ -100,7 +100,7 @@ async fn live(coordinator: &GroupCoordinator) -> String {
         group_instance_id: Some("one".to_owned()),
         protocol_type: None,
         protocol_name: None,
-        // version 0, partition 3 of t, no data
+        // Version 0, partition 3 of t, no data.
         assignments: vec![(
             joined.member_id.clone(),
             Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\x03\xff\xff\xff\xff"),
@@ -155,7 +155,7 @@ fn kafkas_tool_reads_what_the_coordinator_writes() {
     assert_eq!(said, expected);
 }
 
-/// Keys and values of the topic's records, in Kafka's tool's words; keys without their first brace.
+/// The keys and values as Kafka's tool prints them, without each key's opening brace.
 fn dumped(data: &Path) -> Vec<String> {
     let segment = data.join(format!("{OFFSETS_TOPIC}-0")).join("00000000000000000000.log");
     let segment = segment.display().to_string();
@@ -214,7 +214,7 @@ fn kafkas_tool_reads_groups_under_the_consumer_protocol() {
     assert!(said.iter().any(|line| line == member), "{said:#?}");
     let current = r#""memberEpoch":2,"previousMemberEpoch":0,"state":0,"assignedPartitions":[{"topicId":"AAAAAAAAAAAAAAAAAAAACA","partitions":[0],"assignmentEpochs":[2]}],"partitionsPendingRevocation":[]"#;
     assert!(said.iter().any(|line| line.contains(r#""type":"8""#) && line.contains(current)), "{said:#?}");
-    // group, member, target's epoch, target, what it has: each is written, read and deleted
+    // Each kind of record (group, member, target epoch, target, current assignment) is written, decoded and deleted.
     for kind in [3, 5, 6, 7, 8] {
         let of_kind: Vec<_> = said.iter().filter(|line| line.starts_with(&format!(r#""type":"{kind}""#))).collect();
         assert!(of_kind.first().is_some_and(|line| line.contains(r#""version":"0""#)), "{kind}: {of_kind:?}");

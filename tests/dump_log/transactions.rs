@@ -68,7 +68,7 @@ fn kafkas_tool_reads_what_the_transaction_coordinator_writes() {
     let mut broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
     live(&mut broker.connect());
     assert!(broker.terminate().success());
-    // the partition of `x`, of eight
+    // The partition of `x`, of eight.
     let segment = broker.data().join("__transaction_state-0").join("00000000000000000000.log");
     let arguments = ["kafka-dump-log", "--transaction-log-decoder", "--files", &segment.display().to_string()];
     let output = apache::tool(Path::new(env!("CARGO_MANIFEST_DIR")), &arguments);

@@ -1,8 +1,8 @@
-//! Faults under load, told to real processes by the rig and judged by the checker: one file per set of brokers.
+//! Injects faults into real brokers under load, and verifies the history with the checker.
 //!
-//! A run is told by `FAULTS_SEED`, `FAULTS_SECONDS`, `FAULTS_DISK` (`cut`: kill -9 is a power cut) and `FAULTS_RATE` (records a
-//! second of each of four producers: with fewer, more runs fit side by side). Its history and what the checker says are kept where
-//! the test fails, or in the directory that `FAULTS_DIR` names.
+//! A run is configured by `FAULTS_SEED`, `FAULTS_SECONDS`, `FAULTS_DISK` (`cut` makes `kill -9` a power cut) and
+//! `FAULTS_RATE` (records per second for each of four producers; lower it for parallel runs). The history and report
+//! are kept if the test fails, or in `FAULTS_DIR` if that is set.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

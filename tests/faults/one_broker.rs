@@ -11,17 +11,17 @@ use harness::{
 
 use crate::run::{IMPATIENT, PATIENT, Run, alone};
 
-/// Of a disk that can run full: room for the journal and what a short run writes.
+/// The size of a fillable disk, enough for the journal and a short run.
 const VOLUME_BYTES: u64 = 320 << 20;
 
 fn prepare(name: &'static str) -> Run {
     let alone = alone();
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
-    // the id that a broker has if none is set
+    // The id that a broker has if none is set.
     Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], PATIENT, alone)
 }
 
-/// Nothing acknowledged is lost, nothing is there twice, nothing out of order, nobody reads what is not there.
+/// No acknowledged record is lost, duplicated or reordered, and no phantom record is read.
 #[test]
 fn kills_and_stops_of_one_broker_show_no_anomaly() {
     let mut run = prepare("one-broker");
@@ -32,7 +32,7 @@ fn kills_and_stops_of_one_broker_show_no_anomaly() {
     assert!(report.acked > 1_000 && report.count(Kind::Ok) > report.count(Kind::Fail), "{report}");
 }
 
-/// A disk that is slow or full holds writers up, and they go on by themselves when it is not any more.
+/// A slow or full disk blocks producers, which continue on their own once it recovers.
 #[test]
 fn slow_and_full_disks_show_no_anomaly() {
     let alone = alone();
@@ -64,7 +64,7 @@ fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     assert!(report.count(Kind::Info) > 0, "nobody gave up: {report}");
 }
 
-/// The rig must be able to fail: a broker that comes back with what it held a while ago has lost what it acknowledged since.
+/// Tests the rig itself: a broker that restarts from an old copy of its data must be reported as losing records.
 #[test]
 fn a_broker_that_goes_back_in_time_is_found() {
     let mut run = prepare("back-in-time");
@@ -85,7 +85,7 @@ fn a_broker_that_goes_back_in_time_is_found() {
     }
 }
 
-/// What is not synced goes with the broker's process: nothing that was acknowledged is part of it.
+/// Losing all unsynced data must not lose any acknowledged record.
 #[test]
 fn power_cuts_of_one_broker_show_no_anomaly() {
     let alone = alone();
@@ -102,7 +102,7 @@ fn without_power() -> BrokerOptions {
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).environment("TIDEMARK_TEST_DISK", "cut")
 }
 
-/// A run on a disk that says it synced and did not, from some moment on.
+/// A run on a disk that starts skipping its syncs at some point.
 fn lied_to(name: &'static str, lie: &str, acks: u64) {
     let alone = alone();
     let home = tempfile::tempdir().unwrap();
@@ -120,13 +120,13 @@ fn lied_to(name: &'static str, lie: &str, acks: u64) {
     assert!(report.found.contains_key(&Anomaly::Unseen), "{report}");
 }
 
-/// The rig must be able to fail: without these syncs records that were acknowledged are lost, and that is seen.
+/// Tests the rig itself: without file syncs, it must detect lost records.
 #[test]
 fn bytes_that_are_not_synced_are_missed() {
     lied_to("lies-bytes", "bytes", 500);
 }
 
-/// The same for names: those of journal files.
+/// Without directory syncs, the rig must detect the loss of journal files.
 #[test]
 fn names_that_are_not_synced_are_missed() {
     lied_to("lies-names", "names", 8_000);
@@ -146,7 +146,7 @@ fn replicas_are_compared_as_they_lie_on_disk() {
     let replicas = replicas.map(|(name, data)| Replica { name: name.to_owned(), data: data.to_path_buf() });
     let compared = || compare_directories(&replicas, "replicas-0", 0, highest + 1);
     assert_eq!(compared(), Ok(vec![]));
-    // the last batch goes
+    // The last batch goes.
     let log = other.path().join("replicas-0-0").join(format!("{:020}.log", 0));
     let bytes = std::fs::read(&log).unwrap();
     let mut ends = vec![0];

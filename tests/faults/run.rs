@@ -1,4 +1,4 @@
-//! What every run does: load, faults by a plan, the final phase, the verdict.
+//! The steps of every run: load, scheduled faults, the final phase and the verdict.
 
 use std::{
     path::PathBuf,
@@ -17,7 +17,8 @@ use tidemark_client::{Client, ClientConfig, admin::NewTopic};
 
 /// How long clients try to deliver a record, above any outage: most outcomes are known.
 pub const PATIENT: Duration = Duration::from_secs(60);
-/// Below many outages: outcomes are unknown, and processes are retired. Not for librdkafka, see there.
+/// A delivery timeout shorter than many outages, which produces unknown outcomes. It is not for librdkafka (see
+/// `rig::librdkafka`).
 pub const IMPATIENT: Duration = Duration::from_millis(1_200);
 /// Processes of transactions at a time.
 const TRANSACTIONAL: u64 = 6;
@@ -25,10 +26,10 @@ const TOPICS: usize = 5;
 const PARTITIONS: i32 = 2;
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// One run at a time: each is held to a rate.
+/// Serialises runs, because each must reach a minimum rate.
 pub type Alone = MutexGuard<'static, ()>;
 
-/// Waits for the runs before; to be had before a broker starts.
+/// Waits for earlier runs. Call this before starting a broker.
 pub fn alone() -> Alone {
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -46,7 +47,7 @@ pub struct Run {
     seed: u64,
     keys: Arc<LiveKeys>,
     factories: Vec<Arc<dyn Factory>>,
-    /// Of data and clocks, if the story owns it.
+    /// The directory for data and clocks, if the test owns it.
     pub home: Option<tempfile::TempDir>,
     _alone: Alone,
 }
@@ -68,7 +69,7 @@ fn place(name: &str, seed: u64) -> PathBuf {
     dir.join(format!("tidemark-{name}-{seed}-{}.jsonl", std::process::id()))
 }
 
-/// Waits until all brokers have taken their places: one does a moment after its port answers.
+/// Waits until all brokers have registered, which happens shortly after their ports open.
 async fn await_brokers(client: &Client, count: usize) {
     let end = std::time::Instant::now() + harness::wait::PATIENCE;
     loop {
@@ -88,7 +89,7 @@ async fn create_topics(bootstrap: &[String], topics: &[String], replication_fact
         .iter()
         .map(|name| {
             let topic = NewTopic::new(name).partitions(PARTITIONS).replication_factor(replication_factor);
-            // a clock that jumps makes records old, or not born yet
+            // A clock jump makes records appear expired or from the future.
             topic.config("retention.ms", "-1").config("message.timestamp.after.max.ms", i64::MAX.to_string())
         })
         .collect();
@@ -98,7 +99,7 @@ async fn create_topics(bootstrap: &[String], topics: &[String], replication_fact
 }
 
 impl Run {
-    /// Makes the topics on a running fleet, whose brokers have these ids. Our client tries to deliver a record for so long.
+    /// Creates the topics and clients for a running fleet with these broker ids.
     pub fn prepare(
         name: &'static str,
         mut fleet: Fleet,
@@ -138,20 +139,20 @@ impl Run {
         workload
     }
 
-    /// Waits for so many acknowledgements more.
+    /// Waits for `count` more acknowledgements.
     pub fn await_acks(&self, count: u64) {
         let enough = self.recorder.acked() + count;
         let is_enough = || (self.recorder.acked() >= enough).then_some(());
         harness::eventually("records are acknowledged", harness::wait::PATIENCE, is_enough);
     }
 
-    /// Follows a plan under load for so many seconds, if no others are asked for, with about so much calm before each fault;
-    /// all is healed when it ends. Gives the number of faults that were done.
+    /// Injects faults under load for `seconds`, unless the environment overrides that, with about `calm_ms` before
+    /// each. Heals the cluster and returns the number of faults.
     pub fn faults(&mut self, mix: &[(Fault, u64)], seconds: u64, calm_ms: u64) -> usize {
         self.long_faults(mix, seconds, calm_ms, 1_500)
     }
 
-    /// The same; each fault lasts up to so long, as far as its kind does.
+    /// Like [`Self::faults`], with faults that last up to `lasts_ms_max`.
     pub fn long_faults(&mut self, mix: &[(Fault, u64)], seconds: u64, calm_ms: u64, lasts_ms_max: u64) -> usize {
         let seconds = number_from("FAULTS_SECONDS", seconds);
         let pace = Pace { total_ms: seconds * 1000, calm_ms: (calm_ms / 2, calm_ms * 3 / 2), lasts_ms_max };
@@ -164,7 +165,7 @@ impl Run {
         done
     }
 
-    /// The same plan under transactions, of which so many must be committed at least, however long that takes.
+    /// Injects faults under a transactional load until the required number of transactions has committed.
     pub fn faults_amid_transactions(
         &mut self,
         mix: &[(Fault, u64)],
@@ -192,7 +193,7 @@ impl Run {
         done
     }
 
-    /// The final phase, the replicas, and the verdict. No broker runs behind it.
+    /// Runs the final phase, stops the brokers, compares the replicas and checks the verdict.
     pub fn judge(&mut self, limit: Duration, expected: Verdict) -> Report {
         let keys = self.keys.all();
         if final_phase(&self.recorder, &self.factories, &keys, limit) {

@@ -1,6 +1,5 @@
-//! Three brokers, replication factor 3: killed, without power, stopped, cut off from each other, emptied, with full and slow
-//! disks and wrong clocks, while partitions move and a fourth comes and goes, and while two kinds of client write and read. The
-//! common faults have stories of their own, to be asked for, the others one by their kind, and there is a mix of all.
+//! Faults on three brokers with replication factor 3: kills, power cuts, pauses, network partitions, lost, full and
+//! slow disks, clock jumps and reassignments. Common faults have their own tests, and one test mixes them all.
 
 use std::{net::Ipv4Addr, time::Duration};
 
@@ -20,24 +19,24 @@ fn own_address(broker: i32) -> Ipv4Addr {
     Ipv4Addr::new(127, high.wrapping_mul(4).wrapping_add(broker as u8), middle, low)
 }
 
-/// Of a disk that can run full: room for the journal and what a long run writes. It is taken only while the disk is full.
+/// The size of a fillable disk, enough for the journal and a long run. All of it is allocated only during the fault.
 const VOLUME_BYTES: u64 = 768 << 20;
 /// The broker that is added and removed.
 const NEWCOMER: i32 = BROKERS + 1;
 
-/// What kill -9 does to what is not synced.
+/// Whether `kill -9` loses unsynced data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Power {
     Stays,
     Goes,
 }
 
-/// As the environment asks for.
+/// Reads `FAULTS_DISK`.
 fn power() -> Power {
     if std::env::var_os("FAULTS_DISK").is_some_and(|disk| disk == "cut") { Power::Goes } else { Power::Stays }
 }
 
-/// Brokers that call each other through fronts; each with a disk and a clock of its own.
+/// Starts brokers that connect through proxies, each with its own disk and clock.
 fn prepare(name: &'static str, power: Power) -> Run {
     let alone = alone();
     let network = Network::start();
@@ -81,7 +80,7 @@ fn prepare(name: &'static str, power: Power) -> Run {
     run
 }
 
-/// Load, faults with about so much calm before each and up to so long, and the verdict.
+/// Runs a load with faults of the given timing and checks the history.
 fn story(name: &'static str, mix: &[(Fault, u64)], seconds: u64, (calm_ms, lasts_ms_max): (u64, u64)) -> Report {
     judged(prepare(name, power()), mix, seconds, (calm_ms, lasts_ms_max))
 }
@@ -137,8 +136,8 @@ fn wiped_brokers_are_refilled() {
     story("wipe", &[(Fault::Wipe, 1)], 25, (5_000, 1_000));
 }
 
-/// Transactions go on over kills of leaders, coordinators among them: each is seen whole or not at all, each record is consumed
-/// in one, and no group goes back.
+/// Transactions survive kills of leaders and coordinators. Each is atomic, every record is consumed once, and no group
+/// offset goes backwards.
 #[test]
 fn transactions_show_no_anomaly() {
     let mut run = prepare("transactions", power());
@@ -150,7 +149,7 @@ fn transactions_show_no_anomaly() {
     assert!(report.committed as u64 >= committed, "{report}");
 }
 
-/// What is not synced goes with a broker, or with all of them: nothing that was acknowledged is part of it.
+/// Losing the unsynced data of one or all brokers must not lose any acknowledged record.
 #[test]
 fn power_cuts_show_no_anomaly() {
     let mix = [(Fault::PowerCut, 2), (Fault::PowerCutAll, 2), (Fault::BadOrder, 1)];
@@ -162,14 +161,14 @@ fn disks_and_clocks_show_no_anomaly() {
     story("machine", &[(Fault::ClockJump, 3), (Fault::FullDisk, 1), (Fault::SlowDisk, 1)], 20, (3_000, 3_000));
 }
 
-/// Who holds what changes, and every other time a broker dies meanwhile.
+/// Replicas are reassigned, and a broker is killed during about half of the changes.
 #[test]
 fn changes_of_membership_show_no_anomaly() {
     let mix = [(Fault::Move, 1), (Fault::Factor, 1), (Fault::Newcomer, 2), (Fault::Drain, 1)];
     story("membership", &mix, 25, (3_000, 2_000));
 }
 
-/// Of everything, for as long as one likes; with `FAULTS_DISK=cut` every kill is a power cut.
+/// Mixes all faults. With `FAULTS_DISK=cut`, every kill is a power cut.
 #[test]
 fn a_mix_shows_no_anomaly() {
     let mut mix = vec![
@@ -193,7 +192,7 @@ fn a_mix_shows_no_anomaly() {
     if power() == Power::Goes {
         mix.extend([(Fault::PowerCut, 4), (Fault::PowerCutAll, 3)]);
     }
-    // a broker that stops for longer than its session comes back fenced: only a run of minutes has time for that
+    // A broker that stops for longer than its session comes back fenced: only a run of minutes has time for that.
     let lasts_ms_max = if number_from("FAULTS_SECONDS", 0) > 60 { 20_000 } else { 6_000 };
     story("mix", &mix, 45, (5_000, lasts_ms_max));
 }

@@ -3,7 +3,7 @@
 //!     cargo test --test fuzz -- --seconds 60 --seed 7 --target segment
 //!
 //! The same seed gives the same inputs. An input that panics is printed with its seed and written to the temporary
-//! directory; put it into `corpus/TARGET/` once the fault is mended. Without arguments each target runs for a moment, so
+//! directory; put it into `corpus/TARGET/` once the bug is fixed. Without arguments each target runs for a moment, so
 //! that a plain `cargo test` sees whether they work at all.
 #![allow(
     clippy::disallowed_methods,
@@ -28,7 +28,7 @@ use crate::{
     targets::{TARGETS, Target},
 };
 
-/// How long a target runs where nothing is said.
+/// The default duration per target.
 const A_MOMENT: Duration = Duration::from_millis(500);
 /// An input that takes longer is a finding too; generous, for an unoptimised build on a loaded machine.
 const INPUT_MAX: Duration = Duration::from_secs(10);

@@ -19,7 +19,7 @@ const EDGES: &[&[u8]] = &[
 /// Longest input.
 const LEN_MAX: usize = 64 * 1024;
 
-/// Xorshift: enough to wander, the same everywhere.
+/// A xorshift generator, which gives the same numbers on every platform.
 pub struct Random(u64);
 
 impl Random {
@@ -40,7 +40,7 @@ impl Random {
         self.next() as usize % end.max(1)
     }
 
-    /// One of the inputs with one to eight wounds.
+    /// A random input with one to eight mutations.
     pub fn damaged(&mut self, good: &[Vec<u8>]) -> Vec<u8> {
         let mut out = good[self.below(good.len())].clone();
         for _ in 0..=self.below(8) {
@@ -70,7 +70,7 @@ impl Random {
                 out.drain(at..end);
             }
             _ => {
-                // the tail of another
+                // Splice in the tail of another input.
                 let other = &good[self.below(good.len())];
                 let from = self.below(other.len() + 1);
                 out.truncate(at);

@@ -31,14 +31,14 @@ use tidemark_server::{
     transport::fuzz_peer_bytes,
 };
 
-/// A function under attack.
+/// A function to fuzz.
 pub struct Target {
     pub name: &'static str,
     pub feed: fn(&[u8]),
     pub good: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: &[Target] = &[
     Target { name: "frame", feed: frame, good: frames },
     Target { name: "request", feed: fuzz_request, good: requests },
@@ -121,14 +121,14 @@ fn batches() -> Vec<Vec<u8>> {
     built.iter().map(|batch| batch.to_vec()).collect()
 }
 
-/// A header of each kind (its third byte) and the length of what follows it. The target adds what is true in it: its checksum.
+/// One header per record kind (byte 2) with its payload. The target fixes the checksum.
 fn journal_records() -> Vec<Vec<u8>> {
     let record =
         |kind, payload: u8| [&[0, 0, kind, 0, payload, 0, 0, 0][..], &[0; 64], &vec![b'a'; payload.into()]].concat();
     (0..16).flat_map(|kind| [record(kind, 0), record(kind, 100)]).collect()
 }
 
-/// A frame of two bytes, and first words without any: what is true in them is their checksum.
+/// A two-byte frame and an empty handshake, both with valid checksums.
 fn peer_bytes() -> Vec<Vec<u8>> {
     let sealed = |bytes: &[u8]| {
         let crc = checksum::crc32c(bytes);
@@ -153,7 +153,7 @@ fn segments() -> Vec<Vec<u8>> {
     disk.create_dir_all(Path::new(DIR)).expect("memory");
     let mut log = Log::create(Arc::clone(&disk), Path::new(DIR), identity(), LogConfig::default()).expect("a log");
     for (n, batch) in batches().iter().enumerate() {
-        // each would be the same producer's next batch
+        // Each would be the same producer's next batch.
         let mut header = BatchHeader::parse(batch).expect("a batch");
         header.base_sequence = 8 * n as i32;
         let sealed = tidemark_record::builder::sealed(header, &batch[tidemark_record::HEADER_LEN..]);
@@ -166,8 +166,8 @@ fn segments() -> Vec<Vec<u8>> {
     vec![bytes]
 }
 
-/// Opens a log whose only segment is these bytes; what opens must say that it holds no more than there is, and open again
-/// to the same end.
+/// Opens a log whose only segment is these bytes. If that succeeds, the log must claim no more than exists and must
+/// reopen at the same end.
 fn recover(bytes: &[u8]) {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     disk.create_dir_all(Path::new(DIR)).expect("memory");

@@ -1,4 +1,4 @@
-//! A member of a group: librdkafka's consumer on a thread of its own, with what happens to it in order.
+//! A librdkafka group member that runs on its own thread and records its events.
 
 use std::{
     collections::BTreeSet,
@@ -19,21 +19,21 @@ use rdkafka::{
     types::RDKafkaErrorCode,
 };
 
-/// The setting of a member that leaves it to the broker who reads what.
+/// The setting that selects the consumer protocol (KIP-848).
 pub const CONSUMER_PROTOCOL: (&str, &str) = ("group.protocol", "consumer");
 
-/// What happens to a member.
+/// An event of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// It reads these partitions from now on.
+    /// These partitions were assigned.
     Assigned(BTreeSet<i32>),
-    /// It has lost these.
+    /// These partitions were revoked.
     Revoked(BTreeSet<i32>),
     /// Partition, offset.
     Read(i32, i64),
-    /// Offsets that it committed and the broker has answered for.
+    /// The broker acknowledged a commit of these offsets.
     Committed(Vec<(i32, i64)>),
-    /// An error that does not pass: it has ended.
+    /// A fatal error stopped the member.
     Fatal(RDKafkaErrorCode),
 }
 
@@ -70,7 +70,7 @@ impl ConsumerContext for Watch {
     }
 }
 
-/// A running member. Dropped, it leaves.
+/// A running member. On drop, it leaves.
 #[derive(Debug)]
 pub struct Member {
     watch: Watch,
@@ -79,16 +79,16 @@ pub struct Member {
 }
 
 impl Member {
-    /// Joins. What it reads it commits at once, one record at a time, where `commits` says so.
+    /// Joins a group. With `commits`, the member commits after every record.
     pub fn join(bootstrap: &str, group: &str, topic: &str, commits: bool, settings: &[(&str, &str)]) -> Self {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", bootstrap).set("group.id", group).set("auto.offset.reset", "earliest");
         config.set("enable.auto.commit", "false").set("reconnect.backoff.max.ms", "200");
-        // under the consumer protocol, the broker says how often it wants to hear of a member
+        // Under the consumer protocol, the broker sets these timeouts.
         if !settings.contains(&CONSUMER_PROTOCOL) {
             config.set("heartbeat.interval.ms", "200").set("session.timeout.ms", "30000");
         }
-        // a rebalance is heard of with a heartbeat; a fetch need not be long
+        // Short fetches let the member react quickly to a rebalance.
         config.set("fetch.wait.max.ms", "100");
         settings.iter().for_each(|(key, value)| {
             config.set(*key, *value);
@@ -152,7 +152,7 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
                 watch.0.lock().unwrap().events.push(Event::Fatal(code));
                 break;
             }
-            // other errors pass, while a broker is gone
+            // Other errors are temporary while a broker is down.
             Some(Err(_)) | None => continue,
         };
         let (partition, offset) = (message.partition(), message.offset());
@@ -163,7 +163,7 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
     }
 }
 
-/// Waits until these members hold so many partitions, all of them together and none twice.
+/// Waits until the members hold disjoint sets of partitions of the given sizes.
 pub fn await_shares(members: &[&Member], shares: &[usize]) {
     let total: usize = shares.iter().sum();
     eventually("the partitions are shared out", PATIENCE, || {

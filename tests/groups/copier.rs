@@ -1,5 +1,5 @@
-//! Who reads a topic as a member of a group and writes what it has read to another one, in transactions: librdkafka, and our own
-//! client. Not here: what happens to them (`copying`).
+//! A transactional consume-and-produce loop, implemented with librdkafka and with Tidemark's client. `copying` has the
+//! tests.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -21,22 +21,22 @@ pub trait Copier {
     /// Begins a transaction, and writes the next records again in it, each with a mark in front.
     fn copy(&mut self, mark: &str, records: usize);
 
-    /// Makes what was read part of the transaction.
+    /// Adds the consumed offsets to the transaction.
     fn send_offsets(&mut self) -> Result<(), String>;
 
     fn commit(&mut self) -> Result<(), String>;
 
-    /// Takes the transaction back, and reads the same again next time.
+    /// Aborts the transaction and rewinds the consumer.
     fn abort(&mut self);
 
-    /// Leaves the group, and whatever is open.
+    /// Leaves the group without ending an open transaction.
     fn leave(self: Box<Self>);
 }
 
-/// One with this transactional id. Who does not read for so long is no member any more.
+/// Starts a copier with a transactional id and a maximum poll interval.
 pub type Start = fn(SocketAddr, &str, Duration) -> Box<dyn Copier>;
 
-/// Both of them.
+/// Both implementations.
 pub const ALL: [Start; 2] = [
     |broker, id, idle_max| Box::new(Librdkafka::start(broker, id, idle_max)),
     |broker, id, idle_max| Box::new(Own::start(broker, id, idle_max)),
@@ -69,7 +69,7 @@ impl Copier for Librdkafka {
         self.producer.begin_transaction().expect("a transaction");
         let mut copied = 0;
         while copied < records {
-            // errors pass: it may have to join again
+            // Ignore errors, since the consumer may have to rejoin.
             let Some(Ok(message)) = self.consumer.poll(Duration::from_millis(50)) else { continue };
             let value = format!("{mark}{}", String::from_utf8_lossy(message.payload().unwrap()));
             self.producer.send(BaseRecord::<(), str>::to(TO).partition(0).payload(&value)).expect("room in the queue");
@@ -98,7 +98,7 @@ impl Copier for Librdkafka {
             Offset::Invalid => Offset::Beginning,
             next => next,
         };
-        // one that has lost the partition begins there anyway
+        // If the partition was lost, the consumer restarts from this offset anyway.
         let _ = self.consumer.seek(FROM, 0, next, PATIENCE);
     }
 

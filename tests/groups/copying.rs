@@ -1,5 +1,5 @@
-//! Reading, writing and the place in what was read, in one transaction: committed, aborted, over a kill of the broker, and by members
-//! and producers that others have replaced. Each story is told of every kind of client. Not here: the clients (`copier`).
+//! Consuming, producing and committing offsets in one transaction, with aborts, broker kills and fencing. Each test
+//! runs with every client in `copier`.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ fn marks(broker: &Broker) -> String {
         let value = String::from_utf8_lossy(message.payload().unwrap()).into_owned();
         let mark = value.strip_suffix(WRITTEN).expect("a copy");
         marks.push_str(mark);
-        // what was written above has none
+        // The record written above has no mark and signals the end.
         mark.is_empty().then_some(())
     });
     marks
@@ -50,7 +50,7 @@ fn marks(broker: &Broker) -> String {
 
 fn committed(broker: &Broker) -> i64 {
     let mut group = Group::of(broker, GROUP);
-    // an offset in a transaction that is ending is not told
+    // The offset is unstable while its transaction completes.
     eventually("no transaction is open", PATIENCE, || group.stable(FROM).ok())
 }
 
@@ -77,7 +77,7 @@ fn each_record_is_copied_once_with_aborted_transactions_between() {
     }
 }
 
-/// Whatever is killed between two steps was on the disk, or is done again.
+/// After a kill between any two steps, the state is either durable or redone.
 #[test]
 fn a_copy_goes_on_over_kills() {
     for copier in ALL {
@@ -93,7 +93,7 @@ fn a_copy_goes_on_over_kills() {
     }
 }
 
-/// Two under transactional ids of their own: the group knows which of them may go on.
+/// Two copiers have different transactional ids, so the group must do the fencing.
 #[test]
 fn a_member_that_was_too_slow_cannot_commit_its_place() {
     for copier in ALL {
@@ -119,7 +119,7 @@ fn a_member_that_was_too_slow_cannot_commit_its_place() {
     }
 }
 
-/// One under the transactional id of another: what the first has open is aborted.
+/// A second copier with the same transactional id aborts the first one's transaction.
 #[test]
 fn a_producer_that_was_replaced_cannot_commit_a_place() {
     for copier in ALL {

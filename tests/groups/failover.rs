@@ -54,7 +54,7 @@ impl Three {
         self.running().map(|broker| broker.kafka().to_string()).collect::<Vec<_>>().join(",")
     }
 
-    /// The id of the broker that coordinates a group, as those say that run.
+    /// The id of a group's coordinator according to the running brokers.
     pub fn coordinator(&self, group: &str) -> usize {
         eventually("the group has a coordinator", PATIENCE, || {
             let request = FindCoordinatorRequest::default().with_key(text(group));
@@ -169,7 +169,7 @@ fn the_topic_of_groups_is_made_with_three_replicas_when_it_is_needed() {
     });
     assert_eq!((topic.is_internal, topic.partitions.len()), (true, 8));
     assert!(topic.partitions.iter().all(|partition| partition.replica_nodes.len() == 3), "{topic:?}");
-    // whoever is asked, a group has one coordinator; leaders may still move to where they are preferred
+    // All brokers must name the same coordinator, once leaders have stopped moving.
     let keys: Vec<_> = (0..40).map(|n| text(&format!("group-{n}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
     eventually("all brokers agree who coordinates which group", PATIENCE, || {

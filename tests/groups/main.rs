@@ -1,5 +1,4 @@
-//! Stories of consumer groups, told to the real binary: by librdkafka's consumers and ours, by raw requests
-//! and by the command line.
+//! Tests consumer groups on the real binary with librdkafka, Tidemark's client, raw requests and the command line.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -29,7 +28,7 @@ use kafka_protocol::{
     protocol::StrBytes,
 };
 
-/// The binary under test, with groups that form at once, sessions that may be short, and members that are heard of often.
+/// Options for a broker without an initial rebalance delay, and with short sessions and frequent heartbeats.
 fn options() -> BrokerOptions {
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
         .set("group.initial.rebalance.delay.ms", "0")

@@ -1,4 +1,4 @@
-//! Members come, go and come again: who reads what, and that nothing is left out.
+//! Members join, leave and rejoin without any record being skipped.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ fn partitions_are_shared_out_anew_when_members_come_and_go() {
     let last: BTreeSet<(i32, i64)> =
         (0..4).flat_map(|partition| (20..30).map(move |offset| (partition, offset))).collect();
     eventually("the one that is left reads all that is new", PATIENCE, || last.is_subset(&third.read()).then_some(()));
-    // each goes on where the others committed: what is read again was read and not committed before a rebalance
+    // Each member resumes from the committed offsets, so only uncommitted records are read again.
     let again = third.read().iter().filter(|(_, offset)| *offset < 10).count();
     assert!(again < 40, "the last member has read all anew");
 }
@@ -77,12 +77,12 @@ fn a_static_member_that_comes_again_disturbs_nobody() {
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
     await_shares(&[&one, &two], &[2, 2]);
     let (held, events) = (two.holds(), one.events());
-    // a static member says nothing when it ends
+    // A static member does not send LeaveGroup when it closes.
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
     eventually("it has what it had", PATIENCE, || (two.holds() == held).then_some(()));
     assert_eq!(one.events(), events, "the other has heard nothing");
-    // a second one of the same name takes its place
+    // A second one of the same name takes its place.
     let impostor = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
     eventually("it has what the other had", PATIENCE, || (impostor.holds() == held).then_some(()));
     eventually("the other is fenced", PATIENCE, || {

@@ -1,4 +1,4 @@
-//! What a group has committed: where it goes on, also after the broker was killed.
+//! A group resumes from its committed offsets, even after the broker was killed.
 
 use std::collections::BTreeSet;
 

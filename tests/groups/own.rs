@@ -1,4 +1,4 @@
-//! Our own client's consumer in a group: what its members are promised beside the plain way.
+//! Tests the group consumer of Tidemark's client.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const GROUP: &str = "group";
 
 async fn client(broker: &Broker) -> Client {
     let config = ClientConfig::new([broker.kafka().to_string()]);
-    // so that the leader looks for new partitions often
+    // So that the leader looks for new partitions often.
     Client::connect(ClientConfig { metadata_age_max: Duration::from_millis(100), ..config }).await.unwrap()
 }
 
@@ -33,7 +33,7 @@ async fn join(broker: &Broker, config: ConsumerConfig) -> Consumer {
     Consumer::subscribe(client(broker).await, ["t"], config)
 }
 
-/// Polls until so many records came; partitions and offsets in order.
+/// Polls until `records` records have arrived, and returns their partitions and offsets.
 async fn read(consumer: &mut Consumer, records: usize) -> Vec<(i32, i64)> {
     let mut read = Vec::new();
     while read.len() < records {
@@ -63,7 +63,7 @@ async fn who_polls_again_has_done_with_what_came_before() {
     consumer.close().await.unwrap();
     let mut next = join(&broker, config()).await;
     assert_eq!(read(&mut next, 3).await, [(0, 2), (0, 3), (0, 4)]);
-    // dropped, it leaves at once and commits nothing
+    // Dropped, it leaves at once and commits nothing.
     drop(next);
     let by_hand = ConsumerConfig { commit_interval: None, ..config() };
     let mut next = join(&broker, by_hand.clone()).await;
@@ -95,7 +95,7 @@ async fn a_static_member_keeps_its_place_and_has_it_alone() {
         again.poll(Duration::from_millis(50)).await.unwrap();
     }
     assert_eq!(again.assignment().map(|(_, partition)| partition).collect::<Vec<_>>(), had);
-    // another process under the same name: the first one is at its end
+    // Another consumer with the same instance id fences the first.
     let mut other = join(&broker, named("two")).await;
     while other.assignment().count() == 0 {
         other.poll(Duration::from_millis(50)).await.unwrap();

@@ -1,4 +1,4 @@
-//! The consumer protocol: the broker says who reads what. And groups whose members speak either protocol.
+//! Tests the consumer protocol, and groups with members of both protocols.
 
 use std::{collections::BTreeSet, process::Command};
 
@@ -24,7 +24,7 @@ const GROUP: &str = "group";
 const NEW: &[(&str, &str)] = &[CONSUMER_PROTOCOL];
 const OLD: &[(&str, &str)] = &[("partition.assignment.strategy", "cooperative-sticky")];
 
-/// As `tidemark group list` tells it.
+/// The group's type according to `tidemark group list`.
 fn group_type(broker: &Broker) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
     let listed = command.args(["group", "list", "--json"]).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string());
@@ -147,7 +147,7 @@ fn a_group_goes_from_one_protocol_to_the_other_and_back_while_it_reads() {
 
 #[test]
 fn a_group_goes_by_its_own_settings() {
-    // without the group's own, its session would outlast the test
+    // Without the group's override, the session would outlast the test.
     let options = options().set("group.consumer.min.session.timeout.ms", "100");
     let options = options.set("group.consumer.max.session.timeout.ms", "600000");
     let broker = options.set("group.consumer.session.timeout.ms", "600000").start();

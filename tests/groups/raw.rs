@@ -1,4 +1,4 @@
-//! A group by raw requests: what no client library would send, and what none would show.
+//! Drives a group with raw requests, for cases that client libraries cannot send or do not expose.
 
 use harness::{
     Broker, Connection,
@@ -41,7 +41,7 @@ pub struct Who {
 }
 
 impl Who {
-    /// Nobody's member.
+    /// A client outside the group.
     pub fn outside() -> Self {
         Self { generation: -1, ..Self::default() }
     }
@@ -62,7 +62,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// A group that this broker coordinates; once it does.
+    /// Waits until this broker coordinates the group.
     pub fn of(broker: &Broker, name: &str) -> Self {
         let mut group = Self { connection: broker.connect(), name: name.to_owned() };
         eventually("the group has a coordinator that knows it", PATIENCE, || {
@@ -110,7 +110,7 @@ impl Group {
         who
     }
 
-    /// The same as a member that is in already, if all others have joined again too.
+    /// Like [`Self::lead`] for an existing member. Succeeds only if all others have rejoined too.
     pub fn lead_again(&mut self, who: &Who) -> Option<Who> {
         let joined = self.join(who, 3);
         let who = Who { generation: joined.generation_id, ..who.clone() };
@@ -139,7 +139,7 @@ impl Group {
         self.connection.ask(&request, 3).error_code
     }
 
-    /// The error of the whole, and that of the member.
+    /// Sends LeaveGroup, and returns the top-level and per-member error codes.
     pub fn leave(&mut self, who: &Who) -> (i16, Vec<i16>) {
         let member = MemberIdentity::default().with_member_id(text(&who.member_id));
         let member = member.with_group_instance_id(who.instance_id());
@@ -204,7 +204,7 @@ impl Group {
             .with_topics(vec![topic])
     }
 
-    /// The offset of partition 0 as a reader of committed records is told it, or the error.
+    /// The stable offset of partition 0, or the error code.
     pub fn stable(&mut self, topic: &str) -> Result<i64, i16> {
         let topic = OffsetFetchRequestTopics::default().with_name(topic_name(topic)).with_partition_indexes(vec![0]);
         let group = OffsetFetchRequestGroup::default().with_group_id(self.id()).with_topics(Some(vec![topic]));
@@ -213,7 +213,7 @@ impl Group {
         if partition.error_code == 0 { Ok(partition.committed_offset) } else { Err(partition.error_code) }
     }
 
-    /// Of these topics and so many partitions each; `None`: all there is.
+    /// Fetches the offsets of these topics and partition counts, or of all with `None`.
     pub fn fetch(&mut self, topics: Option<&[(&str, i32)]>) -> OffsetFetchResponseGroup {
         let topic = |(topic, partitions): &(&str, i32)| {
             let indexes = (0..*partitions).collect();
@@ -248,7 +248,7 @@ impl Group {
         all
     }
 
-    /// The error of the whole, and those of the partitions.
+    /// Sends OffsetDelete, and returns the top-level and per-partition error codes.
     pub fn delete_offsets(&mut self, topic: &str, partitions: &[i32]) -> (i16, Vec<i16>) {
         let partition = |index: &i32| OffsetDeleteRequestPartition::default().with_partition_index(*index);
         let topic = OffsetDeleteRequestTopic::default()

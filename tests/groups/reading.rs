@@ -49,7 +49,7 @@ fn all(partitions: i32, records: i64) -> BTreeSet<(i32, i64)> {
     (0..partitions).flat_map(|partition| (0..records).map(move |offset| (partition, offset))).collect()
 }
 
-/// Waits until the group has so many members, with so many partitions each.
+/// Waits until the group's members have the given numbers of partitions.
 fn await_members(broker: &Broker, shares: &[usize]) {
     eventually("the partitions are shared out", PATIENCE, || {
         let described = tidemark(broker, &["group", "describe", "group", "--json"]).1;
@@ -113,7 +113,7 @@ fn readers_go_on_when_a_broker_is_killed_and_nothing_is_missed() {
         });
     };
     read_all(&readers, 10);
-    // first the coordinator, with whatever else it leads; then another
+    // First the coordinator, with whatever else it leads; then another.
     let killed = three.coordinator("group");
     three.kill(killed);
     write(&bootstrap, "t", (0..40).map(|n| n % 4));

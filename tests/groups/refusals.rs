@@ -1,4 +1,4 @@
-//! What a group refuses, by Kafka's numbers: one case each.
+//! One test case for each error code of the group APIs.
 
 use kafka_protocol::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, JoinGroupRequest, ListGroupsRequest,
@@ -71,7 +71,7 @@ fn members_are_refused_with_kafkas_numbers() {
     assert_eq!(group.commit_as(&unknown, "t", &[(0, 1, None)]), [25]);
     assert_eq!(group.commit_as(&later, "t", &[(0, 1, None)]), [22]);
     assert_eq!(group.delete(), 68);
-    // what is not a consumer's assignment is a subscription to nothing that is known: no offset may go
+    // The subscription cannot be parsed, so no offset may be deleted.
     let protocol = SyncGroupRequest::default().with_group_id(GroupId(text("group"))).with_generation_id(1);
     let sync = protocol.with_member_id(text(&leader.member_id));
     assert_eq!(group.connection.ask(&sync, 5).error_code, 23, "from version 5 on the protocol is named");

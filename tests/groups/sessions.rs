@@ -1,4 +1,4 @@
-//! Generations and sessions, by raw requests: who is in, who is out, and what each is told meanwhile.
+//! Tests generations and session timeouts with raw requests.
 
 use std::thread;
 
@@ -82,7 +82,7 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
     let broker = broker_with("t", 1);
     let mut first = Group::of(&broker, "group");
     let leader = first.lead(&Who::outside());
-    // it begins to join and goes away before the answer
+    // It begins to join and goes away before the answer.
     let mut gone = first.again(&broker);
     let request: JoinGroupRequest = gone.join_request(&Who::outside(), 500);
     gone.connection.send(&harness::frame(&encode_request(&request, 3, 1))).unwrap();
@@ -116,7 +116,7 @@ fn a_static_member_is_fenced_by_the_next_of_its_name() {
     assert_eq!(group.commit_as(&old, "t", &[(0, 1, None)]), [82]);
     assert_eq!(group.sync(&old, &[]).error_code, 82);
     assert_eq!(group.leave(&old).1, [82]);
-    // it can be sent away by its name alone
+    // A static member can be removed by its instance id alone.
     assert_eq!(group.leave(&Who::instance("one")), (0, vec![0]));
     assert_eq!((group.heartbeat(&new), group.state()), (25, "Empty".to_owned()));
 }

@@ -1,5 +1,5 @@
-//! Offsets in transactions that are ended by hand: seen once they are committed, over kills of the broker. Not here: how a
-//! transaction is coordinated.
+//! Transactional offsets become visible with their commit marker, even across broker kills. These tests write the
+//! markers directly.
 
 use harness::{
     Broker,
@@ -44,7 +44,7 @@ fn an_offset_in_a_transaction_is_seen_once_it_is_committed_also_after_kills() {
     assert_eq!(group.stable("t"), Ok(14), "the last of the transaction");
     let (_broker, mut group) = restart(broker);
     assert_eq!((group.committed("t", 1), group.stable("t")), (vec![14], Ok(14)));
-    // another transaction, aborted
+    // Another transaction, aborted.
     assert_eq!(group.commit_in(7, &outside, "t", 20, 3), 0);
     assert_eq!((group.committed("t", 1), group.stable("t")), (vec![14], Err(UNSTABLE)));
     assert_eq!(end(&mut group.connection, OFFSETS, (7, 0), false, 0), 0);
@@ -96,7 +96,7 @@ fn who_may_not_commit_is_told_so_with_kafkas_numbers() {
         assert_eq!(group.commit_in(1, &Who { instance: Some("i"), ..leader.clone() }, "t", 10, version), 25);
         assert_eq!(group.commit_in(1, &leader, "t", 10, version), 0);
     }
-    // older requests say nothing of a member
+    // Older requests carry no member id.
     assert_eq!(group.commit_in(1, &Who::outside(), "t", 11, 2), 0);
     assert_eq!(end(&mut group.connection, OFFSETS, (1, 3), true, 5), 0);
     assert_eq!(group.stable("t"), Ok(11));

@@ -35,7 +35,7 @@ impl Said {
         self.out
     }
 
-    /// All that was said by a command that must have failed.
+    /// The combined output of a command that must have failed.
     pub fn failed(self) -> String {
         assert_eq!(self.code, Some(1), "{self:?}");
         self.out + &self.err
@@ -63,7 +63,7 @@ pub fn ended(mut child: Child) -> Said {
     Said::of(child.wait_with_output().expect("the binary"))
 }
 
-/// Ports that were free a moment ago, each another.
+/// Distinct ports that were free a moment ago.
 pub fn free_ports(count: usize) -> Vec<u16> {
     let held: Vec<_> = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
     held.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
@@ -79,7 +79,7 @@ pub fn voters(ports: &[u16]) -> String {
 pub struct Three {
     brokers: Vec<Option<Broker>>,
     options: Vec<BrokerOptions>,
-    /// Without what makes them one of a cluster.
+    /// The options without the cluster settings.
     plain: Vec<BrokerOptions>,
     pub voters: String,
     pub home: TempDir,
@@ -102,7 +102,7 @@ impl Three {
         three
     }
 
-    /// None of them yet: [`Self::start_as`] says what each is.
+    /// Prepares three brokers without starting them. Use [`Self::start_as`] for each.
     pub fn of_none() -> Self {
         let (home, ports) = (tempfile::tempdir().unwrap(), free_ports(6));
         let plain = (1..=3).map(|id: u16| {
@@ -131,7 +131,7 @@ impl Three {
         self.start_again(ids);
     }
 
-    /// The same, and does not wait.
+    /// Starts one broker with these arguments without waiting for it.
     pub fn begin_as(&self, id: usize, arguments: &[&str]) -> Starting {
         self.options_as(id, arguments).begin()
     }
@@ -148,7 +148,7 @@ impl Three {
         all.into_iter().fold(options, BrokerOptions::argument)
     }
 
-    /// What one says that does not start alone, whose process is ended before.
+    /// Kills a broker, restarts it without its cluster settings, and returns the expected error output.
     pub fn refused_alone(&mut self, id: usize) -> String {
         self.kill(id);
         let options = self.plain[id - 1].clone().argument("--node-id").argument(&id.to_string());
@@ -183,7 +183,7 @@ impl Three {
         self.brokers[id - 1].take().expect("it runs").kill();
     }
 
-    /// SIGTERM, and its end; what it has printed.
+    /// Stops a broker with SIGTERM and returns its output.
     pub fn stop(&mut self, id: usize) -> String {
         let mut broker = self.brokers[id - 1].take().expect("it runs");
         let ended = broker.terminate();
@@ -199,7 +199,7 @@ impl Three {
         self.brokers[id - 1].as_ref()
     }
 
-    /// Those that run.
+    /// The running brokers.
     pub fn all_running(&self) -> impl Iterator<Item = &Broker> {
         self.brokers.iter().flatten()
     }
@@ -234,7 +234,7 @@ impl Three {
         lines
     }
 
-    /// Who leads a topic's first partition, once somebody does who runs.
+    /// Waits until a running broker leads the topic's first partition, and returns it.
     pub fn leader(&self, topic: &str) -> usize {
         eventually("somebody leads", PATIENCE, || {
             let leader = self.partitions(topic).first()?["leader"].as_u64()? as usize;
@@ -250,7 +250,7 @@ impl Three {
     }
 }
 
-/// The directory of a log; while it is held its number is not given to another.
+/// An open log directory. Holding it keeps its inode number from being reused.
 pub struct Place(PathBuf, File);
 
 impl Place {
@@ -263,7 +263,7 @@ impl Place {
         self.0.metadata().is_ok_and(|now| now.ino() == self.1.metadata().unwrap().ino())
     }
 
-    /// Waits until another log is there, and so many replicas of the topic are in sync.
+    /// Waits until the directory has been replaced and `replicas` replicas are in sync.
     pub fn await_refilled(&self, three: &Three, topic: &str, replicas: usize) {
         eventually("another log takes the place of the one that cannot be trusted", PATIENCE, || {
             (self.0.exists() && !self.is_as_it_was()).then_some(())

@@ -1,5 +1,5 @@
-//! Transactions over three brokers where coordinator and leaders die between their steps: whoever coordinates next ends them as it was
-//! decided, in every partition.
+//! Coordinators and leaders are killed between the steps of a transaction. The next coordinator must complete it as
+//! decided in every partition.
 
 use harness::{eventually, wait::PATIENCE};
 use kafka_protocol::{messages::FindCoordinatorRequest, protocol::StrBytes};
@@ -29,7 +29,7 @@ fn coordinator(three: &Three) -> usize {
     })
 }
 
-/// Committed values of all partitions, sorted, once there are so many.
+/// Waits for `count` committed values across all partitions, and returns them sorted.
 fn committed(three: &Three, count: usize) -> Vec<String> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", bootstrap(three))
@@ -80,7 +80,7 @@ fn what_was_decided_stands_whoever_dies_between_two_steps() {
             false => producer.abort_transaction(2 * PATIENCE).unwrap(),
         }
         if round == 2 {
-            // markers may be on their way: whoever comes next writes them
+            // Markers may still be outstanding, and the next coordinator must write them.
             let next = coordinator(&three);
             three.start_again(&[killed]);
             three.kill(next);

@@ -15,7 +15,7 @@ use tidemark_record::BatchBuilder;
 
 use crate::brokers::{Said, Three, command};
 
-/// A producer that says itself what its sequences are.
+/// A producer with manually chosen sequences.
 struct Sequenced {
     id: i64,
     epoch: i16,
@@ -29,7 +29,7 @@ impl Sequenced {
         Self { id: answer.producer_id.0, epoch: answer.producer_epoch }
     }
 
-    /// One record under a sequence, acknowledged by all, to whoever leads the partition: its offset, or the error.
+    /// Sends one record with `acks=all` to the leader, and returns its offset or the error code.
     fn send(&self, three: &Three, topic: &'static str, sequence: i32) -> Result<i64, i16> {
         let mut batch = BatchBuilder::new().producer(self.id, self.epoch, sequence);
         batch.append_plain(1_700_000_000_000, None, Some(format!("{}", 1_000_000 + sequence).as_bytes()));
@@ -98,7 +98,7 @@ fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
     three.write(3, "orders", 400..500);
     assert_eq!(three.read(2, "orders"), (0..500).collect::<Vec<_>>());
     assert_eq!((producer.send(&three, "exact", 1), producer.send(&three, "exact", 2)), (Ok(1), Ok(2)));
-    // all of them with the list that names one voter: it only says whom to ask
+    // All brokers still list one voter, but the list is used only for discovery.
     [2, 3].into_iter().for_each(|id| three.kill(id));
     three.start_again(&[1, 2, 3]);
     assert_eq!(voters(&three), [1, 2, 3]);
@@ -152,7 +152,7 @@ fn a_kill_at_any_moment_leaves_a_lone_broker_or_a_cluster_of_one() {
     let voters = three.voter(1).to_owned();
     let cluster = ["--voters", &voters];
     for round in 0..12 {
-        // over what a start takes, in both directions
+        // Spread the kills over the startup, for conversions in both directions.
         let to_cluster = round % 2 == 0;
         let begun = three.begin_as(1, if to_cluster { &cluster } else { &[] });
         std::thread::sleep(Duration::from_millis(round * round));
@@ -185,7 +185,7 @@ fn a_lone_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write()
     });
     assert_eq!(three.read(2, "orders"), (0..1300).collect::<Vec<_>>());
     three.run(&["partition", "elect"]).fine();
-    // what is known of producers came along
+    // The producer state was replicated too.
     assert_eq!(producer.send(&three, "exact", 1), Ok(1), "a duplicate");
     assert_eq!(producer.send(&three, "exact", 3), Err(OUT_OF_ORDER_SEQUENCE_NUMBER));
     assert_eq!(producer.send(&three, "exact", 2), Ok(2));
@@ -213,7 +213,7 @@ fn metadata_bytes(three: &Three, id: usize) -> u64 {
     let sizes = files.filter_map(|file| {
         let file = file.unwrap();
         let is_segment = file.file_name().to_string_lossy().ends_with(".log");
-        // one that goes meanwhile has no size
+        // A file may be deleted meanwhile.
         is_segment.then(|| file.metadata().map_or(0, |about| about.len()))
     });
     sizes.sum()
@@ -225,7 +225,7 @@ fn topics(three: &Three, by: usize) -> String {
     Said::of(said).fine()
 }
 
-/// Changes a long setting until the metadata's log has had so many bytes.
+/// Changes a long setting until `bytes` have been written to the metadata log.
 fn churn(three: &Three, by: usize, bytes: u64) {
     let mut connection = three.broker(by).connect();
     for round in 0..bytes / 4000 + 1 {
@@ -266,7 +266,7 @@ fn the_metadatas_log_is_bounded_and_newcomers_get_its_snapshot() {
     assert!(metadata_bytes(&three, 2) < 2 * BETWEEN);
     churn(&three, 2, 4 * BETWEEN);
     (1..=2).for_each(|id| bounded(&three, id));
-    // one that is away for long is given the snapshot, too
+    // A broker that was down for long also receives the snapshot.
     three.kill(2);
     churn(&three, 1, 4 * BETWEEN);
     three.start_as(3, &cluster);

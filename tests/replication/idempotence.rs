@@ -1,5 +1,5 @@
-//! An idempotent producer that a group's leader does not know. Its first batch may be on its way back from who led before: librdkafka
-//! counts it as answered a moment before it is in the queue again, sends the second, and takes the acknowledgement for both.
+//! An idempotent producer that a new leader does not know. If the previous leader rejected its first batch, librdkafka
+//! may send the second before it retries, and treat that acknowledgement as covering both.
 
 use harness::transactions::{batch, produce};
 
@@ -17,7 +17,7 @@ fn a_batch_that_is_not_the_first_has_to_come_twice() {
         |producer, sequence| produce(&mut leader, "t", batch(producer, 0, sequence, "value").build().unwrap());
     assert_eq!(write(990_001, 1).0, NOT_ENOUGH_REPLICAS);
     assert_eq!([write(990_001, 0), write(990_001, 1), write(990_001, 2)], [(0, 1), (0, 2), (0, 3)]);
-    // one that was silent for too long
+    // This producer's state has expired.
     assert_eq!(write(990_002, 5).0, NOT_ENOUGH_REPLICAS);
     assert_eq!([write(990_002, 5), write(990_002, 6)], [(0, 4), (0, 5)]);
 }

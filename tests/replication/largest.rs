@@ -1,4 +1,4 @@
-//! The largest batch: a replicated partition takes it, and takes what follows one that is larger and so refused.
+//! A replicated partition accepts the largest batch, and keeps working after it rejects a larger one.
 
 use bytes::Bytes;
 use harness::BrokerOptions;
@@ -16,7 +16,7 @@ use crate::brokers::{BINARY, Three};
 const LARGEST: usize = 64 << 20;
 const MESSAGE_TOO_LARGE: i16 = 10;
 
-/// A batch of one record, of exactly so many bytes.
+/// A batch of one record with exactly `size` bytes.
 fn batch(size: usize) -> Bytes {
     let of_value = |len: usize| {
         let mut builder = BatchBuilder::new();
@@ -27,7 +27,7 @@ fn batch(size: usize) -> Bytes {
     of_value(size - around)
 }
 
-/// What the partition's leader answers to a batch that all replicas shall have: offset or error.
+/// Produces a batch with `acks=all`, and returns its offset or the error code.
 fn produce(three: &Three, records: Bytes) -> Result<i64, i16> {
     let partition = PartitionProduceData::default().with_records(Some(records));
     let topic = TopicProduceData::default()

@@ -1,4 +1,4 @@
-//! A cluster lives on without one broker, and comes back after the end of all.
+//! A cluster survives the loss of one broker, and recovers after all have stopped.
 
 use harness::{eventually, wait::PATIENCE};
 use kafka_protocol::{
@@ -86,7 +86,7 @@ fn a_follower_serves_what_is_committed() {
                 && found.records.as_ref().is_some_and(|r| !r.is_empty()))
             .then_some(())
         });
-        // a client from before KIP-392 is sent to the leader
+        // A client from before KIP-392 is sent to the leader.
         let answer = connection.ask(&request, 10);
         assert_eq!(answer.responses[0].partitions[0].error_code, 6, "NOT_LEADER_OR_FOLLOWER");
     }
@@ -116,7 +116,7 @@ fn what_all_three_shall_have_is_not_acknowledged_by_two() {
     let leader = three.partitions("all")[0]["leader"].as_u64().unwrap() as usize;
     let dead = leader % 3 + 1;
     three.kill(dead);
-    // it counts as in sync for a while, and has nothing of what is written meanwhile
+    // The dead broker counts as in sync for a while, but must not count towards acknowledgements.
     eventually("it is missed", PATIENCE, || {
         let error = produce(&three, "all", 1000);
         assert_ne!(error, Some(0), "only two have it");
@@ -136,7 +136,7 @@ fn min_insync_replicas_above_the_replication_factor_asks_for_every_replica() {
     eventually("all three are enough", PATIENCE, || (produce(&three, "strict", 30_000) == Some(0)).then_some(()));
     let dead = three.leader("strict") % 3 + 1;
     three.kill(dead);
-    // NOT_ENOUGH_REPLICAS
+    // NOT_ENOUGH_REPLICAS.
     eventually("two are not", PATIENCE, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
 }
 
@@ -167,7 +167,7 @@ fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
     });
 }
 
-/// The answer comes once the metadata say so; the logs go a little later.
+/// The response is sent once the metadata has changed, and the logs are deleted slightly later.
 #[test]
 fn a_topic_that_was_deleted_leaves_nothing_behind_when_all_are_killed_at_once() {
     let mut three = Three::start();

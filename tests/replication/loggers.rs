@@ -1,4 +1,4 @@
-//! Levels of loggers are each broker's own: whoever is asked answers, whichever broker is the controller.
+//! Logger levels belong to each broker, so their requests are not forwarded to the controller.
 
 use harness::Broker;
 use kafka_protocol::{

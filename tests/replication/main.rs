@@ -1,5 +1,4 @@
-//! Several brokers as a user runs them: real processes, the real command line, short stories. Not here: load and faults under it
-//! (`faults`), which check every record's history.
+//! Short scenarios with several real brokers and the command line. The `faults` suite covers faults under load.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

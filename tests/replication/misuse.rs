@@ -1,4 +1,4 @@
-//! What cannot work is refused: by Kafka's error, or by a message that names the way out and an exit code that is not 0.
+//! Invalid use fails with a Kafka error, or with a non-zero exit code and a message that explains the fix.
 
 use std::{process::Child, time::Duration};
 
@@ -6,7 +6,7 @@ use harness::{BrokerOptions, eventually, wait::PATIENCE};
 
 use crate::brokers::{BINARY, Said, Three, command, ended, free_ports, voters};
 
-/// A broker of its own, in front of whoever waits for its end.
+/// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
     let mut command = command(&["server", "--node-id", id, "--listen", "127.0.0.1:0", "--no-http", "--data"]);
     command.arg(data).args(["--raft", raft, "--voters", voters]).spawn().expect("the binary")
@@ -32,19 +32,19 @@ fn what_does_not_fit_a_cluster_is_turned_away() {
 fn data_of_another_cluster_do_not_join_one() {
     let (three, home) = (Three::start(), tempfile::tempdir().unwrap());
     let refused = |id: &str, data: &std::path::Path| ended(server(id, data, ANY_PORT, &three.voters)).failed();
-    // of a lone broker
+    // The directory of a standalone broker.
     let lone = home.path().join("lone");
     BrokerOptions::new(BINARY).data(&lone).argument("--node-id").argument("4").start().kill();
     let said = refused("4", &lone);
     assert!(said.contains("holds the data of cluster") && said.contains("belongs to cluster"), "{said}");
-    // of a broker of a cluster
+    // The directory of another cluster's broker.
     let (grown, ports) = (home.path().join("grown"), free_ports(1));
     let own = format!("5@127.0.0.1:{}", ports[0]);
     let options = BrokerOptions::new(BINARY).data(&grown).argument("--node-id").argument("5");
     options.argument("--voters").argument(&own).start().kill();
     let said = refused("5", &grown);
     assert!(said.contains("holds the data of cluster") && said.contains("belongs to cluster"), "{said}");
-    // each is still what it was
+    // The rejected directories are unchanged.
     BrokerOptions::new(BINARY).data(&lone).argument("--node-id").argument("4").start().kill();
 }
 
@@ -65,7 +65,7 @@ fn without_enough_replicas_nothing_is_acknowledged_and_the_cluster_says_why() {
     assert!((0..20).all(|line| kept.contains(&line)), "{kept:?}");
 }
 
-/// What a write says that nobody acknowledges. It may be found later all the same: whoever took it may win the next election.
+/// The value of an unacknowledged write. It may still appear later, if the broker that has it wins the next election.
 const UNACKNOWLEDGED: &str = "4711";
 
 /// The error that a write meets within some time.
@@ -94,7 +94,7 @@ fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
     let wrong = voters(&[ports[0], ports[1], ports[3]]);
     let mut first = server("1", &home.path().join("1"), &address(0), &right);
     let mut second = server("2", &home.path().join("2"), &address(1), &wrong);
-    // whoever hears of the other list first ends, and then the other hears nobody
+    // The broker that sees the conflicting list first exits, and the other then has no peer.
     let first_ended = eventually("one of them ends", PATIENCE, || {
         let ended = [&mut first, &mut second].map(|child| child.try_wait().expect("a child of ours").is_some());
         ended.contains(&true).then_some(ended[0])
@@ -105,7 +105,7 @@ fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
     assert!(said.contains("give all of them the same list"), "{said}");
 }
 
-/// One that may wait for others without end, and ends at SIGTERM.
+/// Stops a broker that may be waiting for peers, with SIGTERM.
 fn stopped(child: Child) -> Said {
     let id = rustix::process::Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
     let _ = rustix::process::kill_process(id, rustix::process::Signal::TERM);

@@ -1,4 +1,4 @@
-//! A consumer that says its rack reads from the replica that is there (KIP-392).
+//! A consumer that sends its rack reads from the replica in that rack (KIP-392).
 
 use std::time::Duration;
 

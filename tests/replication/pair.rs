@@ -1,4 +1,5 @@
-//! A partition on two of three brokers that loses one of its logs for good: the other goes on, and there are two again, by themselves.
+//! A partition with two replicas loses one log permanently. The other replica continues, and the second is restored
+//! automatically.
 
 use std::path::Path;
 
@@ -7,8 +8,8 @@ use crate::{
     rot::spoil,
 };
 
-/// One broker after the other is killed, something happens to its data, and it starts again: what was written before is read from the
-/// other's log, and then from the one that was filled.
+/// One broker after the other is killed, something happens to its data, and it starts again: what was written before is
+/// read from the other's log, and then from the one that was filled.
 fn lose_one_and_then_the_other(lose: impl Fn(&Path)) {
     let mut three = Three::start();
     three.run(&["topic", "create", "t", "--replication-factor", "2"]).fine();

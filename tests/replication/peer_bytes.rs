@@ -1,4 +1,4 @@
-//! What brokers say to each other, byte by byte, written by hand: a test that used the broker's own code would make its mistakes too.
+//! A separate encoder for the protocol between brokers, so that the tests do not share the broker's mistakes.
 
 use std::{io::Read, net::TcpStream};
 
@@ -16,7 +16,7 @@ pub const ANSWER: u8 = 1;
 pub const REFUSAL: u8 = 2;
 pub const FRAME_HEADER: usize = 24;
 
-/// First words on a connection.
+/// The handshake of a connection.
 #[derive(Clone, Copy)]
 pub struct Hello<'a> {
     pub versions: [u8; 2],
@@ -40,7 +40,7 @@ fn checked(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The checksum of the first `end` bytes, which stands at their end, made true again.
+/// Recomputes the checksum that ends the first `end` bytes.
 pub fn forged(mut bytes: Vec<u8>, end: usize) -> Vec<u8> {
     let crc = crc32c(&bytes[..end - 4]);
     bytes[end - 4..end].copy_from_slice(&crc.to_be_bytes());

@@ -1,5 +1,5 @@
-//! A machine that goes down takes what `write.caching=true` had not synced. Here a broker is killed, and what it wrote down of its
-//! machine's boot is made another one: that is all a broker can tell a lost page cache by.
+//! Power cuts with `write.caching=true`. The tests kill a broker and change its stored boot id, which is how a broker
+//! detects a lost page cache.
 
 use harness::{eventually, wait::PATIENCE};
 

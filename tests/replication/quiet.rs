@@ -1,4 +1,4 @@
-//! What happens every day is no reason for a warning: who reads the log shall find there what needs somebody.
+//! Routine operations must not log warnings, so that a warning always needs attention.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -13,7 +13,7 @@ use rdkafka::{
 
 use crate::brokers::Three;
 
-/// Writes to a topic until it is over; what is refused once the topic is gone is nobody's loss.
+/// Writes to a topic until `over` is set, ignoring errors after the topic's deletion.
 fn write(three: &Three, topic: &str, over: &AtomicBool) {
     let addresses: Vec<_> = three.all_running().map(|broker| broker.kafka().to_string()).collect();
     let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
@@ -38,7 +38,7 @@ fn worrying(said: &str) -> Vec<&str> {
 
 #[test]
 fn a_cluster_in_everyday_life_warns_of_nothing() {
-    // a producer would make a topic again that is gone
+    // A producer would make a topic again that is gone.
     let mut three = Three::start_with(|_, options| options.set("auto.create.topics.enable", "false"));
     for (name, factor) in [("kept", "3"), ("solo", "1")] {
         three.run(&["topic", "create", name, "-p", "4", "--replication-factor", factor]).fine();

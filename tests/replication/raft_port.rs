@@ -1,6 +1,6 @@
-//! The R rows of docs/bad-input.md at the door of a real process: hostile bytes at a broker's port for other brokers. After each
-//! row a record is acknowledged by the one broker that is attacked and one other, over connections that were there before. R1 waits
-//! for TLS; R10 and R12 are the rooms' own (`raft::consensus::tests`).
+//! Sends the R rows of docs/bad-input.md to the inter-broker port of a real process. After each row, the targeted
+//! broker and one other must still acknowledge a record over their existing connections. `raft::consensus::tests`
+//! covers R10 and R12.
 
 use std::{
     io::{Read, Write},
@@ -16,24 +16,24 @@ use crate::{brokers::Three, peer_bytes::*};
 /// Memory that hostile bytes may cost at most, all of them together.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
-/// What must come of a row.
+/// The expected outcome of a row.
 enum Outcome {
-    /// Closed without a word; the metric's reason.
+    /// The connection is closed without a response, with this reason in the metric.
     Closed(&'static str),
     /// The answer to the hello has this code, then it closes.
     Heard(u8, &'static str),
-    /// Refused in words, then closed.
+    /// The request is rejected with a message, and the connection is closed.
     Hostile,
-    /// Refused in words that begin so; the connection goes on.
+    /// The request is rejected with a message that has this prefix, and the connection stays open.
     Refused(&'static str),
     /// Answered with these bytes first.
     Answered(&'static [u8]),
-    /// Answered: no vote.
+    /// The vote is not granted.
     NotGranted,
 }
 use Outcome::{Answered, Closed, Heard, Hostile, NotGranted, Refused};
 
-/// One row: bytes behind a good hello, or instead of one.
+/// One row: the bytes to send after a valid handshake, or in its place.
 struct Row {
     name: &'static str,
     greeted: bool,
@@ -52,7 +52,7 @@ struct Attack {
     topic_id: [u8; 16],
     /// The attacked broker's member of the topic's group.
     member: u64,
-    /// The dead one's.
+    /// The dead broker's member.
     gone: u64,
     term: u64,
 }
@@ -122,7 +122,7 @@ impl Attack {
         };
         let before = self.closed(reason);
         let mut stream = if row.greeted { self.admitted(self.dead) } else { self.connect() };
-        // it may close before all is sent
+        // It may close before all is sent.
         let _ = stream.write_all(&row.bytes);
         match row.outcome {
             Closed(_) => {}
@@ -144,7 +144,7 @@ impl Attack {
             }
         }
         let _ = stream.shutdown(Shutdown::Write);
-        // a reset is a close as well
+        // A reset is a close as well.
         let mut rest = Vec::new();
         let _ = stream.read_to_end(&mut rest);
         eventually(name, PATIENCE, || (self.closed(reason) > before).then_some(()));
@@ -267,7 +267,8 @@ impl Attack {
         self.raft(0, BEGIN, &[vote, &last, &log_id(Some((0, 0))), &words, &0_i64.to_be_bytes(), &file])
     }
 
-    /// A whole transfer in one write: the refusal that comes of it is the only one; what was answered before it is skipped.
+    /// A whole transfer in one write: the refusal that comes of it is the only one; what was answered before it is
+    /// skipped.
     fn snapshot(&self, pieces: &[(u64, &[u8])], len: u64) -> Vec<u8> {
         let (vote, last) = (vote(self.term + 1, self.gone, true), log_id(Some((0, 1_000_000))));
         let mut out = self.begin_snapshot(&vote, "00000000000000000000.log", len);
@@ -283,7 +284,7 @@ fn far_term() -> Vec<u8> {
     log_id(Some((i32::MAX as u64, 3)))
 }
 
-/// Acknowledged by the leader and by the broker that is attacked, or by nobody.
+/// A producer whose writes need both the leader and the targeted broker.
 struct Bystander {
     runtime: tokio::runtime::Runtime,
     producer: Producer,
@@ -337,7 +338,7 @@ fn hostile_bytes_from_a_broker_cost_their_own_connection() {
     }
 }
 
-/// R6, R11: who is no member, or was one under another incarnation, campaigns in vain.
+/// R6, R11: a non-member or an old incarnation gets no vote.
 fn strangers_elect_nobody(attack: &Attack) {
     let far = log_id(Some((attack.term, 1_000_000_000)));
     for (from, candidate) in [(9, 9 << 32), (attack.dead, attack.gone ^ 1)] {
@@ -350,7 +351,8 @@ fn strangers_elect_nobody(attack: &Attack) {
     }
 }
 
-/// R5, R7: it has the dead member's vote and nothing else. What does not fit is refused, and a commit index beyond the log is cut to it.
+/// R5, R7: a false leader has only the dead member's vote. Conflicting entries are rejected, and its commit index is
+/// clamped to the log.
 fn a_false_leader_commits_nothing_that_is_not_there(attack: &Attack) {
     let (next, none) = (vote(attack.term + 1, attack.gone, true), log_id(None));
     let far = log_id(Some((attack.term, 1_000_000_000)));
@@ -364,7 +366,7 @@ fn a_false_leader_commits_nothing_that_is_not_there(attack: &Attack) {
     for (name, bytes, expected) in rows {
         stream.write_all(&bytes).unwrap();
         let (form, body) = answer(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
-        // the brokers elect another meanwhile, whose vote is higher
+        // The brokers elect another meanwhile, whose vote is higher.
         assert!(form == ANSWER && (body[..1] == [expected] || body[..1] == [2]), "{name}: {body:?}");
     }
 }

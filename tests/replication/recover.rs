@@ -1,4 +1,4 @@
-//! A cluster that lost a majority comes back on what survives, and only because an operator says so.
+//! A cluster that has lost its majority recovers from the surviving data, but only on an operator's command.
 
 use std::{path::Path, time::Instant};
 
@@ -26,7 +26,7 @@ fn recover(three: &Three, brokers: &[usize], more: &[&str]) -> Said {
     Said::of(command(&arguments).output().expect("the binary"))
 }
 
-/// Waits until a broker knows of so many records of a topic's three partitions that they are committed.
+/// Waits until a broker has `records` committed records across the topic's three partitions.
 fn holds(three: &Three, broker: usize, topic: &'static str, records: i64) {
     let mut connection = three.broker(broker).connect();
     eventually("the broker has all records", PATIENCE, || {
@@ -41,7 +41,7 @@ fn holds(three: &Three, broker: usize, topic: &'static str, records: i64) {
     });
 }
 
-/// Waits until every partition of a topic has so many replicas in sync.
+/// Waits until every partition has `replicas` in-sync replicas.
 fn filled(three: &Three, topic: &str, replicas: usize) {
     eventually("all replicas are filled again", PATIENCE * 2, || {
         let partitions = three.partitions(topic);
@@ -65,7 +65,7 @@ fn what_one_of_three_has_left_is_put_back_to_three_replicas() {
         std::fs::remove_dir_all(three.data(lost)).unwrap();
     }
 
-    // nothing is elected by itself, and the broker says what to do
+    // Nothing is elected by itself, and the broker says what to do.
     let waiting = three.begin(1);
     let others = [three.begin(2), three.begin(3)];
     waiting.says("tidemark cluster recover");
@@ -101,7 +101,7 @@ fn what_one_of_three_has_left_is_put_back_to_three_replicas() {
     three.kill(1);
     assert_eq!(three.read(2, "orders"), (0..500).collect::<Vec<_>>(), "without the one that survived");
 
-    // what was thought lost does not come back
+    // A directory from before the recovery cannot rejoin.
     three.kill(2);
     std::fs::rename(three.data(2), three.home.path().join("new 2")).unwrap();
     copy_dir(&old, &three.data(2));
@@ -127,7 +127,7 @@ fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
     let halved = three.partitions("pair").into_iter().filter(on_lost).count();
     assert!(halved > 0, "the third holds nothing");
     (1..=3).for_each(|id| three.kill(id));
-    // were it to start now, those with a whole log left would go on by themselves
+    // If broker 3 started now, partitions with an intact log would continue without a recovery.
     std::fs::remove_dir_all(three.data(3)).unwrap();
     let shown = recover(&three, &[1, 2], &["--json"]);
     assert_eq!(shown.code, Some(2), "{shown:?}");
@@ -169,7 +169,7 @@ fn what_no_replica_is_trusted_to_have_whole_goes_on_with_the_longest() {
     assert!(done.contains("may lack its end"), "{done}");
     three.start_again(&[1, 2, 3]);
     filled(&three, "cached", 3);
-    // the machine did not go down in truth
+    // The power cut was only simulated, so all records still exist.
     for topic in ["cached", "synced"] {
         three.write(2, topic, 100..200);
         assert_eq!(three.read(3, topic), (0..200).collect::<Vec<_>>(), "{topic}");
@@ -200,7 +200,7 @@ fn a_directory_that_another_took_the_place_of_is_turned_away() {
     assert_eq!(three.read(2, "orders"), (0..200).collect::<Vec<_>>());
 }
 
-/// Over two directories of which one is from before.
+/// Runs a recovery on two directories, one of which is outdated.
 fn recover_stopped(one: &Path, other: &Path) -> String {
     let mut command = command(&["cluster", "recover", "--data"]);
     let said = command.arg(one).arg("--data").arg(other).output().expect("the binary");

@@ -1,4 +1,4 @@
-//! What is old goes, whatever becomes of other partitions.
+//! Retention on one partition does not depend on the health of others.
 
 use harness::{eventually, wait::PATIENCE};
 
@@ -21,14 +21,14 @@ fn a_partition_without_a_majority_keeps_nothing_of_others() {
     for topic in ["stuck", "t"] {
         three.run(&["topic", "config", "set", topic, "retention.ms=1"]).fine();
     }
-    // a round that waits for the first partition does not come to the second once more
+    // A retention round that blocked on the first partition would never reach the second again.
     for round in 0..3 {
         three.write(leader, "t", round..round + 1);
         eventually("what is old goes", PATIENCE, || (earliest(&three, "t") == round + 1).then_some(()));
     }
 }
 
-/// The first offset that is left. A reader that starts just as records go is told so, which is not this test's matter.
+/// The log start offset. A consumer is not used, because it would fail if records expire while it starts.
 fn earliest(three: &Three, topic: &str) -> usize {
     let said = three.run(&["topic", "describe", topic, "--json"]).fine();
     let topic: serde_json::Value = serde_json::from_str(&said).unwrap();

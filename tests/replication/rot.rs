@@ -1,4 +1,4 @@
-//! A journal that rots: a broker that does not know any more what it promised takes part again under other names.
+//! A broker with a corrupt journal may have lost votes, so it rejoins with new incarnations.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use harness::{eventually, wait::PATIENCE};
 
 use crate::brokers::{Place, Three};
 
-/// Spoils the header of a record in the middle of the journal's first file: nobody can tell whose it was.
+/// Corrupts a record header in the first journal file, so that the affected replica is unknown.
 pub fn spoil(data: &Path) {
     let path = data.join("journal/00000000000000000001.journal");
     let mut bytes = std::fs::read(&path).unwrap();
@@ -35,7 +35,7 @@ fn a_leader_that_cannot_read_its_segment_lets_another_lead() {
     eventually("another leads", PATIENCE, || (three.leader("t") != leader).then_some(()));
 }
 
-/// Its own name among the replicas of the metadata.
+/// The incarnation of the broker's metadata replica.
 fn incarnation(data: &Path) -> String {
     let text = std::fs::read_to_string(data.join("meta.properties")).unwrap();
     text.lines().find_map(|line| line.strip_prefix("tidemark.incarnation=")).unwrap().to_owned()

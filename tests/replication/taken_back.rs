@@ -1,4 +1,4 @@
-//! Moves that are taken back: to a broker that never answers, and as they come about.
+//! Cancelled reassignments: to an unresponsive broker, and just as they complete.
 
 use harness::{eventually, wait::PATIENCE};
 
@@ -24,7 +24,7 @@ fn a_move_to_a_silent_broker_leaves_no_member_behind() {
     };
     move_to(&three, [controller, other], &[]);
     three.write(controller, "t", 0..100);
-    // nobody knows yet that it is gone
+    // The cluster has not noticed the failure yet.
     three.kill(silent);
     move_to(&three, [controller, silent], &["--no-wait"]);
     let is_member = |three: &Three| three.partitions("t").remove(0)["lags"].get(silent.to_string()).is_some();
@@ -37,7 +37,7 @@ fn a_move_to_a_silent_broker_leaves_no_member_behind() {
     assert_eq!(three.read(other, "t"), (0..100).collect::<Vec<_>>());
 }
 
-/// The leader may have changed the members before anybody else hears that they are not wanted any more.
+/// The leader may change the membership before it learns of the cancellation.
 #[test]
 fn a_move_that_is_taken_back_as_it_comes_about_loses_nothing() {
     let three = Three::start();
@@ -51,9 +51,9 @@ fn a_move_that_is_taken_back_as_it_comes_about_loses_nothing() {
     for round in 0..4 {
         three.run(&["partition", "move", "t", "0", "--to", &new.to_string(), "--no-wait"]).fine();
         eventually("the new broker is filled", PATIENCE, || log.exists().then_some(()));
-        // a little later each time
+        // A little later each time.
         (0..round).for_each(|_| drop(three.partitions("t")));
-        // refused once the controller knows that it is done
+        // Refused once the controller knows that it is done.
         three.run(&["partition", "move", "t", "0", "--cancel"]);
         three.run(&["partition", "move", "t", "0", "--to", &back]).fine();
         assert_eq!(three.read(1, "t"), (0..100).collect::<Vec<_>>(), "round {round}");

@@ -1,4 +1,4 @@
-//! What the commands say of a cluster: to a person at once and truly, to a program in the shape that their help shows.
+//! The cluster commands report promptly and accurately, and their JSON matches their help.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ fn a_stopped_cluster_is_called_stopped_at_once() {
         let said = local.cluster(command).failed();
         assert!(said.contains("is stopped") && said.contains("tidemark cluster up"), "{said}");
     }
-    // one of three waits for another, and nothing else can be waited for
+    // One voter of three cannot form a quorum.
     local.cluster(&["start", "2"]).fine();
     let said = local.cluster(&["status"]).failed();
     assert!(said.contains("it needs 2 running voters, and has 1"), "{said}");

@@ -1,5 +1,5 @@
-//! A journal that ends in the middle of a write, as a power cut leaves it: the broker votes and acknowledges again once the others have
-//! confirmed its logs.
+//! A journal that ends in the middle of a write, as a power cut leaves it: the broker votes and acknowledges again once
+//! the others have confirmed its logs.
 
 use std::{os::unix::fs::FileExt, path::PathBuf};
 
@@ -7,7 +7,7 @@ use harness::{eventually, wait::PATIENCE};
 
 use crate::brokers::Three;
 
-/// Ends a broker, and leaves a piece of a write behind its journal's last record.
+/// Kills a broker and appends a partial write to its journal.
 fn tear(three: &mut Three, id: usize) {
     three.kill(id);
     let names = std::fs::read_dir(three.data(id).join("journal")).unwrap().map(|entry| entry.unwrap().path());
@@ -36,7 +36,7 @@ fn await_confirmed(three: &Three, id: usize) {
         let log = three.broker(id).printed();
         let count = |what: &str| log.matches(what).count();
         let torn = count("will not vote or acknowledge until");
-        // the metadata's and the topic's
+        // Both the metadata log and the topic's log must be confirmed.
         (torn >= 2 && count("this replica's log is confirmed") == torn).then_some(())
     });
 }
@@ -53,7 +53,7 @@ fn torn_journals_are_confirmed_by_a_leader_or_by_all_or_after_a_while_by_a_major
     three.write(leader, "t", 100..200);
     three.start_again(&[one]);
     await_confirmed(&three, one);
-    // it counts again
+    // The broker counts towards the majority again.
     three.kill(other);
     three.write(one, "t", 200..300);
     three.start_again(&[other]);

@@ -1,5 +1,4 @@
-//! Transactions where leaders die: what is open stays open on whoever leads next, and each replica tells readers of committed
-//! records the same.
+//! Open transactions stay open across leader failures, and all replicas give `read_committed` consumers the same view.
 
 use harness::{
     eventually,
@@ -11,10 +10,10 @@ use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult};
 use crate::brokers::Three;
 
 const TOPIC: &str = "t";
-/// No longer led here, or a leader that does not know yet what is committed.
+/// The retriable errors during a leader change.
 const ASK_AGAIN: [i16; 4] = [3, 5, 6, 78];
 
-/// Asks whoever leads, until one does.
+/// Sends a request to the current leader, retrying until one responds.
 fn at_leader<T>(three: &Three, mut ask: impl FnMut(usize) -> Result<T, i16>) -> T {
     eventually("a leader answers", PATIENCE, || match ask(three.leader(TOPIC)) {
         Ok(answer) => Some(answer),
@@ -45,7 +44,7 @@ fn finish(three: &Three, producer_id: i64, commit: bool) {
 /// High watermark, last stable offset, aborted transactions.
 type Told = (i64, i64, Vec<(i64, i64)>);
 
-/// What follows from the records that are there: a marker that was asked for twice may be there twice.
+/// Derives the expected state from the records, since a retried marker may appear twice.
 fn derived(mut records: &[u8]) -> (Told, Vec<i64>) {
     let (mut next, mut open, mut aborted) = (0, Vec::new(), Vec::new());
     while !records.is_empty() {
@@ -67,8 +66,7 @@ fn derived(mut records: &[u8]) -> (Told, Vec<i64>) {
     ((next, stable, aborted), open.into_iter().map(|(id, _)| id).collect())
 }
 
-/// Until every replica that runs says what follows from the leader's records, of which these producers' transactions are open
-/// and these aborted.
+/// Waits until all running replicas match the leader's records, with these producers' transactions open and aborted.
 fn agree(three: &Three, open: &[i64], aborted_by: &[i64]) {
     let (wanted, found_open) = at_leader(three, |leader| {
         let all = fetch(&mut three.broker(leader).connect(), TOPIC, 0, false, (0, 0));
@@ -96,12 +94,12 @@ fn what_is_open_outlives_leaders() {
     agree(&three, &[2], &[1]);
     let first = three.leader(TOPIC);
     three.kill(first);
-    // the others know what it knew
+    // The other replicas have the same transaction state.
     write(&three, 3, 0);
     agree(&three, &[2, 3], &[1]);
     finish(&three, 2, true);
     agree(&three, &[3], &[1]);
-    // one that was away learns it from them
+    // A restarted broker catches up with that state.
     three.start_again(&[first]);
     agree(&three, &[3], &[1]);
     let second = three.leader(TOPIC);

@@ -1,4 +1,4 @@
-//! What an acknowledged record is worth to whoever asks next.
+//! An acknowledged record is visible to the next request.
 
 use tidemark_record::BatchBuilder;
 

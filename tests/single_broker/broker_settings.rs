@@ -79,7 +79,7 @@ fn how_many_connections_are_made_in_a_second() {
     let mut connection = broker.connect();
     set(&mut connection, "max.connection.creation.rate", Some("1"));
     let begin = std::time::Instant::now();
-    // those of ten seconds may come at once
+    // Ten seconds' worth of connections may arrive in one burst.
     assert!((0..12).all(|_| is_let_in(&broker)), "who comes too fast is not refused");
     assert!(begin.elapsed() > std::time::Duration::from_secs(1), "but waits");
 }
@@ -93,7 +93,7 @@ fn how_often_compacted_logs_are_looked_at() {
     let now_ms = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
     for _ in 0..30 {
         let mut builder = BatchBuilder::new();
-        // a clock that is far from the records' is not trusted with tombstones
+        // Use current timestamps, because tombstones do not expire while the clock disagrees with the records.
         builder.append_plain(now_ms, Some(b"key"), Some(&[b'x'; 100_000]));
         assert_eq!(requests::produce(&mut connection, "compacted", -1, builder.build().unwrap()).error_code, 0);
     }

@@ -1,5 +1,5 @@
-//! What a story needs of a client. It is told twice: by librdkafka and by our own. Not here: requests that no client
-//! would send (`requests`).
+//! The client interface of these tests, implemented with librdkafka and with Tidemark's client. `requests` sends raw
+//! requests.
 
 use std::net::SocketAddr;
 
@@ -31,7 +31,7 @@ pub trait Client {
     /// For messages and topic names.
     fn name(&self) -> &'static str;
 
-    /// Writes all in batches of at most so many records, waits for every outcome, and gives the offsets.
+    /// Writes the records in batches of at most `batch_records`, waits for all of them, and returns their offsets.
     fn write(&self, topic: &str, codec: Compression, batch_records: usize, records: &[Record]) -> Vec<i64>;
 
     /// Reads `count` records from an offset on, with their offsets.
@@ -44,9 +44,9 @@ pub trait Client {
     fn stream(&self, topic: &str) -> Box<dyn Stream>;
 }
 
-/// Records on their way.
+/// A producer with records in flight.
 pub trait Stream {
-    /// Queues one.
+    /// Queues a record.
     fn send(&mut self, number: usize, record: &Record);
 
     /// How many have an outcome so far.
@@ -56,7 +56,7 @@ pub trait Stream {
     fn finish(self: Box<Self>) -> Vec<Outcome>;
 }
 
-/// All of them.
+/// Both clients.
 pub fn clients(bootstrap: SocketAddr) -> [Box<dyn Client>; 2] {
     [Box::new(Librdkafka(bootstrap)), Box::new(Own::connect(bootstrap))]
 }

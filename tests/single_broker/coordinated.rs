@@ -1,5 +1,5 @@
-//! Transactions as applications make them, by librdkafka: committed, aborted, fenced, too slow, and over kills between any two steps. Not
-//! here: what a partition makes of markers (`transactions`).
+//! Transactions with librdkafka: commits, aborts, fencing, timeouts, and kills between any two steps. `transactions`
+//! tests the partition's side.
 
 use std::net::SocketAddr;
 
@@ -20,7 +20,7 @@ use crate::{broker, requests, transactions::read};
 const TOPIC: &str = "t";
 const NOT_FOUND: i16 = 105;
 
-/// A producer that has taken a transactional id: `x`, unless it is said.
+/// An initialised transactional producer, with the id `x` by default.
 struct Transactional(ThreadedProducer<DefaultProducerContext>);
 
 impl Transactional {
@@ -91,7 +91,7 @@ fn a_transaction_goes_on_over_kills_between_any_two_steps() {
     let mut committed = Vec::new();
     for killed_behind in ["nothing", "init", "write", "end", "write", "end"] {
         let step = |name: &str, broker: Broker| match name == killed_behind {
-            // nothing was said to it: a kill -9 while it works
+            // Restart with `kill -9`, without a clean shutdown.
             true => broker.restart_in_place(),
             false => broker,
         };
@@ -126,7 +126,7 @@ fn a_transaction_that_takes_too_long_holds_readers_back_no_longer() {
     assert_eq!(read(&broker, "read_committed", "end"), ["end"]);
 }
 
-/// Its producer cannot go on, and another may have it.
+/// After the id has expired, its producer fails and another can use it.
 #[test]
 fn an_id_that_nobody_has_used_for_long_is_forgotten() {
     let every = "transaction.remove.expired.transaction.cleanup.interval.ms";
@@ -150,7 +150,7 @@ fn an_id_that_nobody_has_used_for_long_is_forgotten() {
     assert_eq!(read(&broker, "read_committed", "end"), ["a", "b", "end"]);
 }
 
-/// With `transactional.id` of its own each, and no broker in common but this one.
+/// Each producer has its own `transactional.id`.
 #[test]
 fn many_producers_each_have_their_own_transaction() {
     let broker = broker().start();

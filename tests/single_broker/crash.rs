@@ -17,12 +17,12 @@ fn numbered(number: usize) -> Record {
     Record::of(&number.to_string(), 1_700_000_000_000 + number as i64)
 }
 
-/// What `.ci/long` sets, to go through more endings than a plain run has time for.
+/// Reads a number from the environment, through which `.ci/long` requests more crashes.
 fn number_from(variable: &str, otherwise: u64) -> u64 {
     std::env::var(variable).map_or(otherwise, |text| text.parse().expect("a number"))
 }
 
-/// The first of some numbers that the seed decides (splitmix64); the state moves on.
+/// Draws the next seeded random number (splitmix64).
 fn draw(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mixed = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -42,9 +42,9 @@ fn ended_while_writing(client: usize) {
     for ending in 0..endings {
         let enough = stream.settled() + 1 + (draw(&mut random) % 400) as usize;
         let at_once = 1 + draw(&mut random) % 100;
-        // in the middle of the stream: some acknowledged, more on their way
+        // In the middle of the stream: some acknowledged, more on their way.
         harness::eventually("some are acknowledged", Duration::from_secs(60), || {
-            // a stalled broker must not fill the producer's queue
+            // A stalled broker must not fill the producer's queue.
             if sent < stream.settled() + IN_FLIGHT_MAX {
                 for _ in 0..at_once {
                     stream.send(sent, &numbered(sent));
@@ -82,7 +82,7 @@ fn acknowledged_records_of_our_own_client_survive_kills_in_order_and_once() {
     ended_while_writing(1);
 }
 
-/// Each life ends before it has written what lies between two checkpoints: all of them together must not be replayed for ever.
+/// Each run is killed before it reaches a checkpoint. The replayed bytes must count, or the replay would grow forever.
 #[test]
 fn what_a_start_replays_counts_towards_the_next_checkpoint() {
     let mut broker = broker().set("tidemark.checkpoint.bytes", "1000000").start();
@@ -103,7 +103,8 @@ fn what_a_start_replays_counts_towards_the_next_checkpoint() {
     });
 }
 
-/// The same without retries, by hand: after the kill, exactly the acknowledged ones, or with whole batches behind them.
+/// Without retries, the log after a kill has exactly the acknowledged batches, possibly followed by other complete
+/// ones.
 #[test]
 fn what_acks_promise_holds_for_each_kind() {
     for (acks, topic) in [(1, "acks-1"), (-1, "acks-all")] {

@@ -1,4 +1,4 @@
-//! librdkafka as a teller of stories, through the crate rdkafka.
+//! The test client on librdkafka, through the `rdkafka` crate.
 
 use std::{
     net::SocketAddr,
@@ -18,7 +18,7 @@ use tidemark_record::Compression;
 
 use crate::client::{Client, Outcome, Record, Stream};
 
-/// The address that it starts from.
+/// Holds the bootstrap address.
 pub struct Librdkafka(pub SocketAddr);
 
 /// Outcomes as they come.
@@ -32,7 +32,7 @@ impl ProducerContext for Delivered {
 
     fn delivery(&self, result: &DeliveryResult<'_>, number: Box<usize>) {
         let outcome = match result {
-            // -1 for a repeat whose original offset it was not told
+            // The offset is -1 for a duplicate whose original offset is unknown.
             Ok(message) => Ok(Some(message.offset()).filter(|offset| *offset >= 0)),
             Err((error, _)) => Err(error.to_string()),
         };

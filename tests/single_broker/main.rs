@@ -1,4 +1,4 @@
-//! Stories of one broker, told to the real binary by librdkafka, by our own client and by raw requests: one file for each.
+//! Tests a single real broker with librdkafka, Tidemark's client and raw requests.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

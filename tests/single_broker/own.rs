@@ -1,4 +1,4 @@
-//! Our own client as a teller of stories.
+//! The test client on Tidemark's client library.
 
 use std::{
     net::SocketAddr,
@@ -71,7 +71,7 @@ impl Client for Own {
     }
 
     fn write(&self, topic: &str, codec: Compression, batch_records: usize, records: &[Record]) -> Vec<i64> {
-        // closed by the flush behind each chunk, and never before
+        // With this linger time, only the flush after each chunk closes a batch.
         let config =
             ProducerConfig { compression: codec, linger: Duration::from_secs(10), ..ProducerConfig::default() };
         let producer = self.producer(config);

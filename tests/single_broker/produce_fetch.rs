@@ -1,4 +1,4 @@
-//! What is written is read: every codec, keys, headers, timestamps, tombstones; from an offset and from a time.
+//! Records round-trip with every codec, keys, headers, timestamps and tombstones, when read from an offset or a time.
 
 use harness::connection::Connection;
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
@@ -94,13 +94,13 @@ fn a_batch_is_stored_as_it_was_sent() {
     let found = requests::batches(&answer.records.unwrap());
     assert_eq!(found.len(), sent.len());
     for ((header, found), sent) in found.iter().zip(&sent) {
-        // base offset and leader epoch are the broker's; the length between them and all behind them the client's
+        // The broker sets the base offset and leader epoch. All other bytes are the client's.
         assert_eq!(found[8..12], sent[8..12]);
         assert_eq!(found[16..], sent[16..], "codec {:?}", header.compression());
     }
 }
 
-/// A consumer that goes on behind an offset would pass over a second record that has it.
+/// A consumer that resumes after an offset would skip a second record with the same offset.
 #[test]
 fn records_that_were_numbered_badly_are_all_read() {
     let broker = broker().start();
@@ -133,7 +133,7 @@ fn damage_inside_of_a_compressed_batch_is_refused_where_the_topic_asks_for_it() 
     builder.append_plain(T0, None, Some(&[7; 1000]));
     let good = builder.build().unwrap();
     assert_eq!(requests::produce(&mut connection, "validated", -1, good.clone()).error_code, 0);
-    // the checksum is the producer's own
+    // The checksum is the producer's own.
     let damaged = tidemark_record::builder::sealed(BatchHeader::parse(&good).unwrap(), &[0xff; 100]);
     let invalid = kafka_protocol::error::ResponseError::InvalidRecord.code();
     assert_eq!(requests::produce(&mut connection, "validated", -1, damaged).error_code, invalid);

@@ -80,7 +80,7 @@ pub fn lookup(connection: &mut Connection, topic: &str, timestamp: i64) -> (i64,
     (found.offset, found.timestamp)
 }
 
-/// Deletes the records of partition 0 below an offset; gives the low watermark.
+/// Deletes the records of partition 0 below an offset, and returns the low watermark.
 pub fn delete_records(connection: &mut Connection, topic: &str, offset: i64) -> i64 {
     let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

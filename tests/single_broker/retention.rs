@@ -1,4 +1,4 @@
-//! What goes away: by DeleteRecords, by size, by time, with the topic, and with the process where a topic is volatile.
+//! Record deletion by DeleteRecords, size, time, topic deletion, and a restart for volatile topics.
 
 use harness::{Connection, wait::PATIENCE};
 use kafka_protocol::{

@@ -1,5 +1,4 @@
-//! Transactions of one broker: readers of committed records, raw ones and librdkafka, over kills. Not here: how a transaction is
-//! made by hand (`harness`).
+//! Tests `read_committed` consumers on one broker, including across kills. `harness` writes the transactions directly.
 
 use std::time::{Duration, Instant};
 
@@ -64,7 +63,7 @@ fn interleaved(connection: &mut Connection) {
 }
 
 fn check_interleaved(connection: &mut Connection) {
-    // the third producer's transaction, from 5 on, holds readers back
+    // The third producer's transaction, from 5 on, holds readers back.
     assert_eq!((latest(connection, TOPIC, false), latest(connection, TOPIC, true)), (9, 5));
     let committed = fetch(connection, TOPIC, 0, true, (0, 0));
     assert_eq!((committed.high_watermark, committed.last_stable_offset), (9, 5));
@@ -127,7 +126,7 @@ fn who_is_late_is_fenced_and_told_so() {
     assert_eq!((latest(&mut connection, TOPIC, false), latest(&mut connection, TOPIC, true)), (5, 3));
 }
 
-/// A reader that waits for many bytes is answered when a transaction ends, though its marker is small: they were there.
+/// A fetch with a large minimum size completes on a small marker, because the transaction's records become visible.
 #[test]
 fn a_waiting_reader_is_answered_by_the_end_of_a_transaction() {
     let broker = start();
@@ -140,7 +139,7 @@ fn a_waiting_reader_is_answered_by_the_end_of_a_transaction() {
         let begun = Instant::now();
         (fetch(&mut reader, TOPIC, 0, true, (5000, 50_000)), begun.elapsed())
     });
-    // what does not count comes in while it waits
+    // Uncommitted records arrive while the fetch waits.
     for sequence in 1..20 {
         assert_eq!(produce(&mut connection, TOPIC, within(1, sequence, &value)).0, 0);
     }

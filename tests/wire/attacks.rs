@@ -1,4 +1,4 @@
-//! What a few bytes can ask of a decoder that believes them: counts, lengths and nesting, in every request that is served.
+//! Sends hostile counts, lengths and nesting in every supported request.
 
 use bytes::Bytes;
 use harness::Connection;
@@ -48,7 +48,7 @@ fn hostile_counts_cost_nothing_at_any_place() {
                 let mut connection = attacked.broker.connect();
                 connection.send(&request(key, version, &body)).unwrap();
                 connection.finish_sending();
-                // some of these are requests, by chance; those are answered
+                // Some of these are requests, by chance; those are answered.
                 let ended = connection.await_close();
                 assert!(ended.is_ok(), "API {key} v{version}, place {place}: {ended:?}");
             }
@@ -83,7 +83,7 @@ fn random_requests_never_harm() {
 fn large_frames_of_tiny_elements_stay_small() {
     let mut attacked = Attacked::start(&[]);
     let count = 200_000_u32;
-    // Metadata v1 with as many empty names
+    // Metadata v1 with as many empty names.
     let body = [&count.to_be_bytes()[..], &vec![0; 2 * count as usize]].concat();
     let mut connection = attacked.broker.connect();
     connection.send(&request(3, 1, &body)).unwrap();

@@ -31,7 +31,7 @@ fn batch(records: i64) -> Bytes {
     filled(BatchBuilder::new(), records)
 }
 
-/// Bytes of the header changed; the checksum made true again.
+/// Changes bytes in a batch header and recomputes the checksum.
 fn changed(batch: &Bytes, edits: &[(usize, &[u8])]) -> Bytes {
     let mut out = batch.to_vec();
     for (at, bytes) in edits {
@@ -156,7 +156,7 @@ fn sequences_and_acks() {
         answer.responses[0].partition_responses[0].error_code, unknown,
         "K14 nobody coordinates transactions yet"
     );
-    // they are coordinated once somebody has looked for the coordinator, and then the id is nobody's
+    // The coordinator exists after the first lookup, and then reports the id as unknown.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text("t")]);
     assert_eq!(connection.ask(&find, 4).coordinators[0].error_code, 0);
     eventually("a coordinator of transactions", PATIENCE, || {
@@ -288,14 +288,14 @@ fn fetches_out_of_bounds() {
     attacked.is_unharmed_by("K23");
 }
 
-/// A batch that is small and inflates to more than anything should hold, sent where a rule makes the broker look inside.
+/// Sends decompression bombs to a topic on which the broker must read the records.
 #[test]
 fn bombs_are_refused_where_a_rule_inflates() {
     let mut attacked = Attacked::start(&[]);
     let mut connection = attacked.broker.connect();
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         let mut builder = BatchBuilder::new().compression(codec, None);
-        // 200 MiB of zeros; snappy and lz4 shrink it least, to about 10 and 1 MiB, above max.message.bytes
+        // 200 MiB of zeros; snappy and lz4 shrink it least, to about 10 and 1 MiB, above max.message.bytes.
         builder.append_plain(T0, Some(b"k"), Some(&vec![0; 200 << 20]));
         let bomb = builder.build().unwrap();
         let (code, _) = produce(&mut connection, "compacted", -1, 30_000, bomb.clone());

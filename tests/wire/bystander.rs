@@ -44,7 +44,8 @@ impl Attacked {
         Self { broker, bystander, resident_before }
     }
 
-    /// The process lives, memory has not grown much at any time, the bystander is served on the connection it always had.
+    /// The process lives, memory has not grown much at any time, the bystander is served on the connection it always
+    /// had.
     pub fn is_unharmed_by(&mut self, case: &str) {
         assert!(self.broker.is_running(), "{case}: the process is gone: {}", self.broker.printed());
         let topics = self.bystander.ask(&MetadataRequest::default().with_topics(None), 9).topics;

@@ -1,4 +1,4 @@
-//! Rows K2, K26, K27: peers that are slow, that do not read, that come in crowds.
+//! Rows K2, K26 and K27: slow clients, clients that do not read, and too many connections.
 
 use std::{
     io::{Read, Write},
@@ -58,7 +58,7 @@ fn slow_senders_and_peers_that_do_not_read_are_closed() {
 fn never_reads(address: std::net::SocketAddr) -> bool {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
-    // all topics; the answers are larger than the requests
+    // All topics; the answers are larger than the requests.
     let requests: Vec<u8> = request(3, 1, &[0xff, 0xff, 0xff, 0xff]).repeat(1000);
     let end = Instant::now() + SLOW_MAX;
     let mut sent = 0;
@@ -113,7 +113,7 @@ fn crowds_from_one_address_are_refused_above_the_limit() {
             (stream, served)
         })
         .collect::<Vec<_>>();
-    // the bystander holds one of the twenty
+    // The bystander holds one of the twenty.
     let count = served.iter().filter(|(_, served)| *served).count();
     assert_eq!(count, 19, "served beside the bystander");
     drop(served);

@@ -1,4 +1,4 @@
-//! Rows K1, K3–K6: frames and fields that are no request. All close the connection, except where the row says otherwise.
+//! Rows K1 and K3–K6: malformed frames and fields. They close the connection unless the row says otherwise.
 
 use bytes::{BufMut, BytesMut};
 use harness::frame;
@@ -66,7 +66,7 @@ fn what_is_no_request_closes_its_connection() {
     let mut attacked = Attacked::start(&[]);
     for (case, bytes) in rows {
         let mut connection = attacked.broker.connect();
-        // the broker may close before the last byte is sent
+        // The broker may close before the last byte is sent.
         let _ = connection.send(&bytes);
         let answer =
             connection.read_frame().unwrap_or_else(|error| panic!("{case}: neither closed nor answered: {error}"));
@@ -78,13 +78,13 @@ fn what_is_no_request_closes_its_connection() {
 #[test]
 fn what_is_odd_but_legal_is_answered() {
     let mut attacked = Attacked::start(&[]);
-    // K4: too high a version of ApiVersions is answered in version 0
+    // K4: too high a version of ApiVersions is answered in version 0.
     let mut connection = attacked.broker.connect();
     let answer = connection.exchange(&request(18, 99, &[1, 2, 3])[4..]).unwrap().expect("an answer");
     let (response, rest) = harness::connection::decode_response::<ApiVersionsRequest>(answer, 0).unwrap();
     assert_eq!((response.error_code, rest.len()), (kafka_protocol::error::ResponseError::UnsupportedVersion.code(), 0));
     assert_eq!(response.api_keys.iter().map(|key| key.api_key).collect::<Vec<_>>(), [18]);
-    // K6: unknown tags are skipped, in the header and in the body, and so are very many of them
+    // K6: unknown tags are skipped, in the header and in the body, and so are very many of them.
     for (case, body) in [
         ("K6 an unknown tag", vec![0, 1, 1, 0, 0, 1, 99, 2, 1, 2]),
         ("K6 an unknown tag in the header", vec![1, 99, 1, 7, 1, 1, 0, 0, 0]),

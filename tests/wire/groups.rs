@@ -1,4 +1,4 @@
-//! Rows K24 and K25, for groups of either protocol: members that say what cannot be, or too much of it.
+//! Rows K24 and K25: invalid or oversized member data in groups of either protocol.
 
 use bytes::Bytes;
 use harness::{Connection, eventually, wait::PATIENCE};
@@ -77,7 +77,7 @@ fn what_members_of_an_assignor_say_is_nobodys_business_until_it_is_read() {
         let joined = connection.ask(&join(case, subscription), 3);
         assert_eq!(joined.error_code, 0, "{case}");
         assert_eq!(sync(&mut connection, case, &joined, &assignment), 0, "{case}");
-        // only who speaks the other protocol has to understand it: the group stays what it is
+        // Only a conversion to the consumer protocol parses the metadata, so the group stays classic.
         let refused = connection.ask(&consumer(case, "new", 0), 1);
         assert_eq!(refused.error_code, GroupIdNotFound.code(), "{case}: {refused:?}");
         attacked.is_unharmed_by(case);
@@ -93,7 +93,7 @@ fn members_that_say_too_much_are_refused() {
         let code = connection.ask(&join("g", vec![]).with_session_timeout_ms(timeout_ms), 5).error_code;
         assert_eq!(code, InvalidSessionTimeout.code(), "K24 a session of {timeout_ms} ms");
     }
-    // they wait for each other, so each has its connection; those that find no room are told so at once
+    // Joins block, so each needs its own connection. Those over the limit fail immediately.
     let mut waiting = Vec::new();
     let refused = eventually("the group is full", PATIENCE, || {
         let mut member = attacked.broker.connect();

@@ -1,4 +1,4 @@
-//! ApiVersions: every version, versions to come, clients that name themselves badly; DescribeCluster, unknown keys.
+//! ApiVersions in all current and future versions and with invalid client names, DescribeCluster, and unknown API keys.
 
 use kafka_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest};
 
@@ -27,7 +27,7 @@ pub fn tell(peer: &mut Peer) {
         peer.ask(&format!("ApiVersions, {case}"), &request, 3);
     }
     for version in [9_i16, i16::MAX, -1] {
-        // a body that nobody can know: the answer is that of version 0
+        // The body of a future version is unknown, and the response uses version 0.
         let bytes = [&[0, 18][..], &version.to_be_bytes(), &7_i32.to_be_bytes(), &[0, 1, b'x', 0, 1, 2, 3]].concat();
         peer.ask_bytes::<ApiVersionsRequest>(&format!("ApiVersions v{version}"), &bytes, 0);
     }

@@ -1,5 +1,5 @@
-//! DescribeClientQuotas, AlterClientQuotas, ListConfigResources, AlterReplicaLogDirs. Told once to a broker: quotas have no topic's prefix, and every
-//! broker and topic is listed.
+//! DescribeClientQuotas, AlterClientQuotas, ListConfigResources and AlterReplicaLogDirs. This runs only once per
+//! broker, because the results are not scoped by a topic prefix.
 
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterReplicaLogDirsRequest, DescribeClientQuotasRequest, ListConfigResourcesRequest,
@@ -15,7 +15,7 @@ use crate::peer::{PATIENCE, Peer};
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 /// Parts of a filter: a type, how it matches, and a name.
 type Filter<'a> = &'a [(&'a str, i8, Option<&'a str>)];
-/// A key, and a value or that it goes.
+/// A key with its new value, or `None` to remove it.
 type Op<'a> = (&'a str, Option<f64>);
 
 fn entry(entity: Entity, ops: &[Op]) -> EntryData {
@@ -63,7 +63,7 @@ pub fn tell(peer: &mut Peer) {
     moved(peer);
 }
 
-/// Kafka's brokers hear of a change a little later than whoever made it.
+/// Waits for a quota change, which Kafka applies shortly after it responds.
 fn await_quotas(peer: &mut Peer, count: usize) {
     harness::eventually("the quotas are known", PATIENCE, || {
         let found = peer.prepare(&describe(&[("user", 0, Some("ann"))], true), 1).entries.unwrap_or_default();
@@ -71,7 +71,7 @@ fn await_quotas(peer: &mut Peer, count: usize) {
     });
 }
 
-/// To a directory that is not there: what is there has another name on each broker.
+/// Moves replicas to a nonexistent directory, because the real ones have different names on the two brokers.
 fn moved(peer: &mut Peer) {
     create(peer, "lying", 2, &[]);
     let topic = |name| AlterReplicaLogDirTopic::default().with_name(TopicName(name)).with_partitions(vec![0, 1, 7]);

@@ -79,7 +79,7 @@ pub fn tell(peer: &mut Peer) {
     loggers(peer);
 }
 
-/// Values as people write them, and as they are understood.
+/// Checks how unusual spellings of values are normalised.
 fn spelled(peer: &mut Peer) {
     let values = [
         ("cleanup.policy", " compact , delete,compact "),
@@ -95,7 +95,7 @@ fn spelled(peer: &mut Peer) {
     peer.ask("DescribeConfigs, values as they are understood", &request, 4);
 }
 
-/// What a broker has been told, under both names; and that it may not be told while it runs.
+/// Checks that a static setting appears under both its names and cannot be changed at run time.
 fn in_force(peer: &mut Peer) {
     let request = describe(BROKER, "1", Some(&["node.id", "broker.id"]));
     let answer = peer.prepare(&request, 4).results.remove(0).configs;

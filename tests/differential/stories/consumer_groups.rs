@@ -1,5 +1,5 @@
-//! Groups under the consumer protocol: epochs, assignments and refusals under scripted orders of heartbeats, with members that
-//! speak the classic protocol beside others.
+//! Groups under the consumer protocol: epochs, assignments and refusals under scripted orders of heartbeats, with
+//! members that speak the classic protocol beside others.
 
 use bytes::Bytes;
 use kafka_protocol::messages::{
@@ -40,7 +40,7 @@ pub fn join_topic(peer: &Peer, group: &str, member_id: &str, topic: &str) -> Con
         .with_topic_partitions(Some(Vec::new()))
 }
 
-/// The same with what the member has.
+/// Adds the member's owned partitions to a heartbeat.
 pub fn owning(
     request: ConsumerGroupHeartbeatRequest,
     topic: Uuid,
@@ -96,7 +96,7 @@ fn refusals(peer: &mut Peer, topic: Uuid) {
     peer.ask("ConsumerGroupHeartbeat v0, no member id, later", &known.with_member_id(text("")), 0);
 }
 
-/// What no client says.
+/// Invalid requests that no real client sends.
 fn hostile(peer: &mut Peer, topic: Uuid) {
     let group = "consumers-hostile";
     peer.await_group(group);
@@ -115,7 +115,7 @@ fn hostile(peer: &mut Peer, topic: Uuid) {
         ("it still lives", known),
     ];
     for (case, request) in cases {
-        // texts above 32 KiB close the connection
+        // Texts above 32 KiB close the connection.
         let _ = peer.ask(&format!("ConsumerGroupHeartbeat, {case}"), &request, 1);
     }
 }
@@ -140,7 +140,7 @@ fn fetch(peer: &mut Peer, case: &str, group: &str, member: Option<&str>, epoch: 
     peer.ask(&format!("OffsetFetch, {case}"), &OffsetFetchRequest::default().with_groups(vec![asked]), 9);
 }
 
-/// One member, then another; what the first has to give back; who is fenced.
+/// Two members join in turn, which tests revocation and fencing.
 fn epochs(peer: &mut Peer, topic: Uuid) {
     let group = "consumers";
     peer.await_group(group);
@@ -202,7 +202,7 @@ fn epochs(peer: &mut Peer, topic: Uuid) {
     describe(peer, "it is deleted", group);
 }
 
-/// Partitions come back to a member that has not given them back yet, since the one that they were for has left.
+/// Partitions return to a member that is still revoking them, because their new owner has left.
 fn returns(peer: &mut Peer, topic: Uuid) {
     let group = "consumers-returned-to";
     peer.await_group(group);
@@ -218,7 +218,7 @@ fn returns(peer: &mut Peer, topic: Uuid) {
     ask(peer, "returns: the first lives", &beat(peer, group, "a", second + 1));
 }
 
-/// Members with a name of their own.
+/// Static members.
 fn statics(peer: &mut Peer) {
     let group = "consumers-named";
     peer.await_group(group);
@@ -250,7 +250,7 @@ fn assignors(peer: &mut Peer) {
     describe(peer, "by range", group);
 }
 
-/// What a consumer of the classic protocol says: version 1, one topic, no data, what it has.
+/// A classic subscription in version 1, with one topic, no user data and the owned partitions.
 fn subscription(peer: &Peer, owned: &[i32]) -> Bytes {
     let name = peer.topic(TOPIC);
     let name = [&(name.len() as i16).to_be_bytes()[..], name.as_bytes()].concat();

@@ -63,7 +63,7 @@ pub fn tell(peer: &mut Peer) {
     commits(peer, &begun, next, "after it has given back");
 }
 
-/// By the first member, whose epoch is this, and by others.
+/// Commits as the first member, which has this epoch, and as others.
 fn commits(peer: &mut Peer, begun: &TxnOffsetCommitRequest, epoch: i32, when: &str) {
     let long: &'static str = "x".repeat(4097).leak();
     for (case, member_id, epoch, partition, note) in [

@@ -1,5 +1,5 @@
-//! Transactions with their coordinator, as clients of each protocol make them, and as none should: InitProducerId, partitions and
-//! offsets that are added, what is written, the end, and what is told of all that. Not here: markers by hand (`transactions`).
+//! Valid and invalid transactions through the coordinator, for each protocol version. `transactions` writes markers
+//! directly.
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, GroupId,
@@ -17,10 +17,11 @@ use crate::peer::{PATIENCE, Peer};
 const TOPIC: &str = "coordinated";
 const GROUP: &str = "coordinated";
 const NOBODY: (i64, i16) = (-1, -1);
-/// Kafka's word for a transactional id that nobody has.
+/// TRANSACTIONAL_ID_NOT_FOUND.
 const NOT_FOUND: i16 = 105;
 
-/// The versions of a client's requests: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn, Produce.
+/// The versions of a client's requests: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn,
+/// Produce.
 #[derive(Clone, Copy)]
 struct Client {
     name: &'static str,
@@ -37,7 +38,8 @@ const CLASSIC: [Client; 3] = [
     Client { name: "classic", init: 4, add: 3, add_offsets: 3, commit: 3, end: 3, produce: 9 },
     Client { name: "abortable", init: 5, add: 3, add_offsets: 4, commit: 4, end: 4, produce: 11 },
 ];
-/// Its partitions are added by whom it writes to, and each transaction has an epoch (KIP-890).
+/// A client with transaction version 2: the broker adds its partitions, and each transaction has its own epoch
+/// (KIP-890).
 const NEWEST: Client = Client { name: "newest", init: 5, add: 3, add_offsets: 4, commit: 5, end: 5, produce: 12 };
 
 /// A transactional id over a peer.
@@ -52,7 +54,8 @@ impl Told<'_> {
         format!("{api}, {}: {case}", self.client.name)
     }
 
-    /// Waits until no transaction of the id is ending: until then anything may be answered with CONCURRENT_TRANSACTIONS.
+    /// Waits until no transaction of the id is ending: until then anything may be answered with
+    /// CONCURRENT_TRANSACTIONS.
     fn settle(&mut self) {
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![self.id.clone()]);
         harness::eventually("the transaction has ended", PATIENCE, || {
@@ -151,7 +154,7 @@ impl Told<'_> {
         self.peer.ask(&self.case("DescribeTransactions", case), &request, 0);
     }
 
-    /// Everything that needs a transaction, by who has none.
+    /// Sends every transactional request from a producer without a transaction.
     fn refused(&mut self, who: &str, producer: (i64, i16)) {
         self.add(who, producer, &[(TOPIC, 0)]);
         self.add_offsets(who, producer);
@@ -162,7 +165,7 @@ impl Told<'_> {
     }
 }
 
-/// What a partition's log says of a producer, whatever its coordinator says of the transaction.
+/// Checks the partition's own producer validation, independently of the coordinator.
 fn judged_by_the_log(told: &mut Told<'_>) {
     let producer = told.init("for partitions that do not know it", 60_000, NOBODY);
     told.fence(producer, 2);
@@ -253,7 +256,7 @@ fn refusals(told: &mut Told<'_>) {
     told.describe("an empty id");
 }
 
-/// As brokers ask each other: several at a time, and whether partitions belong to them.
+/// The batched and verify-only requests that brokers send to each other.
 fn among_brokers(peer: &mut Peer) {
     let id = |name: &str| TransactionalId(peer.text(name));
     let ids = [id("brokers"), id("nobody")];
@@ -294,7 +297,8 @@ fn list(peer: &mut Peer) {
     }
 }
 
-/// Waits until the id's coordinator has loaded, and there are producer ids: Kafka has none before it has been asked for the first.
+/// Waits until the id's coordinator has loaded, and there are producer ids: Kafka has none before it has been asked for
+/// the first.
 fn prepare(peer: &mut Peer, id: &TransactionalId) {
     peer.await_coordinator(id);
     let unknown = DescribeTransactionsRequest::default().with_transactional_ids(vec![id.clone()]);

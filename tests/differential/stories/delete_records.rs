@@ -1,4 +1,4 @@
-//! DeleteRecords, and what reads say afterwards.
+//! DeleteRecords, and its effect on reads.
 
 use kafka_protocol::messages::{
     DeleteRecordsRequest,

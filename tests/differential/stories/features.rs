@@ -6,7 +6,7 @@ use super::producing::text;
 use crate::peer::Peer;
 
 const NAME: &str = "metadata.version";
-/// That of Kafka 4.3.
+/// The level of Kafka 4.3.
 const LEVEL: i16 = 30;
 
 /// Name, level, upgrade type.

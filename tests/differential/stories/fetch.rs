@@ -54,7 +54,7 @@ pub fn tell(peer: &mut Peer) {
         let mut request =
             if version < 13 { request(peer, "read", vec![wanted]) } else { by_id(peer, id, vec![wanted]) };
         if version >= 15 {
-            // the field moved into a tagged section
+            // The field moved into a tagged section.
             request.replica_id = BrokerId(-1);
         }
         peer.ask(&format!("Fetch v{version}"), &request, version);

@@ -1,4 +1,4 @@
-//! Fetch sessions: made, continued, changed, forgotten, closed, and mistaken.
+//! Creating, updating and closing fetch sessions, and invalid use of them.
 
 use kafka_protocol::messages::{
     FetchRequest,

@@ -23,12 +23,12 @@ pub struct Member {
 }
 
 impl Member {
-    /// One that has no id yet.
+    /// A member without an id.
     pub fn new() -> Self {
         Self { id: String::new(), generation: -1, instance: None }
     }
 
-    /// Nobody's member, which is the same on the wire.
+    /// A client outside the group, which looks the same on the wire.
     pub fn outside() -> Self {
         Self::new()
     }
@@ -86,7 +86,7 @@ pub fn join(peer: &Peer, group: &str, member: &Member) -> JoinGroupRequest {
         .with_protocols(protocols.to_vec())
 }
 
-/// Becomes the only member of an empty group, and assigns to itself; not kept.
+/// Joins an empty group and assigns to itself. The responses are not compared.
 pub fn lead(peer: &mut Peer, group: &str, member: &Member) -> (Member, JoinGroupResponse) {
     let request = join(peer, group, member);
     let joined = peer.prepare(&request, if member.instance.is_some() { 5 } else { 3 });
@@ -105,7 +105,7 @@ pub fn tell(peer: &mut Peer) {
     statics(peer);
 }
 
-/// A whole life in every version of each request.
+/// Runs a member's life cycle in every version of each request.
 fn versions(peer: &mut Peer) {
     for version in 0..=9 {
         let group = format!("joined-{version}");
@@ -195,7 +195,7 @@ fn refusals(peer: &mut Peer) {
     peer.ask("SyncGroup v5, the protocol", &named("consumer", "range"), 5);
 }
 
-/// Waits until the member hears of a rebalance, and keeps that answer.
+/// Waits until a heartbeat reports a rebalance, and stores that response.
 fn hears(peer: &mut Peer, case: &str, group: &str, member: &Member) {
     let request = member.heartbeat(peer, group);
     harness::eventually("a rebalance is heard of", PATIENCE, || {
@@ -246,7 +246,7 @@ fn rebalance(peer: &mut Peer) {
     peer.ask("JoinGroup, the one that is left", &request, 3);
 }
 
-/// Members that have a name of their own.
+/// Static members.
 fn statics(peer: &mut Peer) {
     let group = "named";
     peer.await_group(group);

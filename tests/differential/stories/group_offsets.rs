@@ -1,4 +1,4 @@
-//! OffsetCommit, OffsetFetch and OffsetDelete: of groups with members, without, and of none.
+//! OffsetCommit, OffsetFetch and OffsetDelete for active, empty and unknown groups.
 
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::messages::{
@@ -32,7 +32,7 @@ pub fn commit(peer: &Peer, group: &str, member: &Member, offsets: &[(&str, i32, 
         .with_topics(topics.collect())
 }
 
-/// What a group has committed of these topics, partitions 0 to 2 each; `None`: of all.
+/// Fetches the offsets of partitions 0 to 2 of these topics, or of all topics with `None`.
 fn fetch(peer: &Peer, group: &str, topics: Option<&[&str]>, version: i16) -> OffsetFetchRequest {
     if version < 8 {
         let topic = |topic: &&str| {

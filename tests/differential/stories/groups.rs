@@ -1,4 +1,4 @@
-//! Groups from outside: who coordinates them, describing, listing and deleting them, in every version.
+//! FindCoordinator, DescribeGroups, ListGroups and DeleteGroups in every version.
 
 use kafka_protocol::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest,
@@ -87,7 +87,7 @@ fn coordinators(peer: &mut Peer) {
     peer.ask("FindCoordinator v3, an empty key", &empty, 3);
 }
 
-/// What shows every group that there is.
+/// The requests that list all groups.
 pub fn tell_all(peer: &mut Peer) {
     for version in 0..=5 {
         peer.ask(&format!("ListGroups v{version}"), &ListGroupsRequest::default(), version);

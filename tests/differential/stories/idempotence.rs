@@ -95,7 +95,7 @@ fn transactional(peer: &mut Peer) {
     let request = to_partition(peer, "transacted", 0, Some(of(990_003)));
     peer.ask("Produce, a transactional batch without a transactional id", &request, 9);
     peer.await_coordinator("t");
-    // and until it has loaded, producers are told to come again
+    // Producers must retry until the coordinator has loaded.
     let first =
         to_partition(peer, "transacted", 0, Some(of(990_003))).with_transactional_id(Some(TransactionalId(text("t"))));
     harness::eventually("the coordinator knows its transactions", PATIENCE, || {

@@ -1,4 +1,4 @@
-//! The list of stories, and the difference that is planted to see it found.
+//! The list of scenarios, and a planted difference that tests the comparison.
 
 use super::{
     api_versions, client_quotas, configs, consumer_groups, consumers_in_transactions, delete_records, features, fetch,
@@ -7,7 +7,7 @@ use super::{
 };
 use crate::peer::Peer;
 
-/// A story and whether it can be told twice to one broker under another prefix.
+/// A scenario, and whether it can run twice on one broker with different prefixes.
 pub struct Story {
     pub name: &'static str,
     pub tell: fn(&mut Peer),
@@ -41,7 +41,7 @@ pub const ALL: &[Story] = &[
     Story { name: "groups, all of them", tell: groups::tell_all, repeatable: false },
     story("group_members", group_members::tell),
     story("group_offsets", group_offsets::tell),
-    // names of topics are inside of what members say
+    // Topic names are embedded in the members' metadata.
     Story { name: "consumer_groups", tell: consumer_groups::tell, repeatable: false },
     story("consumers_in_transactions", consumers_in_transactions::tell),
 ];

@@ -1,4 +1,4 @@
-//! ListOffsets: special timestamps, and records' own inside packed batches.
+//! ListOffsets with special timestamps and with record timestamps inside compressed batches.
 
 use kafka_protocol::messages::{
     BrokerId, ListOffsetsRequest,

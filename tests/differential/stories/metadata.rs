@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::producing::{append, batch, create, text};
 use crate::peer::Peer;
 
-/// What speaks of all topics of a broker: other stories' topics would show.
+/// The requests that list all topics, including those of other scenarios.
 pub fn tell(peer: &mut Peer) {
     let quiet = MetadataRequest::default().with_allow_auto_topic_creation(false);
     for version in [1, 4, 8, 9, 12, 13] {
@@ -29,7 +29,7 @@ fn named(name: TopicName) -> MetadataRequestTopic {
     MetadataRequestTopic::default().with_name(Some(name))
 }
 
-/// What names its topics.
+/// The requests that name their topics.
 pub fn tell_topics(peer: &mut Peer) {
     let id = create(peer, "met", 3, &[]);
     for version in 0..=13 {

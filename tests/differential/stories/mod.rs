@@ -1,4 +1,4 @@
-//! The requests, story by story: each prepares its topics, then asks. Requests of one story may build on each other.
+//! The scenarios. Each creates its topics and then sends requests, which may depend on each other.
 
 mod api_versions;
 mod client_quotas;

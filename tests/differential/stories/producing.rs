@@ -1,4 +1,4 @@
-//! What several stories start from: a topic, a batch, a produce request.
+//! Topics, batches and produce requests that several scenarios share.
 
 use bytes::Bytes;
 use kafka_protocol::{
@@ -51,17 +51,17 @@ pub fn filled(mut builder: BatchBuilder, records: i64) -> BatchBuilder {
     builder
 }
 
-/// Such a batch, not compressed.
+/// An uncompressed batch of sample records.
 pub fn batch(records: i64) -> Bytes {
     builder(records).build().expect("no codec, no error")
 }
 
-/// Such a batch under a codec.
+/// A compressed batch of sample records.
 pub fn packed(records: i64, codec: Compression) -> Bytes {
     filled(BatchBuilder::new().compression(codec, None), records).build().expect("the default level")
 }
 
-/// A batch with bytes of its header changed and the checksum made true again.
+/// Changes bytes in a batch header and recomputes the checksum.
 pub fn with_header(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut changed = batch.to_vec();
     changed[at..at + bytes.len()].copy_from_slice(bytes);
@@ -77,7 +77,7 @@ pub fn to_partition(peer: &Peer, topic: &str, partition: i32, records: Option<By
     ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![topic])
 }
 
-/// Writes, where that is only the preparation.
+/// Produces a batch without comparing the response.
 pub fn append(peer: &mut Peer, topic: &str, records: Bytes) -> ProduceResponse {
     let request = to_partition(peer, topic, 0, Some(records));
     let response = peer.prepare(&request, 9);

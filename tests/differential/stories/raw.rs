@@ -1,4 +1,4 @@
-//! Bytes that are no request: what closes a connection, and what must not.
+//! Malformed requests, and which of them close the connection.
 
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, ProduceRequest};

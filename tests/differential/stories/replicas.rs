@@ -81,7 +81,7 @@ fn moves(peer: &mut Peer) {
     peer.ask("ListPartitionReassignments of some", &all.with_topics(Some(some.to_vec())), 0);
 }
 
-/// What is asked in vain: of the true quorum, epochs, ends and times are each broker's own.
+/// Only failing requests are compared, because the real quorum's epochs, offsets and times differ between brokers.
 fn quorum(peer: &mut Peer) {
     let topic = |name: TopicName, partitions: &[i32]| {
         let partition = |index: &i32| PartitionData::default().with_partition_index(*index);
@@ -104,7 +104,7 @@ fn quorum(peer: &mut Peer) {
     }
 }
 
-/// Changes of the quorum that cannot be: a lone broker has no other that could vote.
+/// Only invalid quorum changes are possible, because there is no second broker.
 fn voters(peer: &mut Peer) {
     let directory = uuid::Uuid::from_u128(7);
     let listener = Listener::default().with_name(text("CONTROLLER")).with_host(text("localhost")).with_port(9);

@@ -1,4 +1,4 @@
-//! What retention by size leaves. It comes when it comes, so the answer is waited for, and the same of both brokers.
+//! Retention by size. It runs asynchronously, so the test waits for the result on both brokers.
 
 use super::{
     list_offsets::request,
@@ -8,7 +8,8 @@ use crate::peer::{PATIENCE, Peer};
 
 const EARLIEST: i64 = -2;
 
-/// A topic that may keep nothing loses the records of its active segment, too; one that may keep a byte keeps that segment.
+/// A topic that may keep nothing loses the records of its active segment, too; one that may keep a byte keeps that
+/// segment.
 pub fn tell(peer: &mut Peer) {
     for (topic, retention_bytes) in [("keeps-one", "1"), ("keeps-nothing", "0")] {
         create(peer, topic, 1, &[("retention.bytes", retention_bytes), ("retention.ms", "-1")]);

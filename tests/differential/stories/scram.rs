@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials where nobody has any.
+//! DescribeUserScramCredentials without any credentials.
 
 use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, describe_user_scram_credentials_request::UserName,

@@ -1,5 +1,5 @@
-//! Transactions without a coordinator: WriteTxnMarkers, fencing, and what readers of committed records get. Kafka, too, takes a
-//! batch that nobody vouches for where `transaction.partition.verification.enable` is false.
+//! Transactions without a coordinator: WriteTxnMarkers, fencing and `read_committed` fetches. Both brokers accept
+//! unverified batches if `transaction.partition.verification.enable` is false.
 
 use std::collections::BTreeSet;
 
@@ -50,7 +50,7 @@ fn look(peer: &mut Peer, when: &str) {
             request.isolation_level = isolation;
             peer.ask(&format!("Fetch, isolation {isolation} from {offset}, {when}"), &request, 11);
         }
-        // the latest record is told apart from its marker only where there is one
+        // The latest record is told apart from its marker only where there is one.
         let latest = if when == "one aborted" || when == "two open" { -3 } else { -1 };
         for timestamp in BTreeSet::from([-1, latest, T0]) {
             let mut request = list_offsets::request(peer, TOPIC, timestamp, -1);
@@ -64,7 +64,8 @@ fn look(peer: &mut Peer, when: &str) {
 }
 
 pub fn tell(peer: &mut Peer) {
-    // markers have the broker's time, far from the records': a segment would end there, and one answer of Kafka's with it
+    // Markers carry the current time, far from the records' timestamps. That would roll the segment, and Kafka ends a
+    // fetch at a segment boundary.
     create(peer, TOPIC, 1, &[("segment.ms", "9223372036854775807")]);
     write(peer, "the first of 1", within(990_101, 0, 0));
     write(peer, "the first of 2", within(990_102, 0, 0));
