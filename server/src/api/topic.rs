@@ -54,12 +54,25 @@ pub(super) struct Described {
     pub(super) isr: Vec<BrokerId>,
     /// Replicas on brokers that are fenced or gone, and those whose log was lost until another is filled.
     pub(super) offline: Vec<BrokerId>,
+    /// The error that explains an absent leader.
+    no_leader: ResponseError,
 }
 
 impl Described {
-    /// LEADER_NOT_AVAILABLE (5) without a leader. (Kafka's LISTENER_NOT_FOUND is for brokers with several listeners.)
+    /// Hides a leader that lacks the client's listener. Metadata before version 6 has no error code for this case.
+    pub(super) fn on_listener(mut self, context: &RequestContext, image: &Image, has_error_code: bool) -> Self {
+        let other = self.leader.filter(|id| id.0 != context.broker.node_id).and_then(|id| image.broker(id.0));
+        if other.is_some_and(|leader| leader.address_on(context.connection.listener.as_deref()).is_none()) {
+            self.leader = None;
+            if has_error_code {
+                self.no_leader = ResponseError::ListenerNotFound;
+            }
+        }
+        self
+    }
+
     pub(super) fn error_code(&self) -> i16 {
-        self.leader.map_or(ResponseError::LeaderNotAvailable.code(), |_| NONE)
+        self.leader.map_or(self.no_leader.code(), |_| NONE)
     }
 }
 
@@ -88,6 +101,7 @@ pub(super) fn describe(
     }
     let replicas = info.broker_ids();
     Described {
+        no_leader: ResponseError::LeaderNotAvailable,
         leader: leader.map(id),
         leader_epoch,
         isr: info.isr.iter().copied().filter(available).map(id).collect(),

@@ -14,7 +14,7 @@ pub(super) fn host_port(key: &'static str, text: &str) -> Result<(String, u16), 
         None => one,
     };
     let (host, port) = match rest.rsplit_once(':') {
-        Some((host, port)) => (host, port.parse().map_err(|_| bad("the port is no number up to 65535"))?),
+        Some((host, port)) => (host, port.parse().map_err(|_| bad("the port must be a number up to 65535"))?),
         None => (rest, KAFKA_PORT),
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -25,7 +25,7 @@ pub(super) fn host_port(key: &'static str, text: &str) -> Result<(String, u16), 
 pub(super) fn plain_host_port(key: &'static str, text: &str) -> Result<(String, u16), ConfigError> {
     let bad = |why: &str| ConfigError::Address { key, value: text.to_owned(), why: why.to_owned() };
     let (host, port) = text.trim().rsplit_once(':').ok_or_else(|| bad("it has no port"))?;
-    let port = port.parse().map_err(|_| bad("the port is no number up to 65535"))?;
+    let port = port.parse().map_err(|_| bad("the port must be a number up to 65535"))?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if host.is_empty() { Err(bad("it has no host")) } else { Ok((host.to_owned(), port)) }
 }

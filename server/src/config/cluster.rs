@@ -61,7 +61,7 @@ impl ClusterConfig {
                 false => Err(ConfigError::value(
                     VOTERS,
                     format!(
-                        "{VOTERS} does not name broker {node_id}, so say where other brokers reach it: --raft HOST:PORT"
+                        "{VOTERS} does not name broker {node_id}, so set the address at which other brokers reach it: --raft HOST:PORT"
                     ),
                 )),
             };
@@ -81,11 +81,11 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
     let mut voters = Vec::new();
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
         let bad = |why: &str| ConfigError::value(VOTERS, format!("{VOTERS}: `{one}` {why}"));
-        let (id, address) = one.split_once('@').ok_or_else(|| bad("is no ID@HOST:PORT"))?;
-        let id: i32 = id.parse().ok().filter(|id| *id >= 0).ok_or_else(|| bad("has no id from 0 up"))?;
+        let (id, address) = one.split_once('@').ok_or_else(|| bad("does not have the form ID@HOST:PORT"))?;
+        let id: i32 = id.parse().ok().filter(|id| *id >= 0).ok_or_else(|| bad("needs an id of 0 or more"))?;
         let (host, port) = plain_host_port(VOTERS, address)?;
         if port == 0 {
-            return Err(bad("has port 0, which nobody can be told to connect to"));
+            return Err(bad("has port 0, to which other brokers cannot connect"));
         }
         voters.push(Voter { id, host, port });
     }

@@ -14,7 +14,7 @@ pub enum ConfigError {
         why: String,
     },
     /// A listener or an advertised address is none.
-    #[error("{key}={value} is no HOST:PORT ({why})")]
+    #[error("{key}={value} does not have the form HOST:PORT ({why})")]
     Address {
         /// The key.
         key: &'static str,

@@ -5,7 +5,7 @@
 mod address;
 mod authorization;
 mod cluster;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod config;
 mod connections;
 mod error;

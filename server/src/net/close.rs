@@ -8,13 +8,13 @@ use crate::{api::Refusal, os::disk::SharedFile};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Close {
     /// The peer left between requests.
-    #[error("the peer closed it")]
+    #[error("the peer closed the connection")]
     Peer,
     /// The peer left in the middle of a frame.
-    #[error("the peer closed it inside a frame")]
+    #[error("the peer closed the connection in the middle of a frame")]
     InsideFrame,
     /// A frame cannot be so short, or negative.
-    #[error("frame length {0} is not a request's")]
+    #[error("frame length {0} is too small for a request")]
     Length(i32),
     /// `socket.request.max.bytes`.
     #[error("frame length {len} is above socket.request.max.bytes {max}")]
@@ -52,7 +52,7 @@ pub(super) enum Close {
     #[error("a frame did not arrive in time")]
     SlowFrame,
     /// Answers that are not read.
-    #[error("the peer does not read its answers")]
+    #[error("the peer does not read its responses")]
     SlowReader,
     /// A frame that gets no answer.
     #[error("{0}")]
@@ -71,7 +71,7 @@ pub(super) enum Close {
         cause: io::Error,
     },
     /// The broker ends.
-    #[error("the broker shuts down")]
+    #[error("the broker is shutting down")]
     Shutdown,
     /// The socket failed.
     #[error("{0}")]

@@ -220,7 +220,7 @@ impl Connection {
     /// Writes every answer that is there and whose turn it is.
     async fn write_ready(&mut self) -> Result<(), Close> {
         let Self { net, stream, writer, answers, reader, muted_until, .. } = self;
-        let patience = net.config.write_max;
+        let write_timeout = net.config.write_max;
         let mut wrote = false;
         while let Some((answer, reply)) = answers.pop_ready().await? {
             if reply.parts.is_empty() {
@@ -228,17 +228,17 @@ impl Connection {
             }
             mute(muted_until, reply.throttle_ms, net);
             let body_len = reply.len();
-            let head = answer.header.frame(body_len).ok_or(Close::Handler("an answer above 2 GiB".into()))?;
+            let head = answer.header.frame(body_len).ok_or(Close::Handler("the response exceeds 2 GiB".into()))?;
             net.metrics.bytes_out.add((head.len() + body_len) as u64);
-            writer.add(Part::Bytes(head), stream, patience).await?;
+            writer.add(Part::Bytes(head), stream, write_timeout).await?;
             for part in reply.parts {
-                writer.add(part, stream, patience).await?;
+                writer.add(part, stream, write_timeout).await?;
             }
             net.dispatcher.answered(answer.api, answer.since.elapsed());
             wrote = true;
         }
         if wrote {
-            writer.flush(stream, patience).await?;
+            writer.flush(stream, write_timeout).await?;
             reader.touch();
         }
         Ok(())

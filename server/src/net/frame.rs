@@ -93,9 +93,9 @@ impl FrameReader {
             }
             // of a long frame nothing is read past its end: what follows would have to be moved
             let end = if whole <= self.first_bytes { self.first_bytes } else { whole.min(self.buf.capacity()) };
-            let room = end.max(self.first_bytes) - self.buf.len();
+            let capacity = end.max(self.first_bytes) - self.buf.len();
             let steps = self.buf.len() / STEP_BYTES;
-            self.fill(stream, config, room).await?;
+            self.fill(stream, config, capacity).await?;
             if self.buf.len() / STEP_BYTES > steps && budget.is_calm() {
                 self.started = Some(Instant::now());
             }
@@ -124,8 +124,8 @@ impl FrameReader {
     /// frame's first bytes.
     pub(super) async fn look_ahead(&mut self, stream: &mut Stream) -> Close {
         while self.buf.len() < FIRST_BYTES {
-            let room = FIRST_BYTES - self.buf.len();
-            match stream.read_fresh(&mut self.buf, room).await {
+            let capacity = FIRST_BYTES - self.buf.len();
+            match stream.read_fresh(&mut self.buf, capacity).await {
                 Ok(0) => return Close::Peer,
                 Ok(_) => {}
                 Err(error) => return error.into(),
@@ -134,15 +134,15 @@ impl FrameReader {
         pending().await
     }
 
-    async fn fill(&mut self, stream: &mut Stream, config: &NetConfig, room: usize) -> Result<(), Close> {
+    async fn fill(&mut self, stream: &mut Stream, config: &NetConfig, capacity: usize) -> Result<(), Close> {
         let begun = !self.buf.is_empty();
         let read = if begun {
             let started = *self.started.get_or_insert_with(Instant::now);
-            let read = stream.read_fresh(&mut self.buf, room);
+            let read = stream.read_fresh(&mut self.buf, capacity);
             timeout_at(started + config.frame_max, read).await.map_err(|_| Close::SlowFrame)??
         } else {
             self.started = None;
-            self.read_first(stream, config, room).await?
+            self.read_first(stream, config, capacity).await?
         };
         match read {
             0 if begun => Err(Close::InsideFrame),
@@ -152,16 +152,16 @@ impl FrameReader {
     }
 
     /// Waits for a frame to begin; holds a large buffer for a moment only, and a small one not at all.
-    async fn read_first(&mut self, stream: &mut Stream, config: &NetConfig, room: usize) -> Result<usize, Close> {
+    async fn read_first(&mut self, stream: &mut Stream, config: &NetConfig, capacity: usize) -> Result<usize, Close> {
         if self.charge.is_some() {
-            let read = stream.read_fresh(&mut self.buf, room);
+            let read = stream.read_fresh(&mut self.buf, capacity);
             if let Ok(read) = timeout_at(Instant::now() + KEEP, read).await {
                 return Ok(read?);
             }
         }
         self.charge = None;
         self.buf = BytesMut::new();
-        let read = stream.read_fresh(&mut self.buf, room);
+        let read = stream.read_fresh(&mut self.buf, capacity);
         Ok(timeout_at(self.quiet_since + config.idle_max, read).await.map_err(|_| Close::Idle)??)
     }
 

@@ -107,14 +107,14 @@ impl NetMetrics {
         Self {
             registry: registry.clone(),
             connections: registry.gauge("tidemark_connections", "open connections", &[]),
-            accepted: registry.counter("tidemark_connections_accepted_total", "connections let in", &[]),
+            accepted: registry.counter("tidemark_connections_accepted_total", "accepted connections", &[]),
             bytes_in: registry.counter("tidemark_request_bytes_total", "bytes of requests", &[]),
-            bytes_out: registry.counter("tidemark_response_bytes_total", "bytes of answers", &[]),
+            bytes_out: registry.counter("tidemark_response_bytes_total", "bytes of responses", &[]),
         }
     }
 
     pub(super) fn not_admitted(&self, reason: &str) {
-        let help = "connections not let in, by limit";
+        let help = "refused connections, by limit";
         self.registry.counter("tidemark_connections_refused_total", help, &[("reason", reason)]).increment();
     }
 

@@ -37,14 +37,14 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Adds a piece; writes first what has gathered, where that is enough or a file comes.
-    pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, patience: Duration) -> Result<(), Close> {
+    pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
         match part {
             Part::Bytes(bytes) if bytes.is_empty() => Ok(()),
             Part::Bytes(bytes) => {
                 self.bytes += bytes.len();
                 self.pieces.push(bytes);
                 if self.bytes >= WRITE_BYTES || self.pieces.len() >= PIECES_MAX {
-                    return self.write(stream, false, patience).await;
+                    return self.write(stream, false, write_timeout).await;
                 }
                 Ok(())
             }
@@ -54,15 +54,15 @@ impl Writer {
                     stream.hold(held).map_err(Close::Io)?;
                     self.holding = held;
                 }
-                self.write(stream, !held, patience).await?;
-                send(stream, &file, position, len, patience).await
+                self.write(stream, !held, write_timeout).await?;
+                send(stream, &file, position, len, write_timeout).await
             }
         }
     }
 
     /// Writes what has gathered and lets the last packet go.
-    pub(super) async fn flush(&mut self, stream: &mut Stream, patience: Duration) -> Result<(), Close> {
-        self.write(stream, false, patience).await?;
+    pub(super) async fn flush(&mut self, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
+        self.write(stream, false, write_timeout).await?;
         if std::mem::take(&mut self.holding) {
             stream.hold(false).map_err(Close::Io)?;
         }
@@ -70,24 +70,24 @@ impl Writer {
     }
 
     /// `more`: a file range follows at once.
-    async fn write(&mut self, stream: &mut Stream, more: bool, patience: Duration) -> Result<(), Close> {
+    async fn write(&mut self, stream: &mut Stream, more: bool, write_timeout: Duration) -> Result<(), Close> {
         let mut pieces = self.pieces.drain(..).collect::<std::collections::VecDeque<_>>();
         self.bytes = 0;
         while !pieces.is_empty() {
             let mut chunk = Vec::with_capacity(pieces.len());
-            let mut room = WRITE_BYTES;
-            while room > 0
+            let mut capacity = WRITE_BYTES;
+            while capacity > 0
                 && let Some(piece) = pieces.front_mut()
             {
-                let taken = piece.split_to(piece.len().min(room));
-                room -= taken.len();
+                let taken = piece.split_to(piece.len().min(capacity));
+                capacity -= taken.len();
                 chunk.push(taken);
                 if !piece.has_remaining() {
                     pieces.pop_front();
                 }
             }
             let mut slices: Vec<IoSlice<'_>> = chunk.iter().map(|bytes| IoSlice::new(bytes)).collect();
-            in_time(patience, stream.write_parts(&mut slices, more)).await?;
+            in_time(write_timeout, stream.write_parts(&mut slices, more)).await?;
         }
         Ok(())
     }
@@ -98,11 +98,11 @@ async fn send(
     file: &SharedFile,
     mut position: u64,
     mut len: usize,
-    patience: Duration,
+    write_timeout: Duration,
 ) -> Result<(), Close> {
     while len > 0 {
         let chunk = len.min(WRITE_BYTES);
-        match in_time(patience, stream.send_file(&**file, position, chunk)).await {
+        match in_time(write_timeout, stream.send_file(&**file, position, chunk)).await {
             Err(Close::Io(error)) => return Err(side_that_failed(file, position, chunk, error)),
             sent => sent?,
         }
@@ -121,8 +121,8 @@ fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Err
     let (mut piece, mut position, end) = ([0; READ_AGAIN_BYTES], position, position + len as u64);
     while position < end {
         // what comes before the first bad byte is given, however much was asked for
-        let room = READ_AGAIN_BYTES.min((end - position) as usize);
-        let cause = match file.read_at(&mut piece[..room], position) {
+        let capacity = READ_AGAIN_BYTES.min((end - position) as usize);
+        let cause = match file.read_at(&mut piece[..capacity], position) {
             Ok(0) => io::ErrorKind::UnexpectedEof.into(),
             Ok(read) => {
                 position += read as u64;
@@ -136,6 +136,6 @@ fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Err
     Close::Io(error)
 }
 
-async fn in_time(patience: Duration, write: impl Future<Output = io::Result<()>>) -> Result<(), Close> {
-    timeout(patience, write).await.map_err(|_| Close::SlowReader)?.map_err(Close::Io)
+async fn in_time(write_timeout: Duration, write: impl Future<Output = io::Result<()>>) -> Result<(), Close> {
+    timeout(write_timeout, write).await.map_err(|_| Close::SlowReader)?.map_err(Close::Io)
 }

@@ -24,19 +24,19 @@ pub enum StartError {
     Cluster(String),
     /// Another process has this broker's id.
     #[error(
-        "another process runs as broker {broker_id}, as broker {said_by} says; give one of the two another --node-id and a directory of its own"
+        "another process runs as broker {broker_id}, according to broker {reported_by}; give one of the two another --node-id and a directory of its own"
     )]
     IdTaken {
         /// This broker.
         broker_id: i32,
         /// Who has a connection of the other process.
-        said_by: i32,
+        reported_by: i32,
     },
     /// A port that was free at first is not any more.
-    #[error("connections cannot be taken: {0}")]
+    #[error("cannot listen for connections: {0}")]
     Listen(std::io::Error),
     /// A Raft group could not be started.
-    #[error("the metadata's group could not be started: {0}")]
+    #[error("the Raft group of the metadata could not be started: {0}")]
     RaftGroup(#[from] RaftGroupError),
 }
 
@@ -51,12 +51,12 @@ pub enum RunError {
     Close(#[from] StorageError),
     /// Another process has this broker's id.
     #[error(
-        "another process runs as broker {broker_id}, as broker {said_by} says; give one of the two another --node-id and a directory of its own"
+        "another process runs as broker {broker_id}, according to broker {reported_by}; give one of the two another --node-id and a directory of its own"
     )]
     IdTaken {
         /// This broker.
         broker_id: i32,
         /// Who has a connection of the other process.
-        said_by: i32,
+        reported_by: i32,
     },
 }

@@ -155,7 +155,7 @@ pub(super) fn deleted_topics(partition: &Partition) -> HashSet<Uuid> {
         }));
     });
     if let Err(error) = read {
-        tracing::warn!(%error, "which topics were deleted is not known: what is left of them is set aside");
+        tracing::warn!(%error, "cannot determine the deleted topics; their remaining files are set aside");
     }
     deleted
 }
@@ -286,16 +286,16 @@ mod tests {
     #[test]
     fn a_replica_that_lags_is_told_with_its_end_and_its_times() {
         let node = NodeId::new(2, 0);
-        let told = |caught_up_ms, contact_ms| {
+        let last_logged = |caught_up_ms, contact_ms| {
             let standing = Standing { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };
             let QuorumReplica { broker_id, log_end_offset, last_fetch_ms, last_caught_up_ms } =
                 there(node, Some(&standing), 10_000);
             assert_eq!((broker_id, log_end_offset), (2, 7));
             (last_fetch_ms, last_caught_up_ms)
         };
-        assert_eq!(told(Some(3000), Some(10)), (9990, 7000));
-        assert_eq!(told(Some(0), Some(4000)), (6000, 6000), "silent since, in a log that nobody wrote to");
-        assert_eq!(told(None, Some(10)), (9990, -1));
+        assert_eq!(last_logged(Some(3000), Some(10)), (9990, 7000));
+        assert_eq!(last_logged(Some(0), Some(4000)), (6000, 6000), "silent since, in a log that nobody wrote to");
+        assert_eq!(last_logged(None, Some(10)), (9990, -1));
         let unknown = QuorumReplica { broker_id: 2, log_end_offset: -1, last_fetch_ms: -1, last_caught_up_ms: -1 };
         assert_eq!(there(node, None, 10_000), unknown);
     }

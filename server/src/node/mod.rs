@@ -8,7 +8,7 @@ mod cluster;
 mod error;
 mod local_connector;
 mod metadata_log;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod node;
 mod ports;
 pub mod recover;

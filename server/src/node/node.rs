@@ -96,7 +96,7 @@ impl Node {
             None => controller,
         });
         let modules = (&partitions, &controller, &follower);
-        take_place(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
+        register(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
         let broker = Arc::new(BrokerServices {
             node_id,
             partitions: partitions.clone(),
@@ -150,24 +150,27 @@ impl Node {
         let gauge = |name, help| -> Gauge { registry.gauge(name, help, &[]) };
         let count = gauge("tidemark_partitions", "partitions on this broker");
         let bytes = gauge("tidemark_log_bytes", "bytes of all segments");
-        let usable = gauge("tidemark_disk_usable_bytes", "bytes that the disk of the data still takes");
+        let usable = gauge("tidemark_disk_usable_bytes", "free bytes on the disk of the data directory");
         let syncs = registry.counter("tidemark_journal_syncs_total", "syncs of the journal", &[]);
-        let scrubbed =
-            registry.counter("tidemark_scrubbed_bytes_total", "bytes read in search of rot in sealed segments", &[]);
+        let scrubbed = registry.counter(
+            "tidemark_scrubbed_bytes_total",
+            "bytes of sealed segments that were checked for corruption",
+            &[],
+        );
         let compacted = |name, help| registry.counter(name, help, &[]);
         let compacted = [
             compacted("tidemark_compaction_read_bytes_total", "bytes of segments read by compaction"),
             compacted("tidemark_compaction_written_bytes_total", "bytes of segments written by compaction"),
             compacted("tidemark_compaction_milliseconds_total", "time that compactions took, their pauses included"),
-            compacted("tidemark_compactions_total", "logs compacted, each time counted"),
+            compacted("tidemark_compactions_total", "completed log compactions"),
         ];
         let damaged = gauge("tidemark_log_damages", "offset ranges and whole logs that are damaged and refused");
         let down = gauge(
             "tidemark_replicas_down",
-            "replicas that take part in nothing: their group ended here, or their log is damaged",
+            "replicas that are offline because their Raft group stopped or their log is damaged",
         );
         let version = [("version", env!("CARGO_PKG_VERSION"))];
-        registry.gauge("tidemark_build_info", "1; the label says what runs", &version).set(1);
+        registry.gauge("tidemark_build_info", "always 1; the label holds the version", &version).set(1);
         move || {
             let dir = partitions.log_dir();
             let sizes = dir.partitions.iter().map(|partition| partition.size_bytes).sum::<u64>();
@@ -200,7 +203,7 @@ impl Node {
         let failed = tokio::select! {
             () = shutdown => None,
             reason = self.storage.failed() => Some(RunError::Disk(reason)),
-            said_by = id_taken => Some(RunError::IdTaken { broker_id: self.storage.properties().node_id, said_by }),
+            reported_by = id_taken => Some(RunError::IdTaken { broker_id: self.storage.properties().node_id, reported_by }),
         };
         if let (None, Some(cluster)) = (&failed, &self.cluster) {
             cluster.hand_over().await;
@@ -234,7 +237,7 @@ fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Ar
 }
 
 /// Takes this broker's place among others, or alone; it is registered when this returns.
-async fn take_place(
+async fn register(
     cluster: Option<&Cluster>,
     config: &Config,
     storage: &Storage,
@@ -263,7 +266,7 @@ async fn take_place(
     };
     tokio::select! {
         entered = cluster.enter(storage, modules, registration, stop) => entered,
-        said_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, said_by }),
+        reported_by = cluster.id_taken() => Err(StartError::IdTaken { broker_id, reported_by }),
     }
 }
 

@@ -73,7 +73,7 @@ impl PartitionLog {
                 Err(error) => why = error,
             }
         }
-        VoterError::NotInTime(format!("it leads, and no other takes over: {why}"))
+        VoterError::NotInTime(format!("it is the leader, and the leadership transfer failed: {why}"))
     }
 }
 

@@ -28,11 +28,11 @@ use super::{
 
 /// The open connections of other brokers.
 #[derive(Debug, Default)]
-pub(super) struct Admissions(Mutex<HashMap<(i32, Lane), Arc<Seat>>>);
+pub(super) struct Admissions(Mutex<HashMap<(i32, Lane), Arc<Slot>>>);
 
 /// What others may ask of an open connection.
 #[derive(Debug)]
-struct Seat {
+struct Slot {
     process: Uuid,
     stop: AtomicBool,
     ping: AtomicBool,
@@ -44,26 +44,26 @@ struct Seat {
 
 /// An admitted connection's place; given up when dropped.
 #[derive(Debug)]
-pub(super) struct Admitted {
+pub(super) struct Admission {
     admissions: Arc<Admissions>,
     pub(super) caller: Caller,
     lane: Lane,
-    seat: Arc<Seat>,
+    slot: Arc<Slot>,
     pongs: watch::Sender<u64>,
 }
 
 /// Who is in the way of a new connection.
 enum Blocker {
     /// Another process with the same id, on one lane or both.
-    Rivals(Vec<Arc<Seat>>),
+    Rivals(Vec<Arc<Slot>>),
     /// The same process, which has made a new connection.
-    Former(Arc<Seat>),
+    Former(Arc<Slot>),
 }
 
 impl Admissions {
     /// Judges a hello in a version that both speak. Takes as long as [`probe_max`](super::TransportConfig::probe_max) where another
     /// process has the caller's id.
-    pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admitted, NotAdmitted> {
+    pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admission, NotAdmitted> {
         let us = shared.us();
         // who belongs to none yet may ask
         if hello.cluster_id != us.cluster_id && !hello.cluster_id.is_empty() {
@@ -77,54 +77,54 @@ impl Admissions {
             return Err(NotAdmitted::Target { actual: us.broker_id });
         }
         loop {
-            match self.sit(hello, shared.config.connections_max)? {
+            match self.occupy(hello, shared.config.connections_max)? {
                 Ok(admitted) => return Ok(admitted),
-                Err(Blocker::Former(seat)) => seat.leave().await,
-                Err(Blocker::Rivals(seats)) => {
-                    let any = select_all(seats.iter().map(|seat| Box::pin(seat.is_alive())));
+                Err(Blocker::Former(slot)) => slot.leave().await,
+                Err(Blocker::Rivals(slots)) => {
+                    let any = select_all(slots.iter().map(|slot| Box::pin(slot.is_alive())));
                     match timeout(shared.config.probe_max, any).await {
                         Ok((true, ..)) => return Err(NotAdmitted::DuplicateId),
                         Ok((false, ..)) => {}
-                        Err(_) => _ = join_all(seats.iter().map(|seat| seat.leave())).await,
+                        Err(_) => _ = join_all(slots.iter().map(|slot| slot.leave())).await,
                     }
                 }
             }
         }
     }
 
-    fn sit(self: &Arc<Self>, hello: &Hello, max: usize) -> Result<Result<Admitted, Blocker>, NotAdmitted> {
-        let mut seats = self.seats();
-        let of_broker = Lane::ALL.into_iter().filter_map(|lane| seats.get(&(hello.from, lane)));
-        let rivals: Vec<_> = of_broker.filter(|seat| seat.process != hello.process).cloned().collect();
+    fn occupy(self: &Arc<Self>, hello: &Hello, max: usize) -> Result<Result<Admission, Blocker>, NotAdmitted> {
+        let mut slots = self.slots();
+        let of_broker = Lane::ALL.into_iter().filter_map(|lane| slots.get(&(hello.from, lane)));
+        let rivals: Vec<_> = of_broker.filter(|slot| slot.process != hello.process).cloned().collect();
         if !rivals.is_empty() {
             return Ok(Err(Blocker::Rivals(rivals)));
         }
-        if let Some(former) = seats.get(&(hello.from, hello.lane)) {
+        if let Some(former) = slots.get(&(hello.from, hello.lane)) {
             return Ok(Err(Blocker::Former(former.clone())));
         }
-        if seats.len() >= max {
+        if slots.len() >= max {
             return Err(NotAdmitted::Full);
         }
         let pongs = watch::Sender::new(0);
-        let seat = Arc::new(Seat {
+        let slot = Arc::new(Slot {
             process: hello.process,
             stop: AtomicBool::new(false),
             ping: AtomicBool::new(false),
             waker: AtomicWaker::new(),
             pongs: pongs.subscribe(),
         });
-        seats.insert((hello.from, hello.lane), seat.clone());
+        slots.insert((hello.from, hello.lane), slot.clone());
         let stranger = hello.cluster_id.is_empty();
         let caller = Caller { broker_id: hello.from, incarnation: hello.incarnation, stranger };
-        Ok(Ok(Admitted { admissions: self.clone(), caller, lane: hello.lane, seat, pongs }))
+        Ok(Ok(Admission { admissions: self.clone(), caller, lane: hello.lane, slot, pongs }))
     }
 
-    fn seats(&self) -> MutexGuard<'_, HashMap<(i32, Lane), Arc<Seat>>> {
+    fn slots(&self) -> MutexGuard<'_, HashMap<(i32, Lane), Arc<Slot>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Seat {
+impl Slot {
     fn stop(&self) {
         self.stop.store(true, Ordering::Release);
         self.waker.wake();
@@ -147,16 +147,16 @@ impl Seat {
     }
 }
 
-impl Admitted {
+impl Admission {
     /// Whether the connection must end; else the task is woken when it must, or when a ping is wanted.
     pub(super) fn must_stop(&self, cx: &Context<'_>) -> bool {
-        self.seat.waker.register(cx.waker());
-        self.seat.stop.load(Ordering::Acquire)
+        self.slot.waker.register(cx.waker());
+        self.slot.stop.load(Ordering::Acquire)
     }
 
     /// Whether somebody asks if the peer lives.
     pub(super) fn take_ping(&self) -> bool {
-        self.seat.ping.swap(false, Ordering::AcqRel)
+        self.slot.ping.swap(false, Ordering::AcqRel)
     }
 
     pub(super) fn pong(&self) {
@@ -164,8 +164,8 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for Admission {
     fn drop(&mut self) {
-        self.admissions.seats().remove(&(self.caller.broker_id, self.lane));
+        self.admissions.slots().remove(&(self.caller.broker_id, self.lane));
     }
 }

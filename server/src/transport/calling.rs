@@ -18,9 +18,9 @@ use super::{
     dial::Wire,
     error::{CallError, NotAdmitted, REFUSAL_BYTES_MAX},
     frame::{Form, Frame},
-    hello::{Answer, Hello, Spoken},
-    line::{Answered, Line},
-    metrics::Open,
+    hello::{Answer, Envelope, Hello},
+    line::{Line, ResponseSender},
+    metrics::ConnectionGuard,
     reader::FrameReader,
     shared::IdTaken,
     watchdog::Watchdog,
@@ -37,13 +37,13 @@ const NO_CALL: u64 = u64::MAX;
 
 /// The task of a line: from making a connection to its end.
 pub(super) async fn run(line: Arc<Line>) {
-    let mut unfinished = Unfinished(Some(line.clone()));
+    let mut unfinished = TaskGuard(Some(line.clone()));
     match open(&line).await {
         Err(error) => line.not_opened(&error),
         Ok(stream) => {
             line.opened();
-            let open = Open::new(&line.shared.metrics.calling);
-            let mut calling = Calling::new(line.clone(), stream);
+            let open = ConnectionGuard::new(&line.shared.metrics.calling);
+            let mut calling = OutboundConnection::new(line.clone(), stream);
             let close = poll_fn(|cx| calling.poll(cx)).await;
             line.shared.metrics.closed(close.reason());
             line.shared.note_end(line.to, &close);
@@ -55,9 +55,9 @@ pub(super) async fn run(line: Arc<Line>) {
 }
 
 /// A task that ends in another way (a panic, the runtime's end) leaves a line that can be used again.
-struct Unfinished(Option<Arc<Line>>);
+struct TaskGuard(Option<Arc<Line>>);
 
-impl Drop for Unfinished {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         if let Some(line) = &self.0 {
             line.not_opened(&CallError::Unreachable { broker_id: line.to, why: "its task ended".to_owned() });
@@ -70,8 +70,9 @@ async fn open(line: &Line) -> Result<Box<dyn Wire>, CallError> {
     let handshake_max = line.shared.config.handshake_max;
     let opening = async {
         let dial = line.shared.connect(line.to, &line.host, line.port);
-        let dialled =
-            timeout(handshake_max, dial).await.map_err(|_| unreachable("no connection in time".to_owned()))?;
+        let dialled = timeout(handshake_max, dial)
+            .await
+            .map_err(|_| unreachable("the connection attempt timed out".to_owned()))?;
         let mut stream = dialled.map_err(|error| unreachable(error.to_string()))?;
         let greeted = timeout(handshake_max, greet(line, &mut stream)).await;
         greeted.map_err(|_| unreachable(Close::SlowHello.to_string()))?.map(|()| stream)
@@ -98,13 +99,13 @@ async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError>
     };
     stream.write_all(&hello.encode()).await.map_err(|error| unreachable(error.into()))?;
     stream.flush().await.map_err(|error| unreachable(error.into()))?;
-    let spoken = Spoken::read(stream).await.map_err(unreachable)?;
-    let judged = Answer::decode(&spoken).map_err(unreachable)?.judge(&spoken, &us, line.to);
-    match judged {
+    let envelope = Envelope::read(stream).await.map_err(unreachable)?;
+    let result = Answer::decode(&envelope).map_err(unreachable)?.validate(&envelope, &us, line.to);
+    match result {
         Ok(_) => Ok(()),
         Err(why) => {
             if why == NotAdmitted::DuplicateId {
-                line.shared.id_taken.send_replace(Some(IdTaken { said_by: line.to }));
+                line.shared.id_taken.send_replace(Some(IdTaken { reported_by: line.to }));
             }
             Err(CallError::NotAdmitted { broker_id: line.to, why })
         }
@@ -112,28 +113,28 @@ async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError>
 }
 
 /// A connection and its calls without an answer.
-struct Calling<S> {
+struct OutboundConnection<S> {
     line: Arc<Line>,
     stream: S,
     reader: FrameReader,
     writer: FrameWriter,
     watchdog: Watchdog,
     /// In the order of their ids, the oldest unanswered one in front.
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<PendingCall>,
     first_id: u64,
     /// Since when the oldest one is that.
     first_since: Instant,
 }
 
-struct Waiting {
+struct PendingCall {
     /// None once it is answered.
-    answered: Option<Answered>,
+    answered: Option<ResponseSender>,
     /// When its last byte was taken.
     sent_at: Option<Instant>,
     len: usize,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Calling<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
     fn new(line: Arc<Line>, stream: S) -> Self {
         let reader = FrameReader::new(line.shared.budget.clone(), line.shared.config.frame_bytes_max);
         let (writer, watchdog) = (FrameWriter::default(), Watchdog::default());
@@ -162,9 +163,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calling<S> {
     }
 
     fn answer(&mut self, frame: Frame) -> Result<(), Close> {
-        let place = usize::try_from(frame.header.id.wrapping_sub(self.first_id)).map_err(|_| Close::StrangeAnswer)?;
+        let place =
+            usize::try_from(frame.header.id.wrapping_sub(self.first_id)).map_err(|_| Close::UnexpectedAnswer)?;
         let waiting = self.waiting.get_mut(place).filter(|waiting| waiting.sent_at.is_some());
-        let answered = waiting.and_then(|waiting| waiting.answered.take()).ok_or(Close::StrangeAnswer)?;
+        let answered = waiting.and_then(|waiting| waiting.answered.take()).ok_or(Close::UnexpectedAnswer)?;
         let result = match frame.header.form {
             Form::Answer => Ok(frame.body),
             _ => {
@@ -217,7 +219,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calling<S> {
         line.take(cx, WRITE_AHEAD_BYTES.saturating_sub(writer.bytes()), |call| {
             let id = *first_id + waiting.len() as u64;
             writer.push(Form::Call, call.kind, id, call.body);
-            waiting.push_back(Waiting { answered: Some(call.answered), sent_at: None, len: 0 });
+            waiting.push_back(PendingCall { answered: Some(call.answered), sent_at: None, len: 0 });
         })
     }
 

@@ -8,16 +8,16 @@ use super::error::NotAdmitted;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Close {
     /// The peer left between frames.
-    #[error("the peer closed it")]
+    #[error("the peer closed the connection")]
     Peer,
     /// The peer left in the middle of a frame.
-    #[error("the peer closed it inside a frame")]
+    #[error("the peer closed the connection in the middle of a frame")]
     InsideFrame,
     /// The first bytes are those of somebody else's protocol.
     #[error("the peer speaks {0}; this port is for brokers of the cluster")]
     Foreign(&'static str),
     /// First words that no broker says.
-    #[error("the peer's first words are wrong: {0}")]
+    #[error("the peer's handshake message is invalid: {0}")]
     Hello(&'static str),
     /// First words that did not come, or took too long to judge.
     #[error("the handshake took too long")]
@@ -50,28 +50,28 @@ pub(super) enum Close {
         max: usize,
     },
     /// An answer to a call that was not made, or was answered.
-    #[error("an answer to no call")]
-    StrangeAnswer,
+    #[error("a response matches no pending call")]
+    UnexpectedAnswer,
     /// A frame that does not arrive.
     #[error("a frame did not arrive in time")]
     SlowFrame,
     /// Bytes that are not taken.
-    #[error("the peer takes no bytes")]
+    #[error("the peer does not read from the connection")]
     SlowReader,
     /// A call without an answer.
-    #[error("the peer leaves a call unanswered")]
+    #[error("the peer did not respond to a call in time")]
     NoAnswer,
     /// The service wants it.
     #[error("a call was refused: {0}")]
     Hostile(String),
     /// The same broker has a newer connection, or its id is somebody else's.
-    #[error("another connection took its place")]
+    #[error("a newer connection replaced it")]
     Replaced,
     /// The address is not that broker's any more.
-    #[error("the broker was forgotten here, or moved")]
+    #[error("the broker was removed or has a new address")]
     Forgotten,
     /// This broker ends.
-    #[error("this broker shuts down")]
+    #[error("this broker is shutting down")]
     Shutdown,
     /// The socket failed.
     #[error("{0}")]
@@ -93,7 +93,7 @@ impl Close {
             Self::BodyChecksum => "body_checksum",
             Self::Form(_) => "form",
             Self::TooLong { .. } => "too_long",
-            Self::StrangeAnswer => "strange_answer",
+            Self::UnexpectedAnswer => "strange_answer",
             Self::SlowFrame => "slow_frame",
             Self::SlowReader => "slow_reader",
             Self::NoAnswer => "no_answer",

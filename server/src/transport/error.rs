@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// Nobody told this broker where that one is.
-    #[error("broker {0} has no address here")]
+    #[error("the address of broker {0} is unknown")]
     NoAddress(i32),
     /// No connection, or none yet again: it was not sent.
     #[error("broker {broker_id} cannot be reached: {why}")]
@@ -15,7 +15,7 @@ pub enum CallError {
         why: String,
     },
     /// Who answers does not talk to us, or is not who was meant: it was not sent.
-    #[error("broker {broker_id} does not take calls from here: {why}")]
+    #[error("broker {broker_id} rejects calls from this broker: {why}")]
     NotAdmitted {
         /// Called.
         broker_id: i32,
@@ -23,7 +23,7 @@ pub enum CallError {
         why: NotAdmitted,
     },
     /// Too much waits already for that broker on that lane: it was not sent.
-    #[error("too much waits to be sent to broker {0} already")]
+    #[error("the send queue for broker {0} is full")]
     QueueFull(i32),
     /// It was not sent.
     #[error("a body of {len} bytes is above the limit of {max}")]
@@ -34,7 +34,7 @@ pub enum CallError {
         max: usize,
     },
     /// The caller's own patience ended; the connection goes on.
-    #[error("no answer in time")]
+    #[error("the call timed out")]
     Timeout,
     /// That broker took no bytes, or left a call unanswered, for too long; every call of the connection fails with it.
     #[error("broker {0} stalled")]
@@ -51,7 +51,7 @@ pub enum CallError {
     #[error("refused: {0}")]
     Refused(String),
     /// This broker makes no calls any more.
-    #[error("this broker shuts down")]
+    #[error("this broker is shutting down")]
     Stopped,
 }
 
@@ -94,7 +94,7 @@ pub enum NotAdmitted {
     #[error("it belongs to no cluster yet")]
     NoCluster,
     /// Another broker lives at that address.
-    #[error("at its address is broker {actual}")]
+    #[error("its address belongs to broker {actual}")]
     Target {
         /// Who is there.
         actual: i32,
@@ -113,7 +113,7 @@ impl NotAdmitted {
         match self {
             Self::Version { .. } => "upgrade the older broker first; brokers one version apart understand each other",
             Self::Cluster { .. } => "correct the address, or start this broker on a data directory of that cluster",
-            Self::NoCluster => "wait until it has heard of its cluster",
+            Self::NoCluster => "wait until it has joined its cluster",
             Self::Target { .. } => "correct the voters' addresses: one of them names the wrong broker",
             Self::DuplicateId => "stop one of the two, or give it another node.id and a data directory of its own",
             Self::Full => "look for brokers that should not be there, or raise the limit",

@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::pin};
 use futures_util::FutureExt;
 
 use super::{
-    hello::{Answer, Hello, Spoken},
+    hello::{Answer, Envelope, Hello},
     reader::FrameReader,
 };
 use crate::os::budget::Budget;
@@ -21,7 +21,7 @@ pub fn fuzz_peer_bytes(bytes: &[u8]) {
         assert!(taken <= bytes.len(), "frames hold more than was sent");
     }
     let mut stream = bytes;
-    if let Some(Ok(spoken)) = pin!(Spoken::read(&mut stream)).now_or_never() {
-        let _ = (Hello::decode(&spoken), Answer::decode(&spoken));
+    if let Some(Ok(envelope)) = pin!(Envelope::read(&mut stream)).now_or_never() {
+        let _ = (Hello::decode(&envelope), Answer::decode(&envelope));
     }
 }

@@ -25,7 +25,7 @@ const MAGIC: [u8; 4] = *b"TMRK";
 const TUNNEL: u8 = 0x80;
 const PREFIX_BYTES: usize = 8;
 /// The longest words.
-const WORDS_BYTES_MAX: usize = 512;
+const PAYLOAD_BYTES_MAX: usize = 512;
 /// Versions of the protocol between brokers that this build speaks.
 pub(super) const VERSIONS: RangeInclusive<u8> = 1..=1;
 
@@ -43,34 +43,34 @@ pub(super) struct Hello {
 
 /// First words as they came.
 #[derive(Debug)]
-pub(super) struct Spoken {
+pub(super) struct Envelope {
     pub(super) oldest: u8,
     pub(super) newest: u8,
-    words: Vec<u8>,
+    payload: Vec<u8>,
 }
 
 impl Hello {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut words = vec![self.lane.code()];
-        words.extend(self.from.to_be_bytes());
-        words.extend(self.to.to_be_bytes());
-        words.extend(self.incarnation.as_bytes());
-        words.extend(self.process.as_bytes());
-        words.extend(self.cluster_id.as_bytes());
-        enveloped(&words)
+        let mut payload = vec![self.lane.code()];
+        payload.extend(self.from.to_be_bytes());
+        payload.extend(self.to.to_be_bytes());
+        payload.extend(self.incarnation.as_bytes());
+        payload.extend(self.process.as_bytes());
+        payload.extend(self.cluster_id.as_bytes());
+        enveloped(&payload)
     }
 
     /// Of words in a version that both speak.
-    pub(super) fn decode(spoken: &Spoken) -> Result<Self, Close> {
-        let mut words = Words(&spoken.words);
-        let lane = Lane::from_code(u8::from_be_bytes(words.take()?)).ok_or(Close::Hello("no such lane"))?;
+    pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
+        let mut payload = Fields(&envelope.payload);
+        let lane = Lane::from_code(u8::from_be_bytes(payload.take()?)).ok_or(Close::Hello("no such lane"))?;
         Ok(Self {
             lane,
-            from: i32::from_be_bytes(words.take()?),
-            to: i32::from_be_bytes(words.take()?),
-            incarnation: Uuid::from_bytes(words.take()?),
-            process: Uuid::from_bytes(words.take()?),
-            cluster_id: words.rest()?,
+            from: i32::from_be_bytes(payload.take()?),
+            to: i32::from_be_bytes(payload.take()?),
+            incarnation: Uuid::from_bytes(payload.take()?),
+            process: Uuid::from_bytes(payload.take()?),
+            cluster_id: payload.rest()?,
         })
     }
 }
@@ -88,9 +88,9 @@ impl TunnelHello {
     }
 
     /// Returns `None` if the message is not for a tunnel.
-    pub(super) fn decode(spoken: &Spoken) -> Result<Option<Self>, Close> {
-        let Some(mut words) = spoken.words.strip_prefix(&[TUNNEL]).map(Words) else { return Ok(None) };
-        Ok(Some(Self { from: i32::from_be_bytes(words.take()?), cluster_id: words.rest()? }))
+    pub(super) fn decode(envelope: &Envelope) -> Result<Option<Self>, Close> {
+        let Some(mut payload) = envelope.payload.strip_prefix(&[TUNNEL]).map(Fields) else { return Ok(None) };
+        Ok(Some(Self { from: i32::from_be_bytes(payload.take()?), cluster_id: payload.rest()? }))
     }
 }
 
@@ -118,27 +118,27 @@ impl Answer {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut words = vec![self.code];
-        words.extend(self.broker_id.to_be_bytes());
-        words.extend(self.incarnation.as_bytes());
-        words.extend(self.cluster_id.as_bytes());
-        enveloped(&words)
+        let mut payload = vec![self.code];
+        payload.extend(self.broker_id.to_be_bytes());
+        payload.extend(self.incarnation.as_bytes());
+        payload.extend(self.cluster_id.as_bytes());
+        enveloped(&payload)
     }
 
-    pub(super) fn decode(spoken: &Spoken) -> Result<Self, Close> {
-        let mut words = Words(&spoken.words);
+    pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
+        let mut payload = Fields(&envelope.payload);
         Ok(Self {
-            code: u8::from_be_bytes(words.take()?),
-            broker_id: i32::from_be_bytes(words.take()?),
-            incarnation: Uuid::from_bytes(words.take()?),
-            cluster_id: words.rest()?,
+            code: u8::from_be_bytes(payload.take()?),
+            broker_id: i32::from_be_bytes(payload.take()?),
+            incarnation: Uuid::from_bytes(payload.take()?),
+            cluster_id: payload.rest()?,
         })
     }
 
     /// Whether we may call; an answer that says yes is held against whom we meant all the same.
-    pub(super) fn judge(self, spoken: &Spoken, us: &Identity, to: i32) -> Result<Self, NotAdmitted> {
+    pub(super) fn validate(self, envelope: &Envelope, us: &Identity, to: i32) -> Result<Self, NotAdmitted> {
         match self.code {
-            1 => Err(NotAdmitted::Version { oldest: spoken.oldest, newest: spoken.newest }),
+            1 => Err(NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest }),
             4 => Err(NotAdmitted::DuplicateId),
             0 | 2 | 3 if self.cluster_id.is_empty() && !us.cluster_id.is_empty() => Err(NotAdmitted::NoCluster),
             0 | 2 | 3 if self.cluster_id != us.cluster_id && !us.cluster_id.is_empty() => {
@@ -151,7 +151,7 @@ impl Answer {
     }
 }
 
-impl Spoken {
+impl Envelope {
     /// Whether this build speaks one of its versions.
     pub(super) fn is_understood(&self) -> bool {
         self.oldest <= *VERSIONS.end() && self.newest >= *VERSIONS.start()
@@ -169,16 +169,16 @@ impl Spoken {
         }
         stream.read_exact(rest).await.map_err(cut)?;
         let len = usize::from(u16::from_be_bytes([rest[2], rest[3]]));
-        if len > WORDS_BYTES_MAX {
+        if len > PAYLOAD_BYTES_MAX {
             return Err(Close::Hello("too long"));
         }
-        let mut words = vec![0; len];
-        stream.read_exact(&mut words).await.map_err(cut)?;
+        let mut payload = vec![0; len];
+        stream.read_exact(&mut payload).await.map_err(cut)?;
         let crc = stream.read_u32().await.map_err(cut)?;
-        if crc != checksum::append(checksum::crc32c(&prefix), &words) {
-            return Err(Close::Hello("they do not match their checksum"));
+        if crc != checksum::append(checksum::crc32c(&prefix), &payload) {
+            return Err(Close::Hello("checksum mismatch"));
         }
-        Ok(Self { oldest: prefix[4], newest: prefix[5], words })
+        Ok(Self { oldest: prefix[4], newest: prefix[5], payload })
     }
 }
 
@@ -197,20 +197,20 @@ fn foreign(first: &[u8]) -> Close {
     })
 }
 
-fn enveloped(words: &[u8]) -> Vec<u8> {
+fn enveloped(payload: &[u8]) -> Vec<u8> {
     let mut out = MAGIC.to_vec();
     out.extend([*VERSIONS.start(), *VERSIONS.end()]);
-    out.extend((words.len() as u16).to_be_bytes());
-    out.extend(words);
+    out.extend((payload.len() as u16).to_be_bytes());
+    out.extend(payload);
     let crc = checksum::crc32c(&out);
     out.extend(crc.to_be_bytes());
     out
 }
 
 /// What is left of the words.
-struct Words<'a>(&'a [u8]);
+struct Fields<'a>(&'a [u8]);
 
-impl Words<'_> {
+impl Fields<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], Close> {
         let (head, rest) = self.0.split_first_chunk().ok_or(Close::Hello("too short"))?;
         self.0 = rest;
@@ -218,6 +218,6 @@ impl Words<'_> {
     }
 
     fn rest(self) -> Result<String, Close> {
-        String::from_utf8(self.0.to_vec()).map_err(|_| Close::Hello("a cluster id that is no text"))
+        String::from_utf8(self.0.to_vec()).map_err(|_| Close::Hello("the cluster id is not UTF-8"))
     }
 }

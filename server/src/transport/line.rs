@@ -29,14 +29,14 @@ use super::{
 /// What a call of no bytes counts for, so that many small ones are bounded too.
 const CALL_BYTES: usize = 128;
 
-pub(super) type Answered = oneshot::Sender<Result<Bytes, CallError>>;
+pub(super) type ResponseSender = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// A call that waits to be sent.
 #[derive(Debug)]
-pub(super) struct Queued {
+pub(super) struct QueuedCall {
     pub(super) kind: u8,
     pub(super) body: Vec<Bytes>,
-    pub(super) answered: Answered,
+    pub(super) answered: ResponseSender,
 }
 
 /// Calls to one broker on one lane.
@@ -54,7 +54,7 @@ pub(super) struct Line {
 
 #[derive(Debug)]
 struct LineState {
-    queue: VecDeque<Queued>,
+    queue: VecDeque<QueuedCall>,
     /// Of calls that are not wholly sent.
     bytes: usize,
     /// Calls without an answer, queued ones included.
@@ -93,7 +93,7 @@ impl Line {
     }
 
     /// Queues a call; true if the caller must start a task that makes the connection.
-    pub(super) fn push(&self, call: Queued) -> Result<bool, CallError> {
+    pub(super) fn push(&self, call: QueuedCall) -> Result<bool, CallError> {
         let config = &self.shared.config;
         let len = cost(&call.body);
         let mut state = self.state();
@@ -124,7 +124,7 @@ impl Line {
         &self,
         cx: &Context<'_>,
         bytes_max: usize,
-        mut connection: impl FnMut(Queued),
+        mut connection: impl FnMut(QueuedCall),
     ) -> Result<(), Close> {
         self.waker.register(cx.waker());
         let mut taken = 0;
@@ -174,7 +174,7 @@ impl Line {
     }
 
     /// The connection ended. Calls that were on it fail with an error that says so, the rest as not sent.
-    pub(super) fn cut(&self, close: &Close, on_connection: impl Iterator<Item = Answered>) {
+    pub(super) fn cut(&self, close: &Close, on_connection: impl Iterator<Item = ResponseSender>) {
         let why = close.to_string();
         let error = if close.is_stall() {
             CallError::Stalled(self.to)
@@ -213,7 +213,7 @@ impl Line {
         self.state().ended.is_some()
     }
 
-    fn back_off(&self, last: &CallError) -> VecDeque<Queued> {
+    fn back_off(&self, last: &CallError) -> VecDeque<QueuedCall> {
         let config = &self.shared.config;
         let mut state = self.state();
         let half_us = (state.back_off.as_micros() as u64) / 2;
@@ -228,13 +228,13 @@ impl Line {
         std::mem::take(&mut state.queue)
     }
 
-    fn fail(&self, calls: VecDeque<Queued>, error: &CallError) {
+    fn fail(&self, calls: VecDeque<QueuedCall>, error: &CallError) {
         for call in calls {
             self.fail_one(call.answered, error);
         }
     }
 
-    fn fail_one(&self, answered: Answered, error: &CallError) {
+    fn fail_one(&self, answered: ResponseSender, error: &CallError) {
         if !answered.is_closed() {
             self.shared.metrics.failed(error.reason());
             // the caller may have left meanwhile
@@ -253,10 +253,10 @@ impl Line {
         let (broker, lane, host, port) = (self.to, self.lane.name(), &self.host, self.port);
         match error {
             CallError::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } => {
-                tracing::error!(broker, lane, %host, port, %why, next_step = why.next_step(), "broker does not take our calls");
+                tracing::error!(broker, lane, %host, port, %why, next_step = why.next_step(), "a broker rejects calls from this broker");
             }
             CallError::NotAdmitted { why, .. } if *why != NotAdmitted::NoCluster => {
-                tracing::warn!(broker, lane, %host, port, %why, next_step = why.next_step(), "broker does not take our calls");
+                tracing::warn!(broker, lane, %host, port, %why, next_step = why.next_step(), "a broker rejects calls from this broker");
             }
             error => tracing::info!(broker, lane, %host, port, %error, "broker not reached"),
         }

@@ -9,12 +9,12 @@ use tokio::{
 };
 
 use super::{
-    admission::{Admissions, Admitted},
+    admission::{Admission, Admissions},
     close::Close,
     error::NotAdmitted,
-    hello::{Answer, Hello, Spoken, TunnelHello},
-    metrics::Open,
-    serving::{Service, Serving},
+    hello::{Answer, Envelope, Hello, TunnelHello},
+    metrics::ConnectionGuard,
+    serving::{InboundConnection, Service},
     shared::Shared,
     tunnel,
 };
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// How long accepting rests after the machine refused, e.g. for want of descriptors.
-const REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// What a port serves, and for whom.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub(super) struct Port {
 
 /// The use of a connection whose handshake has succeeded.
 enum Purpose {
-    Calls(Stream, Admitted),
+    Calls(Stream, Admission),
     Tunnel(Stream),
 }
 
@@ -60,14 +60,14 @@ pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
             (Ok((_, peer)), Err(_)) => {
                 port.shared.metrics.closed("handshakes");
                 if let Some(unsaid) = port.shared.log_limit.allow() {
-                    tracing::warn!(%peer, unsaid, "too many connections that say nothing; this one is not served");
+                    tracing::warn!(%peer, unsaid, "too many handshakes are pending; closing the new connection");
                 }
             }
             (Err(error), _) => {
                 if let Some(unsaid) = port.shared.log_limit.allow() {
                     tracing::warn!(%error, unsaid, "connection of a broker not accepted");
                 }
-                sleep(REST).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -109,8 +109,8 @@ impl Port {
             Err(_) => return Some(Close::SlowHello),
         };
         drop(permit);
-        let (open, broker_id) = (Open::new(&self.shared.metrics.serving), admitted.caller.broker_id);
-        let mut serving = Serving::new(self.shared.clone(), self.service.clone(), admitted, stream);
+        let (open, broker_id) = (ConnectionGuard::new(&self.shared.metrics.serving), admitted.caller.broker_id);
+        let mut serving = InboundConnection::new(self.shared.clone(), self.service.clone(), admitted, stream);
         let close = poll_fn(|cx| serving.poll(cx)).await;
         self.shared.note_end(broker_id, &close);
         drop(open);
@@ -122,24 +122,24 @@ impl Port {
         if let Some(tls) = &self.shared.config.tls {
             stream = tls.accept(stream).await?;
         }
-        let spoken = Spoken::read(&mut stream).await?;
-        if !spoken.is_understood() {
-            let why = NotAdmitted::Version { oldest: spoken.oldest, newest: spoken.newest };
+        let envelope = Envelope::read(&mut stream).await?;
+        if !envelope.is_understood() {
+            let why = NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest };
             stream.write_all(&Answer::new(&self.shared.us(), Some(&why)).encode()).await?;
             stream.shutdown().await?;
             // words of another version: who speaks is not known
             return Err(Close::NotAdmitted { broker_id: -1, why });
         }
-        if let Some(hello) = TunnelHello::decode(&spoken)? {
+        if let Some(hello) = TunnelHello::decode(&envelope)? {
             tunnel::accept(&self.shared, &mut stream, &hello).await?;
             return Ok(Purpose::Tunnel(stream));
         }
-        let hello = Hello::decode(&spoken)?;
+        let hello = Hello::decode(&envelope)?;
         self.shared.verify_certificate(&stream, hello.from)?;
-        let judged = self.admissions.admit(&self.shared, &hello).await;
-        stream.write_all(&Answer::new(&self.shared.us(), judged.as_ref().err()).encode()).await?;
+        let result = self.admissions.admit(&self.shared, &hello).await;
+        stream.write_all(&Answer::new(&self.shared.us(), result.as_ref().err()).encode()).await?;
         stream.flush().await?;
-        match judged {
+        match result {
             Ok(admitted) => {
                 self.shared.note_arrival(hello.from);
                 Ok(Purpose::Calls(stream, admitted))

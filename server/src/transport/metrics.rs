@@ -19,7 +19,7 @@ pub(super) struct TransportMetrics {
 impl TransportMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
         let connections = |made_by: &str| {
-            let help = "open connections between brokers, by who made them";
+            let help = "open connections between brokers, by the side that opened them";
             registry.gauge("tidemark_peer_connections", help, &[("made_by", made_by)])
         };
         let bytes = |direction: &str| {
@@ -31,7 +31,7 @@ impl TransportMetrics {
             serving: connections("peer"),
             calling: connections("self"),
             calls: registry.counter("tidemark_peer_calls_total", "calls made to other brokers", &[]),
-            served: registry.counter("tidemark_peer_calls_served_total", "calls of other brokers", &[]),
+            served: registry.counter("tidemark_peer_calls_served_total", "calls received from other brokers", &[]),
             bytes_out: bytes("out"),
             bytes_in: bytes("in"),
         }
@@ -42,7 +42,7 @@ impl TransportMetrics {
     }
 
     pub(super) fn failed(&self, reason: &str) {
-        let help = "calls to other brokers without an answer, by reason";
+        let help = "failed calls to other brokers, by reason";
         self.registry.counter("tidemark_peer_calls_failed_total", help, &[("reason", reason)]).increment();
     }
 
@@ -54,16 +54,16 @@ impl TransportMetrics {
 
 /// Counts a connection as open, even past a panic.
 #[derive(Debug)]
-pub(super) struct Open(Gauge);
+pub(super) struct ConnectionGuard(Gauge);
 
-impl Open {
+impl ConnectionGuard {
     pub(super) fn new(gauge: &Gauge) -> Self {
         gauge.add(1);
         Self(gauge.clone())
     }
 }
 
-impl Drop for Open {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.add(-1);
     }

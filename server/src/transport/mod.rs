@@ -29,7 +29,7 @@ mod reader;
 mod serving;
 mod shared;
 mod tls;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod transport;
 mod tunnel;
 mod watchdog;

@@ -27,7 +27,7 @@ use crate::os::{
 
 pub(super) const CHUNK_BYTES: usize = 32 * 1024;
 /// With less room than this left, a new chunk is begun.
-const ROOM_BYTES_MIN: usize = 4 * 1024;
+const SPARE_BYTES_MIN: usize = 4 * 1024;
 /// A frame that has come so much further has its time anew.
 const STEP_BYTES: usize = 128 * 1024;
 
@@ -69,9 +69,9 @@ impl FrameReader {
             if let Some(header) = self.header.take_if(|_| self.buf.len() >= whole) {
                 return Poll::Ready(self.take(header).map(Some));
             }
-            let room = ready!(self.poll_room(cx, whole));
+            let capacity = ready!(self.poll_capacity(cx, whole));
             let steps = self.buf.len() / STEP_BYTES;
-            let read = pin!(stream.read_buf(&mut (&mut self.buf).limit(room))).poll(cx);
+            let read = pin!(stream.read_buf(&mut (&mut self.buf).limit(capacity))).poll(cx);
             match ready!(read)? {
                 0 if self.buf.is_empty() => return Poll::Ready(Ok(None)),
                 0 => return Poll::Ready(Err(Close::InsideFrame)),
@@ -82,7 +82,7 @@ impl FrameReader {
     }
 
     /// Makes room for more of the frame at the front; says how much may be read.
-    fn poll_room(&mut self, cx: &mut Context<'_>, whole: usize) -> Poll<usize> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>, whole: usize) -> Poll<usize> {
         if whole > CHUNK_BYTES && self.buf.len() >= CHUNK_BYTES {
             if matches!(self.memory, Memory::Chunk) {
                 let budget = self.budget.clone();
@@ -97,8 +97,8 @@ impl FrameReader {
             // nothing is read past its end: what follows would lie in its memory
             return Poll::Ready(whole - self.buf.len());
         }
-        let room = self.buf.capacity() - self.buf.len();
-        if room < ROOM_BYTES_MIN || self.buf.len() + room < whole.min(CHUNK_BYTES) {
+        let capacity = self.buf.capacity() - self.buf.len();
+        if capacity < SPARE_BYTES_MIN || self.buf.len() + capacity < whole.min(CHUNK_BYTES) {
             self.move_into(CHUNK_BYTES);
         }
         let end = if whole > CHUNK_BYTES { CHUNK_BYTES } else { self.buf.capacity() };

@@ -12,7 +12,7 @@ use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnord
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
-    admission::Admitted,
+    admission::Admission,
     close::Close,
     error::{REFUSAL_BYTES_MAX, Refusal},
     frame::{Form, Frame},
@@ -38,21 +38,21 @@ pub trait Service: Send + Sync {
 }
 
 /// A connection and the calls that are being served on it.
-pub(super) struct Serving<S> {
+pub(super) struct InboundConnection<S> {
     shared: Arc<Shared>,
     service: Arc<dyn Service>,
-    admitted: Admitted,
+    admitted: Admission,
     stream: S,
     reader: FrameReader,
     writer: FrameWriter,
     watchdog: Watchdog,
-    running: FuturesUnordered<Running>,
+    running: FuturesUnordered<RunningCall>,
     /// Set once nothing more is read: what is written is sent, then it closes.
     ending: Option<Close>,
 }
 
 /// A call that is being served.
-struct Running {
+struct RunningCall {
     id: u64,
     kind: u8,
     call: BoxFuture<'static, Result<Vec<Bytes>, Refusal>>,
@@ -60,23 +60,23 @@ struct Running {
     _charge: Option<Charge>,
 }
 
-struct Done {
+struct CompletedCall {
     id: u64,
     kind: u8,
     result: Result<Vec<Bytes>, Refusal>,
 }
 
-impl Future for Running {
-    type Output = Done;
+impl Future for RunningCall {
+    type Output = CompletedCall;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Done> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CompletedCall> {
         let Self { id, kind, .. } = *self;
-        self.call.poll_unpin(cx).map(|result| Done { id, kind, result })
+        self.call.poll_unpin(cx).map(|result| CompletedCall { id, kind, result })
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Serving<S> {
-    pub(super) fn new(shared: Arc<Shared>, service: Arc<dyn Service>, admitted: Admitted, stream: S) -> Self {
+impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
+    pub(super) fn new(shared: Arc<Shared>, service: Arc<dyn Service>, admitted: Admission, stream: S) -> Self {
         let reader = FrameReader::new(shared.budget.clone(), shared.config.frame_bytes_max);
         let (writer, watchdog, running) = (FrameWriter::default(), Watchdog::default(), FuturesUnordered::new());
         Self { shared, service, admitted, stream, reader, writer, watchdog, running, ending: None }
@@ -151,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Serving<S> {
         self.shared.metrics.served.increment();
         let Frame { header, body, charge } = frame;
         let call = self.service.call(self.admitted.caller, header.kind, body);
-        let mut running = Running { id: header.id, kind: header.kind, call, _charge: charge };
+        let mut running = RunningCall { id: header.id, kind: header.kind, call, _charge: charge };
         match running.poll_unpin(cx) {
             Poll::Ready(done) => self.answer(done),
             Poll::Pending => self.running.push(running),
@@ -167,8 +167,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Serving<S> {
         }
     }
 
-    fn answer(&mut self, done: Done) {
-        let Done { id, kind, result } = done;
+    fn answer(&mut self, done: CompletedCall) {
+        let CompletedCall { id, kind, result } = done;
         match result {
             Ok(body) => {
                 let (len, max) = (body.iter().map(Bytes::len).sum::<usize>(), self.shared.config.frame_bytes_max);

@@ -47,7 +47,7 @@ pub type Losses = BTreeMap<i32, u64>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IdTaken {
     /// The broker that has a live connection of the other process, and so refuses ours.
-    pub said_by: i32,
+    pub reported_by: i32,
 }
 
 impl Shared {
@@ -75,8 +75,15 @@ impl Shared {
 
     /// Opens a connection to a broker, with TLS if it is enabled.
     pub(super) async fn connect(&self, broker_id: i32, host: &str, port: u16) -> io::Result<Box<dyn Wire>> {
+        let report = |error: &io::Error| {
+            if error.kind() == io::ErrorKind::InvalidData
+                && let Some(suppressed) = self.log_limit.allow()
+            {
+                tracing::warn!(broker_id, host, port, %error, suppressed, "the TLS handshake with a broker failed");
+            }
+        };
         if let Some(tls) = &self.config.tls
-            && let Some(stream) = tls.connect(broker_id, host, port).await?
+            && let Some(stream) = tls.connect(broker_id, host, port).await.inspect_err(report)?
         {
             return Ok(Box::new(stream));
         }

@@ -21,7 +21,7 @@ use super::{
     dial::{Dialer, TcpDialer, Wire},
     error::CallError,
     identity::{Identity, Lane},
-    line::{Line, Queued},
+    line::{Line, QueuedCall},
     listener::{Port, accept_loop},
     metrics::TransportMetrics,
     serving::Service,
@@ -170,7 +170,7 @@ impl Transport {
         let stopped = if peers.closed { CallError::Stopped } else { CallError::NoAddress(to) };
         let line = lines.and_then(|lines| lines.iter().find(|line| line.lane == lane)).ok_or(stopped)?;
         let (answered, receiver) = oneshot::channel();
-        if line.push(Queued { kind, body, answered })? {
+        if line.push(QueuedCall { kind, body, answered })? {
             tasks::spawn(TaskKind::Peer, calling::run(line.clone()));
         }
         Ok(receiver)

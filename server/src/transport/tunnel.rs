@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt;
 use super::{
     close::Close,
     dial::Wire,
-    hello::{Answer, Spoken, TunnelHello},
+    hello::{Answer, Envelope, TunnelHello},
     shared::Shared,
 };
 use crate::os::network::Stream;
@@ -17,8 +17,8 @@ pub(super) async fn open(shared: &Shared, to: i32, host: &str, port: u16) -> Res
     let (mut stream, us) = (shared.connect(to, host, port).await?, shared.us());
     stream.write_all(&TunnelHello { from: us.broker_id, cluster_id: us.cluster_id.clone() }.encode()).await?;
     stream.flush().await?;
-    let spoken = Spoken::read(&mut stream).await?;
-    Answer::decode(&spoken)?.judge(&spoken, &us, to).map_err(|why| Close::NotAdmitted { broker_id: to, why })?;
+    let envelope = Envelope::read(&mut stream).await?;
+    Answer::decode(&envelope)?.validate(&envelope, &us, to).map_err(|why| Close::NotAdmitted { broker_id: to, why })?;
     Ok(stream)
 }
 

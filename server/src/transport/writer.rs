@@ -18,7 +18,7 @@ const PARTS_MAX: usize = 1024;
 
 /// A frame that waits to be sent.
 #[derive(Debug)]
-struct Outgoing {
+struct OutgoingFrame {
     id: u64,
     header: [u8; HEADER_BYTES],
     body: Vec<Bytes>,
@@ -28,7 +28,7 @@ struct Outgoing {
 /// The writing side of a connection.
 #[derive(Debug, Default)]
 pub(super) struct FrameWriter {
-    frames: VecDeque<Outgoing>,
+    frames: VecDeque<OutgoingFrame>,
     /// Bytes of the frame at the front that are sent.
     front_sent: usize,
     bytes: usize,
@@ -53,7 +53,7 @@ impl FrameWriter {
         self.bytes += len;
         self.flushed = false;
         self.since.get_or_insert_with(Instant::now);
-        self.frames.push_back(Outgoing { id, header: header.encode(), body, len });
+        self.frames.push_back(OutgoingFrame { id, header: header.encode(), body, len });
     }
 
     /// Sends what the stream takes; ready once all is sent. Each frame that has left is told to `sent`, with its id and length.

@@ -124,7 +124,8 @@ impl Page<'_> {
     }
 
     fn partition(&self, topic: &Topic, index: usize) -> DescribeTopicPartitionsResponsePartition {
-        let described = describe(&self.context.broker, self.image, (topic.id, index as i32), &topic.partitions[index]);
+        let described = describe(&self.context.broker, self.image, (topic.id, index as i32), &topic.partitions[index])
+            .on_listener(self.context, self.image, true);
         DescribeTopicPartitionsResponsePartition::default()
             .with_error_code(described.error_code())
             .with_partition_index(index as i32)

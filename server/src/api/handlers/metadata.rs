@@ -198,7 +198,8 @@ fn unknown_id(id: Uuid) -> MetadataResponseTopic {
 
 fn described(context: &RequestContext, image: &Image, topic: &Topic, operations: i32) -> MetadataResponseTopic {
     let partitions = (0..).zip(&topic.partitions).map(|(index, info)| {
-        let mut described = describe(&context.broker, image, (topic.id, index), info);
+        let mut described =
+            describe(&context.broker, image, (topic.id, index), info).on_listener(context, image, context.version >= 6);
         let error_code = match context.version {
             0 => hide_offline(&mut described),
             _ => described.error_code(),

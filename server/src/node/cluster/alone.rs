@@ -22,11 +22,11 @@ const LEAD_WITHIN: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// There is no other broker.
-struct Nobody;
+struct NoPeers;
 
-impl Carrier for Nobody {
+impl Carrier for NoPeers {
     fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
-        std::future::ready(Err(CarrierError::Unreachable(format!("this broker is alone, and {to} is another")))).boxed()
+        std::future::ready(Err(CarrierError::Unreachable(format!("a single broker cannot reach member {to}")))).boxed()
     }
 }
 
@@ -39,7 +39,7 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
     if matches!(log.role(), Role::Solo { .. }) {
         return Ok(());
     }
-    partitions.join_groups(RaftGroups::new(Arc::new(Nobody), RaftGroupTiming::default())?);
+    partitions.join_groups(RaftGroups::new(Arc::new(NoPeers), RaftGroupTiming::default())?);
     let own = storage.properties();
     let node = NodeId::new(own.node_id, own.incarnation);
     let (voters, _) = log.members();
@@ -59,7 +59,7 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
             return Ok(());
         }
         if begun.elapsed() > LEAD_WITHIN {
-            return Err(StartError::Cluster("the metadata's log is not led in time".to_owned()));
+            return Err(StartError::Cluster("the metadata log did not get a leader in time".to_owned()));
         }
         let waiter = FetchWaiter::new(1);
         log.watch(&waiter, seen);
@@ -89,7 +89,7 @@ pub(in crate::node) async fn be_alone(
             log.forget(&learners).await?;
         }
         partitions.end_metadata_group().await?;
-        tracing::info!(cluster_id = own.cluster_id, "this broker is alone from now on");
+        tracing::info!(cluster_id = own.cluster_id, "this broker now runs as a single broker");
     }
     if !own.quorum.is_empty() || own.cluster_id.is_empty() {
         // one that waited for its cluster in vain has no id yet
@@ -123,7 +123,7 @@ pub(in crate::node) fn end_groups(
     if !partitions.has_members() {
         return Ok(());
     }
-    partitions.join_groups(RaftGroups::new(Arc::new(Nobody), RaftGroupTiming::default())?);
+    partitions.join_groups(RaftGroups::new(Arc::new(NoPeers), RaftGroupTiming::default())?);
     let ending = partitions.clone().run_groups();
     tasks::spawn(TaskKind::RaftGroups, async move {
         tokio::select! {

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::{
-    gather::{Came, belong, introduce, strayed},
-    join::{Asking, Joining},
+    gather::{Origin, discover_cluster, foreign_cluster, introduce},
+    join::{JoinClient, JoinRequest},
     links::Links,
     member::Member,
     metadata::Metadata,
@@ -44,7 +44,7 @@ pub(in crate::node) struct Cluster {
     config: ClusterConfig,
     pub links: Links,
     peer_service: Arc<PeerService>,
-    came: Came,
+    origin: Origin,
     /// Of the metadata's replica here.
     node: NodeId,
     voters: Vec<NodeId>,
@@ -83,9 +83,9 @@ impl Cluster {
         let peer_service = PeerService::new(storage.clone(), config.clone());
         let _serving = transport.serve(listener, peer_service.clone(), stop);
         introduce(&transport, config);
-        let came = tokio::select! {
-            came = belong(&transport, storage, config, random) => came?,
-            said_by = taken(&transport) => return Err(StartError::IdTaken { broker_id, said_by }),
+        let origin = tokio::select! {
+            origin = discover_cluster(&transport, storage, config, random) => origin?,
+            reported_by = taken(&transport) => return Err(StartError::IdTaken { broker_id, reported_by }),
         };
         let properties = storage.properties();
         transport.join_cluster(&properties.cluster_name());
@@ -93,14 +93,14 @@ impl Cluster {
         let (node, voters) = (NodeId::new(broker_id, properties.incarnation), properties.quorum.iter());
         let voters = voters.map(|(id, _)| NodeId::new(*id, 0)).collect();
         let (config, leaving, stopped) = (config.clone(), watch::Sender::new(false), watch::Sender::new(false));
-        Ok(Self { config, links, peer_service, came, node, voters, raft, leaving, stopped })
+        Ok(Self { config, links, peer_service, origin, node, voters, raft, leaving, stopped })
     }
 
     /// What the metadata's replica is, where it has to be made.
     pub fn metadata_replica(&self) -> ReplicaKind<'_> {
-        match self.came {
-            Came::Back => ReplicaKind::Voter { node: self.node, voters: &self.voters },
-            Came::Anew => ReplicaKind::Learner { node: self.node },
+        match self.origin {
+            Origin::Founder => ReplicaKind::Voter { node: self.node, voters: &self.voters },
+            Origin::Joiner => ReplicaKind::Learner { node: self.node },
         }
     }
 
@@ -130,20 +130,20 @@ impl Cluster {
         }
         let (voters, learners) = partitions.metadata_log().members();
         let known = voters.contains(&self.node) || learners.contains(&self.node);
-        let mut asking = Asking {
+        let mut join_client = JoinClient {
             links: &self.links,
             config: &self.config,
-            joining: Joining { node: self.node, was_in: known, raft: self.raft.clone() },
+            joining: JoinRequest { node: self.node, was_in: known, raft: self.raft.clone() },
             others: voters.iter().map(|voter| voter.broker()).collect(),
             replaced: false,
         };
         tokio::select! {
-            () = asking.join(), if !known => {}
-            strayed = strayed(&self.links.transport, storage, &self.config), if !known => return Err(strayed),
+            () = join_client.join(), if !known => {}
+            foreign_cluster = foreign_cluster(&self.links.transport, storage, &self.config), if !known => return Err(foreign_cluster),
             else => {}
         }
         if known {
-            asking.come_back().await?;
+            join_client.come_back().await?;
         }
         let metadata = Metadata { partitions: partitions.clone(), controller: controller.clone() };
         until_stopped(TaskKind::Metadata, stop.clone(), metadata.run());
@@ -159,8 +159,8 @@ impl Cluster {
         tasks::spawn(TaskKind::Membership, member.run());
         tokio::select! {
             () = self.registered(controller, incarnation) => {}
-            replaced = asking.stay_known() => return Err(replaced),
-            strayed = strayed(&self.links.transport, storage, &self.config) => return Err(strayed),
+            replaced = join_client.stay_known() => return Err(replaced),
+            foreign_cluster = foreign_cluster(&self.links.transport, storage, &self.config) => return Err(foreign_cluster),
         }
         follower.start(controller)?;
         until_stopped(TaskKind::RaftGroups, stop.clone(), partitions.clone().run_groups());
@@ -206,7 +206,7 @@ impl Cluster {
         self.leaving.send_replace(true);
         let mut stopped = self.stopped.subscribe();
         if tokio::time::timeout(HAND_OVER_WITHIN, stopped.wait_for(|stopped| *stopped)).await.is_err() {
-            tracing::warn!("this broker's talk with the controller does not end: stopping all the same");
+            tracing::warn!("the controlled shutdown timed out; stopping anyway");
         }
     }
 
@@ -220,7 +220,7 @@ impl Cluster {
 async fn taken(transport: &Transport) -> i32 {
     let mut taken = transport.id_taken();
     match taken.wait_for(Option::is_some).await {
-        Ok(taken) => taken.map_or(-1, |taken| taken.said_by),
+        Ok(taken) => taken.map_or(-1, |taken| taken.reported_by),
         Err(_) => std::future::pending().await,
     }
 }

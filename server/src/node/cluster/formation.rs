@@ -65,8 +65,8 @@ pub(super) enum Verdict {
 }
 
 /// Judges what the other voters said so far. `voters` are all of them, this broker perhaps among them.
-pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i32, Hello>) -> Verdict {
-    for (id, hello) in said.iter().filter(|(_, hello)| hello.quorum.is_empty()) {
+pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
+    for (id, hello) in responses.iter().filter(|(_, hello)| hello.quorum.is_empty()) {
         if hello.voters != own.voters {
             return Verdict::Refuse(format!(
                 "broker {id} was started with --voters {}, this one with {}: give all of them the same list",
@@ -75,9 +75,9 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i
         }
     }
     if !own.cluster_id.is_empty() {
-        return judge_lone(node_id, own, voters, said);
+        return judge_lone(node_id, own, voters, responses);
     }
-    let mut known = said.iter().filter(|(_, hello)| !hello.cluster_id.is_empty());
+    let mut known = responses.iter().filter(|(_, hello)| !hello.cluster_id.is_empty());
     if let Some((_, Hello { cluster_id, .. })) = known.next() {
         if let Some((id, hello)) = known.find(|(_, hello)| hello.cluster_id != *cluster_id) {
             return Verdict::Refuse(format!(
@@ -85,7 +85,7 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i
                 hello.cluster_id
             ));
         }
-        let Some(Hello { quorum, .. }) = said.values().find(|hello| !hello.quorum.is_empty()) else {
+        let Some(Hello { quorum, .. }) = responses.values().find(|hello| !hello.quorum.is_empty()) else {
             // a lone broker's data, which wait for the same as this broker
             return Verdict::Wait(Vec::new());
         };
@@ -93,21 +93,22 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i
         let member = quorum.iter().any(|(id, directory)| *id == node_id && *directory == own.directory_id);
         return if member { Verdict::Formed { cluster_id, quorum } } else { Verdict::Join { cluster_id, quorum } };
     }
-    let missing = missing(node_id, voters, said);
+    let missing = missing(node_id, voters, responses);
     if voters.iter().min() != Some(&node_id) || !missing.is_empty() {
         return Verdict::Wait(missing);
     }
-    let mut quorum: Vec<(i32, String)> = said.iter().map(|(id, hello)| (*id, hello.directory_id.clone())).collect();
+    let mut quorum: Vec<(i32, String)> =
+        responses.iter().map(|(id, hello)| (*id, hello.directory_id.clone())).collect();
     quorum.push((node_id, own.directory_id.clone()));
     quorum.sort();
     Verdict::Form(quorum)
 }
 
 /// The same for a broker whose directory holds the data of a lone one.
-fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i32, Hello>) -> Verdict {
+fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
     let Hello { cluster_id, directory_id, .. } = own;
     let refused = |why: String| Verdict::Refuse(format!("the directory holds the data of cluster {cluster_id}, {why}"));
-    if let Some((id, other)) = said.iter().find(|(_, other)| !other.cluster_id.is_empty()) {
+    if let Some((id, other)) = responses.iter().find(|(_, other)| !other.cluster_id.is_empty()) {
         return refused(match other.cluster_id == *cluster_id {
             // it was written down before anybody could join
             true => {
@@ -123,15 +124,15 @@ fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], said: &BTreeMap<i32, He
             "and --voters does not name broker {node_id}: name it to make a cluster of these data, or join another with an empty directory"
         ));
     }
-    match missing(node_id, voters, said) {
+    match missing(node_id, voters, responses) {
         missing if missing.is_empty() => Verdict::Grow(vec![(node_id, directory_id.clone())]),
         missing => Verdict::Wait(missing),
     }
 }
 
 /// Voters that have not answered.
-fn missing(node_id: i32, voters: &[i32], said: &BTreeMap<i32, Hello>) -> Vec<i32> {
-    voters.iter().filter(|id| **id != node_id && !said.contains_key(id)).copied().collect()
+fn missing(node_id: i32, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Vec<i32> {
+    voters.iter().filter(|id| **id != node_id && !responses.contains_key(id)).copied().collect()
 }
 
 #[cfg(test)]
@@ -153,32 +154,36 @@ mod tests {
 
     #[test]
     fn the_lowest_voter_forms_the_cluster_once_all_have_answered() {
-        let said = |ids: &[i32]| ids.iter().map(|id| (*id, fresh(*id))).collect();
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &said(&[2])), Verdict::Wait(vec![3]));
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &said(&[2, 3])), Verdict::Form(formed(1).quorum));
-        assert_eq!(judge(2, &fresh(2), &VOTERS, &said(&[1, 3])), Verdict::Wait(vec![]));
-        assert_eq!(judge(9, &fresh(9), &VOTERS, &said(&[1, 2, 3])), Verdict::Wait(vec![]), "no voter forms nothing");
-        assert!(matches!(judge(1, &fresh(1), &[1], &said(&[])), Verdict::Form(quorum) if quorum.len() == 1));
+        let responses = |ids: &[i32]| ids.iter().map(|id| (*id, fresh(*id))).collect();
+        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[2])), Verdict::Wait(vec![3]));
+        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[2, 3])), Verdict::Form(formed(1).quorum));
+        assert_eq!(judge(2, &fresh(2), &VOTERS, &responses(&[1, 3])), Verdict::Wait(vec![]));
+        assert_eq!(
+            judge(9, &fresh(9), &VOTERS, &responses(&[1, 2, 3])),
+            Verdict::Wait(vec![]),
+            "no voter forms nothing"
+        );
+        assert!(matches!(judge(1, &fresh(1), &[1], &responses(&[])), Verdict::Form(quorum) if quorum.len() == 1));
     }
 
     #[test]
     fn the_others_follow_and_a_lost_disk_joins_anew() {
-        let said = BTreeMap::from([(1, formed(1))]);
+        let responses = BTreeMap::from([(1, formed(1))]);
         let quorum = formed(1).quorum;
         let cluster_id = "c".to_owned();
         assert_eq!(
-            judge(2, &fresh(2), &VOTERS, &said),
+            judge(2, &fresh(2), &VOTERS, &responses),
             Verdict::Formed { cluster_id: cluster_id.clone(), quorum: quorum.clone() }
         );
         let wiped = Hello { directory_id: "new".into(), ..fresh(2) };
         assert_eq!(
-            judge(2, &wiped, &VOTERS, &said),
+            judge(2, &wiped, &VOTERS, &responses),
             Verdict::Join { cluster_id: cluster_id.clone(), quorum: quorum.clone() }
         );
         // the founder too
-        let said = BTreeMap::from([(2, formed(2)), (3, fresh(3))]);
+        let responses = BTreeMap::from([(2, formed(2)), (3, fresh(3))]);
         let wiped = Hello { directory_id: "new".into(), ..fresh(1) };
-        assert_eq!(judge(1, &wiped, &VOTERS, &said), Verdict::Join { cluster_id, quorum });
+        assert_eq!(judge(1, &wiped, &VOTERS, &responses), Verdict::Join { cluster_id, quorum });
     }
 
     fn lone(id: i32, cluster_id: &str) -> Hello {
@@ -187,33 +192,35 @@ mod tests {
 
     #[test]
     fn a_lone_brokers_data_become_a_clusters_once_all_voters_are_known_to_be_empty() {
-        let said = |hellos: &[(i32, Hello)]| hellos.iter().cloned().collect::<BTreeMap<_, _>>();
+        let responses = |hellos: &[(i32, Hello)]| hellos.iter().cloned().collect::<BTreeMap<_, _>>();
         let alone = vec![(1, "d1".to_owned())];
-        assert_eq!(judge(1, &lone(1, "c"), &[1], &said(&[])), Verdict::Grow(alone.clone()));
+        assert_eq!(judge(1, &lone(1, "c"), &[1], &responses(&[])), Verdict::Grow(alone.clone()));
         let second = lone(2, "c");
-        assert_eq!(judge(2, &second, &VOTERS, &said(&[(1, fresh(1))])), Verdict::Wait(vec![3]));
-        let all = said(&[(1, fresh(1)), (3, fresh(3))]);
+        assert_eq!(judge(2, &second, &VOTERS, &responses(&[(1, fresh(1))])), Verdict::Wait(vec![3]));
+        let all = responses(&[(1, fresh(1)), (3, fresh(3))]);
         assert_eq!(judge(2, &second, &VOTERS, &all), Verdict::Grow(vec![(2, "d2".to_owned())]));
         // the lowest voter does not form another one meanwhile, and joins then
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &said(&[(2, second), (3, fresh(3))])), Verdict::Wait(vec![]));
+        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[(2, second), (3, fresh(3))])), Verdict::Wait(vec![]));
         let grown = Hello { quorum: alone.clone(), ..lone(1, "c") };
         let joins = Verdict::Join { cluster_id: "c".into(), quorum: alone };
-        assert_eq!(judge(3, &fresh(3), &[1], &said(&[(1, grown)])), joins);
+        assert_eq!(judge(3, &fresh(3), &[1], &responses(&[(1, grown)])), joins);
     }
 
     #[test]
     fn data_of_two_clusters_never_come_together() {
-        let said = |id: i32, hello: Hello| BTreeMap::from([(id, hello)]);
+        let responses = |id: i32, hello: Hello| BTreeMap::from([(id, hello)]);
         let refused = |verdict: Verdict| match verdict {
             Verdict::Refuse(why) => why,
             other => panic!("{other:?}"),
         };
-        let other = refused(judge(1, &lone(1, "mine"), &VOTERS, &said(2, lone(2, "theirs"))));
+        let other = refused(judge(1, &lone(1, "mine"), &VOTERS, &responses(2, lone(2, "theirs"))));
         assert!(other.contains("cluster mine") && other.contains("broker 2 belongs to cluster theirs"), "{other}");
-        let joins = refused(judge(4, &lone(4, "mine"), &VOTERS, &said(1, formed(1))));
+        let joins = refused(judge(4, &lone(4, "mine"), &VOTERS, &responses(1, formed(1))));
         assert!(joins.contains("cluster mine") && joins.contains("cluster c"), "{joins}");
-        assert!(refused(judge(4, &lone(4, "mine"), &VOTERS, &said(1, fresh(1)))).contains("does not name broker 4"));
-        assert!(refused(judge(1, &lone(1, "c"), &VOTERS, &said(2, formed(2)))).contains("older copy"));
+        assert!(
+            refused(judge(4, &lone(4, "mine"), &VOTERS, &responses(1, fresh(1)))).contains("does not name broker 4")
+        );
+        assert!(refused(judge(1, &lone(1, "c"), &VOTERS, &responses(2, formed(2)))).contains("older copy"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 
-use super::{kind::Kind, links::Links, peer_service::Served};
+use super::{kind::Kind, links::Links, peer_service::ResponseFuture};
 use crate::{
     api::{BrokerServices, Forward, ForwardError, Forwarding, answer_forwarded},
     transport::{Caller, Lane},
@@ -29,7 +29,7 @@ impl Forward for Links {
 }
 
 /// Answers what another broker sent on.
-pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> Served {
+pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> ResponseFuture {
     async move {
         let (how, rest) = match answer_forwarded(&broker, from.broker_id, frame).await {
             Ok(body) => (ANSWERED, body),
@@ -44,16 +44,16 @@ pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) ->
 }
 
 fn decode(answer: &Bytes) -> Result<Bytes, ForwardError> {
-    let nonsense = || ForwardError::Refused("an answer that means nothing".to_owned());
-    let rest = answer.get(1..).map(|_| answer.slice(1..)).ok_or_else(nonsense)?;
+    let malformed = || ForwardError::Refused("the response is malformed".to_owned());
+    let rest = answer.get(1..).map(|_| answer.slice(1..)).ok_or_else(malformed)?;
     match answer.first() {
         Some(&ANSWERED) => Ok(rest),
         Some(&NOT_CONTROLLER) => {
-            let leader = rest.first_chunk().map(|id| i32::from_be_bytes(*id)).ok_or_else(nonsense)?;
+            let leader = rest.first_chunk().map(|id| i32::from_be_bytes(*id)).ok_or_else(malformed)?;
             Err(ForwardError::NotController { leader: Some(leader).filter(|leader| *leader >= 0) })
         }
         Some(&REFUSED) => Err(ForwardError::Refused(String::from_utf8_lossy(&rest).into_owned())),
-        _ => Err(nonsense()),
+        _ => Err(malformed()),
     }
 }
 

@@ -19,24 +19,24 @@ use crate::{
     transport::{CallError, Lane, NotAdmitted, PeerTls, Transport},
 };
 
-const ASK_WITHIN: Duration = Duration::from_secs(1);
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How often somebody who looks at the log is told what is waited for.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How this broker came to its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::node) enum Came {
+pub(in crate::node) enum Origin {
     /// With what its directory holds.
-    Back,
+    Founder,
     /// With a directory that did not form the cluster: whatever another one held here before is lost.
-    Anew,
+    Joiner,
 }
 
-impl Came {
+impl Origin {
     /// By the incarnation of the metadata's replica.
     fn of(incarnation: u32) -> Self {
-        if incarnation == 0 { Self::Back } else { Self::Anew }
+        if incarnation == 0 { Self::Founder } else { Self::Joiner }
     }
 }
 
@@ -44,34 +44,34 @@ impl Came {
 ///
 /// # Errors
 /// The brokers do not fit together, or the disk's.
-pub(in crate::node) async fn belong(
+pub(in crate::node) async fn discover_cluster(
     transport: &Transport,
     storage: &Storage,
     config: &ClusterConfig,
     random: &Random,
-) -> Result<Came, StartError> {
+) -> Result<Origin, StartError> {
     let properties = storage.properties();
     if !properties.quorum.is_empty() {
-        return Ok(Came::of(properties.incarnation));
+        return Ok(Origin::of(properties.incarnation));
     }
     let voters: Vec<i32> = config.voters.iter().map(|voter| voter.id).collect();
     let own = hello(storage, config);
     let certified_id = config.tls.as_ref().map(|tls| tls.name.cluster_id());
-    let mut told = Instant::now();
+    let mut last_logged = Instant::now();
     loop {
-        let said = ask(transport, &voters, properties.node_id).await;
-        let (cluster_id, quorum, incarnation) = match judge(properties.node_id, &own, &voters, &said) {
+        let responses = ask(transport, &voters, properties.node_id).await;
+        let (cluster_id, quorum, incarnation) = match judge(properties.node_id, &own, &voters, &responses) {
             Verdict::Form(quorum) => (certified_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
             Verdict::Join { cluster_id, quorum } => (cluster_id, quorum, random_incarnation(random)),
             Verdict::Grow(quorum) => (own.cluster_id.clone(), quorum, properties.incarnation),
             Verdict::Refuse(why) => return Err(StartError::Cluster(why)),
             Verdict::Wait(missing) => {
-                if told.elapsed() > TELL_EVERY {
-                    told = Instant::now();
+                if last_logged.elapsed() > LOG_INTERVAL {
+                    last_logged = Instant::now();
                     tracing::info!(?missing, "a new cluster is formed once every voter has answered: waiting");
                 }
-                tokio::time::sleep(ASK_EVERY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
                 continue;
             }
         };
@@ -82,11 +82,11 @@ pub(in crate::node) async fn belong(
             let command = format!("tidemark cluster voters {}", all.join(","));
             tracing::info!(
                 command,
-                "the data were a lone broker's, which alone votes: the command gives the others a vote"
+                "the cluster grew from a single broker, which is its only voter; run the command to add the others"
             );
         }
         tracing::info!(cluster_id, ?quorum, incarnation, "this broker belongs to its cluster");
-        return Ok(Came::of(incarnation));
+        return Ok(Origin::of(incarnation));
     }
 }
 
@@ -117,20 +117,24 @@ pub(in crate::node) fn hello(storage: &Storage, config: &ClusterConfig) -> Hello
 async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> BTreeMap<i32, Hello> {
     let others = voters.iter().copied().filter(|id| *id != node_id);
     let asked = others.map(|id| {
-        let answer = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], ASK_WITHIN);
+        let answer = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
         async move { Some((id, Hello::decode(&answer.await.ok()?)?)) }
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Resolves if all voters turn out to belong to another cluster, or one to a recovery of this one: this broker's place is not here.
-pub(in crate::node) async fn strayed(transport: &Transport, storage: &Storage, config: &ClusterConfig) -> StartError {
+pub(in crate::node) async fn foreign_cluster(
+    transport: &Transport,
+    storage: &Storage,
+    config: &ClusterConfig,
+) -> StartError {
     let own = storage.properties();
     let others: Vec<i32> = config.voters.iter().map(|voter| voter.id).filter(|id| *id != own.node_id).collect();
     loop {
         let mut foreign = Vec::new();
         for id in &others {
-            let asked = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], ASK_WITHIN);
+            let asked = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
             match asked.await {
                 // one that waits for its cluster has none yet
                 Err(CallError::NotAdmitted { why: NotAdmitted::Cluster { theirs }, .. }) if !theirs.is_empty() => {
@@ -151,7 +155,7 @@ pub(in crate::node) async fn strayed(transport: &Transport, storage: &Storage, c
                 own.cluster_id
             ));
         }
-        tokio::time::sleep(TELL_EVERY).await;
+        tokio::time::sleep(LOG_INTERVAL).await;
     }
 }
 

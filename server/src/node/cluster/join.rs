@@ -16,11 +16,11 @@ use crate::{
     transport::{Caller, Lane, Refusal},
 };
 
-const ASK_EVERY: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often somebody who looks at the log is told that nobody answers.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// One that is let in, and not registered, says again where it is: another may lead by now.
-const SAY_AGAIN_AFTER: Duration = Duration::from_secs(3);
+const REANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a start waits for somebody who knows better.
 const COME_BACK_WITHIN: Duration = Duration::from_secs(1);
 /// Longest host name of DNS.
@@ -32,7 +32,7 @@ const NOT_LEADER: &[u8] = b"not leader ";
 
 /// Who asks to be let in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::node) struct Joining {
+pub(in crate::node) struct JoinRequest {
     /// Its member of the metadata's log.
     pub node: NodeId,
     /// It was a member before, by what its log holds.
@@ -41,7 +41,7 @@ pub(in crate::node) struct Joining {
     pub raft: Endpoint,
 }
 
-impl Joining {
+impl JoinRequest {
     fn encode(&self) -> Bytes {
         let mut body = self.node.as_u64().to_be_bytes().to_vec();
         body.push(u8::from(self.was_in));
@@ -64,35 +64,35 @@ impl Joining {
 
 /// Those who are asked.
 #[derive(Debug)]
-pub(in crate::node) struct Asking<'a> {
+pub(in crate::node) struct JoinClient<'a> {
     pub links: &'a Links,
     pub config: &'a ClusterConfig,
-    pub joining: Joining,
+    pub joining: JoinRequest,
     /// Brokers beside those of the list: who votes by what the log here holds, and who is said to lead.
     pub others: BTreeSet<i32>,
     /// Whoever leads said that there is a newer directory of this broker.
     pub replaced: bool,
 }
 
-impl Asking<'_> {
+impl JoinClient<'_> {
     /// Asks until this member is let in. All of them hear where it is: any may lead next.
     pub async fn join(&mut self) {
-        let mut told = Instant::now();
+        let mut last_logged = Instant::now();
         while !self.asked().await {
-            if told.elapsed() > TELL_EVERY {
-                told = Instant::now();
+            if last_logged.elapsed() > LOG_INTERVAL {
+                last_logged = Instant::now();
                 let node = self.joining.node;
-                tracing::warn!(%node, next_step = NO_MAJORITY, "no broker leads the metadata, and lets this one in");
+                tracing::warn!(%node, next_step = NO_MAJORITY, "cannot join the cluster, because the metadata log has no leader");
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        tracing::info!(node = %self.joining.node, "the metadata's log is followed");
+        tracing::info!(node = %self.joining.node, "joined the metadata log");
     }
 
     /// Says it again and again; resolves if another directory of this broker took the place of this one.
     pub async fn stay_known(&mut self) -> StartError {
         loop {
-            tokio::time::sleep(SAY_AGAIN_AFTER).await;
+            tokio::time::sleep(REANNOUNCE_INTERVAL).await;
             self.asked().await;
             if let Err(replaced) = self.judged() {
                 return replaced;
@@ -135,7 +135,7 @@ impl Asking<'_> {
                         self.others.insert(leader);
                     }
                 }
-                Err(error) => tracing::debug!(broker = other, %error, "not let in yet"),
+                Err(error) => tracing::debug!(broker = other, %error, "the join request failed"),
             }
         }
         let_in
@@ -159,9 +159,10 @@ fn read_not_leader(answer: &[u8]) -> Option<(i32, Endpoint)> {
 
 /// Notes where a member is, and lets it in if this broker leads the metadata's log.
 pub(super) async fn admit(modules: &Modules, from: Caller, body: &[u8]) -> Result<Vec<Bytes>, Refusal> {
-    let joining = Joining::decode(body).ok_or_else(|| Refusal::Close("no request to join".to_owned()))?;
+    let joining =
+        JoinRequest::decode(body).ok_or_else(|| Refusal::Close("the join request is malformed".to_owned()))?;
     if joining.node.broker() != from.broker_id {
-        return Err(Refusal::Close("a broker joins for itself only".to_owned()));
+        return Err(Refusal::Close("the join request names another broker".to_owned()));
     }
     // where a live broker is, the metadata says: another with its id shall not draw its messages away
     let image = modules.controller.image();
@@ -191,14 +192,14 @@ mod tests {
     #[test]
     fn who_joins_says_where_it_is_and_nonsense_is_refused() {
         let raft = Endpoint { host: "edge-7.example".into(), port: 9093 };
-        let joining = Joining { node: NodeId::new(4, 77), was_in: true, raft };
+        let joining = JoinRequest { node: NodeId::new(4, 77), was_in: true, raft };
         let body = joining.encode();
-        assert_eq!(Joining::decode(&body), Some(joining));
-        assert!((0..12).all(|len| Joining::decode(&body[..len]).is_none()), "no host is no place");
+        assert_eq!(JoinRequest::decode(&body), Some(joining));
+        assert!((0..12).all(|len| JoinRequest::decode(&body[..len]).is_none()), "no host is no place");
         let too_long = [&body[..11], &[b'h'; HOST_BYTES_MAX + 1]].concat();
-        assert!(Joining::decode(&too_long).is_none());
-        assert!(Joining::decode(&[&body[..11], &[0xff]].concat()).is_none(), "not UTF-8");
-        assert!(Joining::decode(&[&body[..8], &[2], &body[9..]].concat()).is_none());
+        assert!(JoinRequest::decode(&too_long).is_none());
+        assert!(JoinRequest::decode(&[&body[..11], &[0xff]].concat()).is_none(), "not UTF-8");
+        assert!(JoinRequest::decode(&[&body[..8], &[2], &body[9..]].concat()).is_none());
     }
 
     #[test]

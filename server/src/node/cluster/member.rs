@@ -18,12 +18,12 @@ use crate::{
 /// Which replicas are in sync changes without an event.
 const LOOK_EVERY_MS: i64 = 1000;
 /// How often somebody who looks at the log is told that no controller answers.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// What to do then.
 pub(super) const NO_MAJORITY: &str =
     "start more than half of the metadata's voters; if their disks are lost: `tidemark cluster recover`";
 /// How long others get to take over before this broker stops all the same.
-const GOODBYE_WITHIN: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The talk.
 #[derive(Debug)]
@@ -48,13 +48,13 @@ impl Member {
         let mut heard = Instant::now();
         loop {
             if *self.stop.borrow() && goodbye.is_none() {
-                goodbye = Some(Instant::now() + GOODBYE_WITHIN);
+                goodbye = Some(Instant::now() + SHUTDOWN_TIMEOUT);
                 agent.stop();
             }
             if goodbye.is_some_and(|deadline| agent.may_stop() || Instant::now() >= deadline) {
                 if !agent.may_stop() {
                     // as where the others have stopped before
-                    tracing::info!("nobody takes over what this broker leads: stopping all the same");
+                    tracing::info!("no other broker took over this broker's partitions; stopping anyway");
                 }
                 self.stopped.send_replace(true);
                 return;
@@ -69,15 +69,18 @@ impl Member {
                         None => self.ask(&request).await,
                     };
                     let decides = !matches!(answer, None | Some(Answer::Refused(Refused::NotController { .. })));
-                    if decides || heard.elapsed() > TELL_EVERY {
+                    if decides || heard.elapsed() > LOG_INTERVAL {
                         if !decides {
-                            tracing::warn!(next_step = NO_MAJORITY, "no controller answers: nothing can be decided");
+                            tracing::warn!(
+                                next_step = NO_MAJORITY,
+                                "no controller answers, so the metadata cannot change"
+                            );
                         }
                         heard = Instant::now();
                     }
                     agent.answered(&request, answer, now_ms());
                     if let Some(why) = agent.refused() {
-                        tracing::error!(?why, "the controller does not take this broker in");
+                        tracing::error!(?why, "the controller rejected this broker's registration");
                     }
                 }
                 Step::WaitUntil(until_ms) => {
@@ -133,7 +136,7 @@ impl Member {
         let damaged = self.partitions.to_be_replaced(&self.controller.image()).await.into_iter();
         damaged
             .map(|(topic_id, partition, node)| {
-                tracing::warn!(%topic_id, partition, %node, "replica is damaged: asking for a new one in its place");
+                tracing::warn!(%topic_id, partition, %node, "replica is damaged; requesting a replacement");
                 (topic_id, partition, node.into())
             })
             .collect()

@@ -51,7 +51,7 @@ impl Metadata {
                     // the log may have given up its beginning meanwhile
                     Ok(()) => tokio::time::sleep(RETRY_EVERY).await,
                     Err(error) => {
-                        tracing::error!(%error, from, "metadata cannot be followed");
+                        tracing::error!(%error, from, "cannot apply the metadata log");
                         tokio::time::sleep(RETRY_EVERY).await;
                     }
                 }

@@ -5,7 +5,7 @@
 //! `Reconcile` (changes the members of groups that are led here), `Succession` (elects where a leader's broker is gone).
 
 mod alone;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod cluster;
 mod formation;
 mod forward;

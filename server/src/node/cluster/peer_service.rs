@@ -40,7 +40,7 @@ pub(in crate::node) struct PeerService {
     broker: OnceLock<Arc<BrokerServices>>,
 }
 
-pub(super) type Served = BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
+pub(super) type ResponseFuture = BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
 
 impl PeerService {
     pub fn new(storage: Arc<Storage>, config: ClusterConfig) -> Arc<Self> {
@@ -71,7 +71,7 @@ impl Service for PeerService {
         async move { connector.ok_or(io::ErrorKind::ConnectionRefused)?.accept_tunnel(stream).await }.boxed()
     }
 
-    fn call(&self, from: Caller, kind: u8, body: Bytes) -> Served {
+    fn call(&self, from: Caller, kind: u8, body: Bytes) -> ResponseFuture {
         let Some(kind) = Kind::from_byte(kind) else {
             return refused(Refusal::Close(format!("there is no call of kind {kind}")));
         };
@@ -115,12 +115,12 @@ impl Service for PeerService {
     }
 }
 
-fn refused(refusal: Refusal) -> Served {
+fn refused(refusal: Refusal) -> ResponseFuture {
     std::future::ready(Err(refusal)).boxed()
 }
 
 /// The request has reached its group when this returns: a group takes them in the order of the calls.
-fn raft(modules: &Modules, from: Caller, body: Bytes) -> Served {
+fn raft(modules: &Modules, from: Caller, body: Bytes) -> ResponseFuture {
     let serving = modules.groups.serve(NodeId::new(from.broker_id, 0), body);
     async move {
         serving.await.map_err(|error| match error {

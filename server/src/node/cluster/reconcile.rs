@@ -158,10 +158,10 @@ impl Change {
         match &changed {
             Ok(()) => failing.ended(&key),
             Err(error) if failing.is_lasting(key) => {
-                tracing::warn!(%topic_id, partition = index, wanted = ?self, %error, "members are not changed yet");
+                tracing::warn!(%topic_id, partition = index, wanted = ?self, %error, "the membership change failed and will be retried");
             }
             Err(error) => {
-                tracing::debug!(%topic_id, partition = index, wanted = ?self, %error, "members are not changed yet")
+                tracing::debug!(%topic_id, partition = index, wanted = ?self, %error, "the membership change failed and will be retried")
             }
         }
         changed.is_ok()

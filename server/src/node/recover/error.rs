@@ -14,10 +14,10 @@ pub enum RecoverError {
     #[error("{0} holds no data of a broker")]
     NoData(PathBuf),
     /// It has no cluster that could be recovered.
-    #[error("{0} is of a broker that is alone: it has nothing to recover")]
+    #[error("{0} belongs to a broker that is alone, so there is nothing to recover")]
     Alone(PathBuf),
     /// Two directories that do not belong together.
-    #[error("{one} is of cluster {cluster_id}, and {other} of {other_id}")]
+    #[error("{one} belongs to cluster {cluster_id}, but {other} belongs to {other_id}")]
     OtherCluster {
         /// A directory.
         one: PathBuf,

@@ -22,7 +22,7 @@ async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
     let (second, _) = second(&config(), &mut callee);
     let mut taken = second.transport.id_taken();
     assert_eq!(second.call(2, ECHO, b"").await, DUPLICATE);
-    assert_eq!(*taken.borrow_and_update(), Some(IdTaken { said_by: 2 }));
+    assert_eq!(*taken.borrow_and_update(), Some(IdTaken { reported_by: 2 }));
     // on the other lane just the same
     let bulk = second.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
     assert_eq!(bulk.await, DUPLICATE);

@@ -9,7 +9,7 @@ use super::{
     frame::{Form, HEADER_BYTES, Header},
     *,
 };
-use crate::transport::hello::{Answer, Hello, Spoken};
+use crate::transport::hello::{Answer, Envelope, Hello};
 
 /// A frame as bytes.
 pub(super) fn framed(form: Form, kind: u8, id: u64, body: &[u8]) -> Vec<u8> {
@@ -32,8 +32,8 @@ pub(super) fn hello(from: i32) -> Hello {
 /// A caller that is admitted and then does what it likes.
 pub(super) async fn admitted(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), from: i32) {
     stream.write_all(&hello(from).encode()).await.unwrap();
-    let spoken = Spoken::read(stream).await.unwrap();
-    Answer::decode(&spoken).unwrap().judge(&spoken, &identity(from), 2).unwrap();
+    let envelope = Envelope::read(stream).await.unwrap();
+    Answer::decode(&envelope).unwrap().validate(&envelope, &identity(from), 2).unwrap();
 }
 
 /// The next frame's header and body.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     os::network::Stream,
-    transport::hello::{Answer, Spoken},
+    transport::hello::{Answer, Envelope},
 };
 
 fn echo(caller: &Node, lane: Lane) -> impl Future<Output = Result<Bytes, CallError>> + use<> {
@@ -199,7 +199,7 @@ async fn a_long_call_on_a_slow_line_is_no_stall() {
 /// A broker of the test's own has been called.
 async fn accepted(listener: &mut Listener) -> Stream {
     let (mut stream, _) = listener.accept().await.unwrap();
-    Spoken::read(&mut stream).await.unwrap();
+    Envelope::read(&mut stream).await.unwrap();
     stream.write_all(&Answer::new(&identity(2), None).encode()).await.unwrap();
     next(&mut stream).await.unwrap();
     stream

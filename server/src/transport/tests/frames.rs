@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     os::{budget::Budget, checksum},
-    transport::hello::{Answer, Hello, Spoken},
+    transport::hello::{Answer, Envelope, Hello},
 };
 
 /// What went in, or came out.
@@ -130,19 +130,19 @@ proptest! {
         first.splice(8.., bytes.iter().copied());
         for said in [bytes, first] {
             let mut stream = Pieces { bytes: &said, lens: lens.iter().cycle() };
-            if let Ok(spoken) = Spoken::read(&mut stream).now_or_never().expect("never waits") {
-                let _ = (Hello::decode(&spoken), Answer::decode(&spoken));
+            if let Ok(envelope) = Envelope::read(&mut stream).now_or_never().expect("never waits") {
+                let _ = (Hello::decode(&envelope), Answer::decode(&envelope));
             }
         }
     }
 
     #[test]
-    fn words_come_out_as_they_went_in(words in prop::collection::vec(any::<u8>(), 0..500), lens in lens()) {
+    fn words_come_out_as_they_went_in(payload in prop::collection::vec(any::<u8>(), 0..500), lens in lens()) {
         let mut said = hello(7);
-        said.cluster_id = String::from_utf8_lossy(&words).chars().take(100).collect();
+        said.cluster_id = String::from_utf8_lossy(&payload).chars().take(100).collect();
         let bytes = said.encode();
         let mut stream = Pieces { bytes: &bytes, lens: lens.iter().cycle() };
-        let spoken = Spoken::read(&mut stream).now_or_never().expect("never waits").unwrap();
-        prop_assert_eq!(Hello::decode(&spoken).unwrap(), said);
+        let envelope = Envelope::read(&mut stream).now_or_never().expect("never waits").unwrap();
+        prop_assert_eq!(Hello::decode(&envelope).unwrap(), said);
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     os::checksum,
     transport::{
         close::Close,
-        hello::{Answer, Hello, Spoken},
+        hello::{Answer, Envelope, Hello},
     },
 };
 
@@ -140,11 +140,11 @@ fn frame_rows() -> Vec<Row> {
     ]
 }
 
-fn enveloped(words: &[u8]) -> Vec<u8> {
+fn enveloped(payload: &[u8]) -> Vec<u8> {
     let mut bytes = hello(10).encode();
     bytes.truncate(8);
-    bytes[6..8].copy_from_slice(&(words.len() as u16).to_be_bytes());
-    bytes.extend(words);
+    bytes[6..8].copy_from_slice(&(payload.len() as u16).to_be_bytes());
+    bytes.extend(payload);
     bytes.extend([0; 4]);
     let end = bytes.len();
     forged(bytes, &[], end)
@@ -166,10 +166,13 @@ async fn attack(row: &Row, port: u16) {
             return;
         }
         Heard(why) => {
-            let spoken = Spoken::read(&mut stream).await.unwrap();
-            let judged =
-                Answer::decode(&spoken).unwrap().judge(&spoken, &Identity { cluster_id: us(row), ..identity(10) }, 2);
-            assert_eq!(judged.unwrap_err(), *why);
+            let envelope = Envelope::read(&mut stream).await.unwrap();
+            let result = Answer::decode(&envelope).unwrap().validate(
+                &envelope,
+                &Identity { cluster_id: us(row), ..identity(10) },
+                2,
+            );
+            assert_eq!(result.unwrap_err(), *why);
         }
         Closed => {}
     }
@@ -237,7 +240,7 @@ async fn a_lying_answer_closes_the_connection() {
         caller.transport.set_peer(2, "liar", 2);
         let lie = async {
             let (mut stream, _) = listener.accept().await.unwrap();
-            Spoken::read(&mut stream).await.unwrap();
+            Envelope::read(&mut stream).await.unwrap();
             stream.write_all(&Answer::new(&identity(2), None).encode()).await.unwrap();
             next(&mut stream).await.unwrap();
             stream.write_all(&bytes).await.unwrap();
@@ -259,7 +262,7 @@ async fn who_answers_must_be_who_was_meant() {
     caller.transport.set_peer(2, "three", 2);
     let admit = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        Spoken::read(&mut stream).await.unwrap();
+        Envelope::read(&mut stream).await.unwrap();
         stream.write_all(&Answer::new(&identity(3), None).encode()).await.unwrap();
     };
     let (result, ()) = tokio::join!(caller.call(2, ECHO, b""), admit);
