@@ -3,9 +3,22 @@
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::{
-    acl::AclCommand, cert::CertCommand, cluster::ClusterCommand, completion::Completion, consume::Consume,
-    failure::Failure, group::GroupCommand, log::LogCommand, mirror::MirrorCommand, partition::PartitionCommand,
-    produce::Produce, quota::QuotaCommand, server::Server, topic::TopicCommand, txn::TxnCommand, user::UserCommand,
+    acl::AclCommand,
+    cert::CertCommand,
+    cluster::ClusterCommand,
+    completion::Completion,
+    consume::Consume,
+    failure::Failure,
+    group::GroupCommand,
+    log::LogCommand,
+    mirror::MirrorCommand,
+    partition::PartitionCommand,
+    produce::Produce,
+    quota::QuotaCommand,
+    server::{Server, StandaloneBridge},
+    topic::TopicCommand,
+    txn::TxnCommand,
+    user::UserCommand,
 };
 
 const EXAMPLES: &str = "\
@@ -28,6 +41,8 @@ pub(crate) struct Cli {
 enum Command {
     /// Runs a broker, until Ctrl-C
     Server(Server),
+    /// Runs the HTTP bridge in front of any Kafka-compatible cluster, until Ctrl-C
+    Bridge(StandaloneBridge),
     /// Creates, lists, describes, changes and deletes topics
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -74,6 +89,7 @@ impl Cli {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self.command {
             Command::Server(server) => server.run(),
+            Command::Bridge(bridge) => bridge.run(),
             Command::Topic(topic) => topic.run(),
             Command::Produce(produce) => produce.run(),
             Command::Consume(consume) => consume.run(),

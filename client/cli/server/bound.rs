@@ -36,7 +36,7 @@ pub(super) fn bind(config: &Config) -> Result<Bound, Failure> {
     Ok(Bound { kafka, http, raft: raft.map(|(listener, _)| listener) })
 }
 
-fn open(
+pub(super) fn open(
     how: fn(SocketAddr) -> io::Result<Listener>,
     address: SocketAddr,
     what: &str,

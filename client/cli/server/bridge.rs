@@ -39,6 +39,9 @@ pub(super) fn config(settings: &BTreeMap<String, String>, request_bytes_max: usi
         idle_timeout: settings.time("tidemark.http.idle.timeout.ms", usual.idle_timeout)?,
         allowed_origins: settings.list("tidemark.http.allowed.origins")?,
         trusted_proxies: settings.list("tidemark.http.trusted.proxies")?,
+        rest_dialect: settings.value("tidemark.http.rest.dialect", usual.rest_dialect)?,
+        consumers_max: settings.number("tidemark.http.consumers.max", usual.consumers_max, 0..=100_000)?,
+        consumer_timeout: settings.time("tidemark.http.consumer.timeout.ms", usual.consumer_timeout)?,
         ..usual
     })
 }
@@ -61,6 +64,11 @@ impl Settings<'_> {
     fn time(&self, key: &'static str, usual: Duration) -> Result<Duration, BadValue> {
         let usual_ms = u64::try_from(usual.as_millis()).unwrap_or(u64::MAX);
         self.number(key, usual_ms, 1..=86_400_000).map(Duration::from_millis)
+    }
+
+    fn value<T: FromStr<Err = String>>(&self, key: &'static str, default: T) -> Result<T, BadValue> {
+        let Some(text) = self.0.get(key) else { return Ok(default) };
+        text.trim().parse().map_err(|cause| BadValue { key, cause: format!("{key}={text}: {cause}") })
     }
 
     fn list<T: FromStr<Err = String>>(&self, key: &'static str) -> Result<Vec<T>, BadValue> {
@@ -88,7 +96,7 @@ mod tests {
     fn the_table_of_settings_shows_the_defaults() {
         let own = OWN_KEYS.iter().filter(|(key, _)| key.starts_with("tidemark.http.") && !key.ends_with("listener"));
         let own: Vec<_> = own.copied().collect();
-        assert_eq!(own.len(), 6);
+        assert_eq!(own.len(), 10);
         assert_eq!(resolve(&own).ok(), Some(BridgeConfig::default()));
         assert_eq!(resolve(&[]).ok(), Some(BridgeConfig::default()));
     }
@@ -109,6 +117,7 @@ mod tests {
             ("tidemark.http.body.timeout.ms", "30s"),
             ("tidemark.http.idle.timeout.ms", "0"),
             ("tidemark.http.allowed.origins", "a.example"),
+            ("tidemark.http.rest.dialect", "karapace"),
             ("tidemark.http.trusted.proxies", "proxy"),
         ] {
             let said = resolve(&[(key, value)]).unwrap_err().to_string();

@@ -15,7 +15,7 @@ use super::{
     banner::Banner,
     bound::{self, Bound},
     connector::connector,
-    http,
+    http, http_host,
     mirror::{self, Mirroring},
     settings::{self, key_value},
     signals,
@@ -110,12 +110,7 @@ impl Server {
     /// Serves until a signal.
     pub(crate) fn run(self) -> Result<(), Failure> {
         let loggers = logging::for_server(&self.log, self.log_format)?;
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2)))
-            .enable_all()
-            .build()
-            .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-        runtime.block_on(self.serve(loggers))
+        runtime()?.block_on(self.serve(loggers))
     }
 
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {
@@ -124,6 +119,7 @@ impl Server {
         let mut config = settings.resolve()?;
         config.api.loggers = Arc::new(loggers);
         let bridge = settings.bridge(config.net.request_bytes_max)?;
+        let login_required = settings.http_login_required()?;
         for key in &config.unknown {
             tracing::warn!(key, "setting is known neither to Kafka nor to this broker; it does nothing");
         }
@@ -145,15 +141,26 @@ impl Server {
         let said = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
         let _ = said.and_then(|()| out.flush());
         drop(out);
-        let http = http.map(|(listener, _)| listener);
         let brokers = |principal| connector(&node.local_connector(), principal, Ipv4Addr::LOCALHOST.into());
         let metrics_page = mirror::metrics_page(mirroring.as_ref(), node.metrics_page());
         if let Some(mirroring) = mirroring {
             mirroring.begin(brokers(Principal::broker()), stopped.clone());
         }
-        let http = http::run(http, brokers(Principal::anonymous()), bridge, metrics_page, stopped);
+        // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
+        let host = http_host::host(&node, &config, login_required);
+        let http = http.map(|(listener, _)| (listener, host));
+        let http = http::run(http, node.local_connector(), bridge, metrics_page, stopped);
         node.run(http).await.map_err(ended)
     }
+}
+
+/// Starts one thread for each core, and at least two.
+pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2)))
+        .enable_all()
+        .build()
+        .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))
 }
 
 fn not_started(error: &StartError) -> Failure {

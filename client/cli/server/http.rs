@@ -1,11 +1,23 @@
 //! Joins the HTTP bridge to the broker of this process, over a listener without a port, and to the others of its cluster.
 
-use std::time::Duration;
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    time::Duration,
+};
 
-use tidemark_bridge_http::{BridgeConfig, MetricsPage, serve};
-use tidemark_client::{Client, ClientConfig, Connector};
-use tidemark_server::{node::LOCAL_BOOTSTRAP, os::network::Listener};
+use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, serve_in};
+use tidemark_client::{Client, ClientConfig};
+use tidemark_server::{
+    auth::Principal,
+    node::{LOCAL_BOOTSTRAP, LocalConnector},
+    os::network::Listener,
+};
 use tokio::sync::watch;
+
+use super::connector::connector;
+
+/// The client id of the bridge, by which a quota can address it.
+pub(super) const CLIENT_ID: &str = "tidemark-http";
 
 /// A broker knows its topics at once; this leaves time for one that another request is creating.
 const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);
@@ -15,25 +27,32 @@ pub(super) const BOOTSTRAP: &str = LOCAL_BOOTSTRAP;
 
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(
-    listener: Option<Listener>,
-    brokers: Connector,
+    listener: Option<(Listener, Host)>,
+    brokers: LocalConnector,
     bridge: BridgeConfig,
     metrics_page: MetricsPage,
     mut stopped: watch::Receiver<bool>,
 ) {
     let mut until = stopped.clone();
     let shutdown = async move { drop(until.wait_for(|stopped| *stopped).await) };
-    let Some(Listener::Tcp(listener)) = listener else { return shutdown.await };
-    let mut config = ClientConfig::new([BOOTSTRAP]);
-    config.client_id = "tidemark-http".to_owned();
-    config.unknown_topic_wait = UNKNOWN_TOPIC_WAIT;
-    config.connector = brokers;
+    let Some((Listener::Tcp(listener), host)) = listener else { return shutdown.await };
+    let config = client_config(&brokers, Principal::anonymous(), Ipv4Addr::LOCALHOST.into());
     let served = async {
         let client = Client::connect(config).await.map_err(|error| error.to_string())?;
-        serve(listener, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
+        serve_in(host, listener, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
     };
     if let Err(error) = served.await {
         tracing::error!(error, "HTTP is not served");
         let _ = stopped.wait_for(|stopped| *stopped).await;
+    }
+}
+
+/// Returns the settings of a client that acts for the HTTP client `principal` at `address`.
+pub(super) fn client_config(brokers: &LocalConnector, principal: Principal, address: IpAddr) -> ClientConfig {
+    ClientConfig {
+        client_id: CLIENT_ID.to_owned(),
+        unknown_topic_wait: UNKNOWN_TOPIC_WAIT,
+        connector: connector(brokers, principal, address),
+        ..ClientConfig::new([BOOTSTRAP])
     }
 }

@@ -10,7 +10,7 @@ use std::{
 
 use tidemark_bridge_http::BridgeConfig;
 use tidemark_properties::Property;
-use tidemark_server::config::{Config, ConfigError};
+use tidemark_server::config::{Config, ConfigError, OWN_KEYS, SecurityConfig};
 
 use super::{bridge, command::Server};
 use crate::failure::Failure;
@@ -24,6 +24,26 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// Reads the file of `--config`, and overrides it with the pairs of `--set`.
+    pub(super) fn read(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Self, Failure> {
+        let mut settings = Self::default();
+        if let Some(path) = file {
+            for Property { key, value, line } in read_file(path)? {
+                settings.places.insert(key.clone(), format!("--config {}, line {line}", path.display()));
+                settings.values.insert(key, value);
+            }
+        }
+        for (key, value) in pairs.iter().cloned() {
+            settings.places.insert(key.clone(), "--set".to_owned());
+            settings.values.insert(key, value);
+        }
+        Ok(settings)
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(|value| value.trim())
+    }
+
     /// What the rooms of the broker follow.
     pub(super) fn resolve(&self) -> Result<Config, Failure> {
         Config::resolve(&self.values).map_err(|error: ConfigError| self.refused(error.key(), &error))
@@ -32,6 +52,32 @@ impl Settings {
     /// What the HTTP bridge follows; `request_bytes_max` is the size of the longest request that the broker accepts.
     pub(super) fn bridge(&self, request_bytes_max: usize) -> Result<BridgeConfig, Failure> {
         bridge::config(&self.values, request_bytes_max).map_err(|error| self.refused(error.key, &error))
+    }
+
+    /// Returns `tidemark.http.login.required`, or `None` for `auto`.
+    pub(super) fn http_login_required(&self) -> Result<Option<bool>, Failure> {
+        const KEY: &str = "tidemark.http.login.required";
+        let value = self.get(KEY).map(str::to_ascii_lowercase).filter(|value| value != "auto");
+        value
+            .map(|value| {
+                value.parse().map_err(|_| self.refused(KEY, &format!("{KEY}={value} is not auto, true or false")))
+            })
+            .transpose()
+    }
+
+    /// Returns the TLS settings of `tidemark bridge`, and warns about the settings that it ignores.
+    pub(super) fn standalone_bridge_security(&self) -> Result<SecurityConfig, Failure> {
+        for key in self.values.keys() {
+            let is_http = key.starts_with("tidemark.http.") && OWN_KEYS.iter().any(|(known, _)| known == key);
+            let is_tls = key.trim_start_matches("listener.name.http.").starts_with("ssl.");
+            if !(is_http || is_tls || key == "tidemark.allow.plaintext") {
+                tracing::warn!(
+                    key,
+                    "the bridge ignores this setting; settings for the cluster belong in --client-config"
+                );
+            }
+        }
+        SecurityConfig::for_bridge(&self.values).map_err(|error| self.refused(error.key(), &error))
     }
 
     fn refused(&self, key: &str, error: &dyn Display) -> Failure {
@@ -44,17 +90,7 @@ impl Settings {
 
 /// Puts together what the broker is told.
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
-    let mut settings = Settings::default();
-    if let Some(path) = &server.config {
-        for Property { key, value, line } in read_file(path)? {
-            settings.places.insert(key.clone(), format!("--config {}, line {line}", path.display()));
-            settings.values.insert(key, value);
-        }
-    }
-    for (key, value) in server.set.iter().cloned() {
-        settings.places.insert(key.clone(), "--set".to_owned());
-        settings.values.insert(key, value);
-    }
+    let mut settings = Settings::read(server.config.as_deref(), &server.set)?;
     let mut flag = |key: &str, value: Option<String>| {
         if let Some(value) = value {
             settings.places.remove(key);

@@ -42,6 +42,11 @@ impl Security {
         self.tls.is_some()
     }
 
+    /// Returns whether the client presents a certificate of its own.
+    pub fn has_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.has_certificate())
+    }
+
     /// Returns the SASL login, if there is one.
     pub fn login(&self) -> Option<&Login> {
         self.login.as_ref()

@@ -57,6 +57,10 @@ impl Tls {
         Ok(Self { settings, loaded: Mutex::new(loaded) })
     }
 
+    pub(super) fn has_certificate(&self) -> bool {
+        self.settings.identity.is_some()
+    }
+
     /// Runs the handshake with the server at `address` (`host:port`).
     pub(crate) async fn encrypt(&self, address: &str, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
         handshake(self.current(), address, stream).await

@@ -34,6 +34,10 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.http.idle.timeout.ms", "75000"),
     ("tidemark.http.allowed.origins", ""),
     ("tidemark.http.trusted.proxies", ""),
+    ("tidemark.http.login.required", "auto"),
+    ("tidemark.http.rest.dialect", "strimzi"),
+    ("tidemark.http.consumers.max", "1000"),
+    ("tidemark.http.consumer.timeout.ms", "300000"),
     ("tidemark.partitions.max", "10000"),
     ("tidemark.replicas.per.broker.max", "4000"),
     ("tidemark.disk.reserve.bytes", "67108864"),
@@ -49,6 +53,8 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.mirror.to", ""),
     ("tidemark.mirror.topics", ".*"),
     ("tidemark.mirror.prefix", ""),
+    ("tidemark.mirror.to.config", ""),
+    ("tidemark.mirror.bandwidth", ""),
 ];
 
 /// Everything a broker is told at start.
@@ -249,7 +255,7 @@ mod tests {
     #[test]
     fn a_mirror_needs_a_target() {
         let mirror = resolve(&[("tidemark.mirror.to", "a:1, b:2"), ("tidemark.mirror.prefix", "p.")]).unwrap().mirror;
-        let MirrorSettings { to, topics, prefix } = mirror.unwrap();
+        let MirrorSettings { to, topics, prefix, .. } = mirror.unwrap();
         assert_eq!((to, topics, prefix), (vec!["a:1".into(), "b:2".into()], vec![".*".into()], "p.".to_owned()));
         assert_eq!(resolve(&[]).unwrap().mirror, None);
         assert!(resolve(&[("tidemark.mirror.topics", "a")]).is_err());

@@ -55,6 +55,11 @@ impl TlsContext {
         Ok(Self { settings, current: ArcSwap::from_pointee(current) })
     }
 
+    /// Returns whether a handshake without a client certificate fails.
+    pub fn requires_client_certificate(&self) -> bool {
+        self.settings.client_auth == ClientAuth::Required
+    }
+
     /// Reads the stores again and returns whether they have changed. `check` may reject a new certificate.
     ///
     /// # Errors
