@@ -1,14 +1,15 @@
 //! The page that browsers get at `/`. Its three files in `console/` are compiled into the program as they are.
 
 use axum::{
+    extract::State,
     http::{
-        Method,
-        header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+        HeaderMap, Method,
+        header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
     },
-    response::{IntoResponse, Response},
+    response::{IntoResponse, Redirect, Response},
 };
 
-use crate::route::Route;
+use crate::{access, bridge::Bridge, error::Problem, route::Route};
 
 /// The browser loads nothing from other hosts, runs no inline script, and lets no other page embed this one.
 const POLICY: &str = "default-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -25,7 +26,21 @@ pub(crate) fn routes() -> Vec<Route> {
             .public()
             .summary("Returns the style sheet of the page at /.")
             .status(200, "The style sheet."),
+        Route::new(Method::GET, "/login", "logIn", log_in)
+            .summary("Makes a browser ask for a password, and then returns to the page at /.")
+            .status(303, "The credentials are valid, or the bridge has no logins."),
     ]
+}
+
+/// A browser sends the credentials to every path beside or below the one that asked, so this route is at the top level.
+/// The router has already rejected wrong credentials.
+async fn log_in(State(bridge): State<Bridge>, headers: HeaderMap) -> Result<Redirect, Problem> {
+    let has_logins = bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
+    if has_logins && !headers.contains_key(AUTHORIZATION) {
+        Err(access::unauthorized())
+    } else {
+        Ok(Redirect::to("./"))
+    }
 }
 
 pub(crate) fn page() -> Response {
