@@ -92,6 +92,9 @@ pub(super) fn metered(
 /// the field itself.
 fn field_position(api_key: i16, version: i16) -> Option<usize> {
     use ApiKey as Key;
+    if matches!(api_key, ConditionalAppendRequest::KEY | IdempotentAppendRequest::KEY) {
+        return Some(0);
+    }
     let since = match Key::try_from(api_key).ok()? {
         Key::Produce | Key::WriteTxnMarkers | Key::DescribeQuorum => return None,
         Key::OffsetDelete => return Some(2),
