@@ -2,12 +2,18 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use harness::{Broker, BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, wait::PATIENCE};
+use harness::{
+    Broker, BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, wait::PATIENCE,
+};
 use kafka_protocol::messages::*;
 use tidemark_client::wire::scram::Mechanism;
 
 use crate::{
-    api_cases::{admin::new_topic, case::*, scenario::{SETTINGS, allow, any_acl, create_acls}},
+    api_cases::{
+        admin::new_topic,
+        case::*,
+        scenario::{SETTINGS, allow, any_acl, create_acls},
+    },
     permissions::prepared_broker,
     quotas::{assert_muted, fetch, produce, set_quota},
 };
@@ -16,7 +22,8 @@ const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const PASSWORD: &str = "correct-horse";
 
 fn options() -> BrokerOptions {
-    let account = format!("org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"{PASSWORD}\";");
+    let account =
+        format!("org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"{PASSWORD}\";");
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
         .set(SETTINGS[0].0, SETTINGS[0].1)
         .set("super.users", "User:CN=a,O=b; User:admin")
@@ -60,10 +67,11 @@ fn produce_error(connection: &mut Connection) -> i16 {
 }
 
 fn three_brokers() -> Vec<Broker> {
-// No other test uses these addresses, so the ports stay free until the brokers bind them.
-let free_port = |id| TcpListener::bind((Ipv4Addr::new(127, 3, 0, id), 0)).unwrap().local_addr().unwrap();
+    // No other test uses these addresses, so the ports stay free until the brokers bind them.
+    let free_port = |id| TcpListener::bind((Ipv4Addr::new(127, 3, 0, id), 0)).unwrap().local_addr().unwrap();
     let voters: Vec<_> = (1..=3).map(|id| format!("{id}@{}", free_port(id))).collect();
-    let begin = |id: i32| options().set("node.id", &id.to_string()).set("controller.quorum.voters", &voters.join(",")).begin();
+    let begin =
+        |id: i32| options().set("node.id", &id.to_string()).set("controller.quorum.voters", &voters.join(",")).begin();
     [1, 2, 3].map(begin).map(|starting| starting.listening().unwrap()).into()
 }
 
@@ -71,7 +79,9 @@ let free_port = |id| TcpListener::bind((Ipv4Addr::new(127, 3, 0, id), 0)).unwrap
 fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
     let brokers = three_brokers();
     let mut admins: Vec<_> = brokers.iter().map(|broker| log_in(broker.kafka(), "admin")).collect();
-    eventually("three brokers", PATIENCE, || (admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3).then_some(()));
+    eventually("three brokers", PATIENCE, || {
+        (admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3).then_some(())
+    });
     // Two of the brokers forward. Nothing below waits, because a confirmed change holds on every broker.
     for admin in &mut admins {
         add_alice(admin);
@@ -86,7 +96,8 @@ fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
 
     // The brokers create their own topics although the client may not.
     create_acls(&mut admins[0], vec![allow(CLIENT, READ, GROUP).with_principal(text("User:*"))]);
-    let (mut alice, find) = (log_in(brokers[1].kafka(), "alice"), FindCoordinatorRequest::default().with_key(text(GROUP.1)));
+    let (mut alice, find) =
+        (log_in(brokers[1].kafka(), "alice"), FindCoordinatorRequest::default().with_key(text(GROUP.1)));
     eventually("a coordinator", PATIENCE, || (alice.ask(&find, 3).error_code == 0).then_some(()));
 
     set_quota(&mut admins[0], ("user", Some("admin")), "controller_mutation_rate", Some(0.001));
@@ -117,7 +128,9 @@ fn a_revocation_reaches_a_waiting_fetch() {
     let (mut admin, mut consumer) = (broker.connect(), Connection::open_from(CLIENT, broker.kafka()));
     create_acls(&mut admin, vec![allow(CLIENT, READ, TOPIC)]);
     consumer.send(&frame(&encode_request(&fetch(1), 12, 1))).unwrap();
-    eventually("the fetch waits", PATIENCE, || broker.metrics().contains("requests_total{api=\"Fetch\"} 1").then_some(()));
+    eventually("the fetch waits", PATIENCE, || {
+        broker.metrics().contains("requests_total{api=\"Fetch\"} 1").then_some(())
+    });
     revoke(&mut admin);
     assert_eq!(produce_error(&mut admin), 0);
     let (response, _) = decode_response::<FetchRequest>(consumer.read_frame().unwrap().unwrap(), 12).unwrap();
@@ -180,7 +193,8 @@ fn the_audit_log_names_principal_and_address_and_is_limited_in_rate() {
     alice.ask(&change, 1);
     revoke(&mut admin);
 
-    let log = eventually("the last line", PATIENCE, || Some(broker.printed()).filter(|log| log.contains("ACL deleted")));
+    let log =
+        eventually("the last line", PATIENCE, || Some(broker.printed()).filter(|log| log.contains("ACL deleted")));
     for (event, user, subject) in [
         ("credential set", "admin", "SCRAM-SHA-256 of User:alice"),
         ("ACL created", "admin", "Allow User:alice All on Topic:Literal:orders"),

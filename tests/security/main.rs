@@ -7,7 +7,11 @@
     reason = "tests use real clocks, files and processes"
 )]
 
+mod acls;
+mod api_cases;
 mod client;
 mod commands;
 mod fixture;
 mod listeners;
+mod permissions;
+mod quotas;

@@ -32,13 +32,17 @@ fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
 pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     let copy_id = admin.ask(&alter_mirror(COPY.1, CLAIM), 0).topics[0].topic_id;
     vec![
-        case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id).needs(WRITE, COPY),
-case::<ReportMirroredRequest>(move |request, _| request.topic_id = copy_id).needs(ALTER, COPY),
+        case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id)
+            .needs(WRITE, COPY),
+        case::<ReportMirroredRequest>(move |request, _| request.topic_id = copy_id).needs(ALTER, COPY),
         case::<DescribeMirrorsRequest>(|_, _| {}).lists(COPY),
         case(|request, _| *request = alter_mirror("new", CLAIM)).needs(ALTER, (2, "new")).needs(CREATE, (2, "new")),
         case(|request, _| *request = alter_mirror(COPY.1, PROMOTE)).needs(ALTER, COPY),
-case(|request, _| *request = alter_mirror(COPY.1, RECREATE)).needs(ALTER, COPY).needs(DELETE, COPY).needs(CREATE, COPY),
-case::<DigestBatchesRequest>(|request, _| request.topic = TOPIC.1.into()).needs(READ, TOPIC),
+        case(|request, _| *request = alter_mirror(COPY.1, RECREATE))
+            .needs(ALTER, COPY)
+            .needs(DELETE, COPY)
+            .needs(CREATE, COPY),
+        case::<DigestBatchesRequest>(|request, _| request.topic = TOPIC.1.into()).needs(READ, TOPIC),
         case::<ConditionalAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<IdempotentAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
@@ -58,7 +62,8 @@ fn every_api_needs_exactly_its_permissions() {
 
     // The broker has one series for each row of its dispatch table, including the rows that ApiVersions does not list.
     let metrics = broker.metrics();
-    let rows = metrics.lines().filter_map(|line| line.strip_prefix("tidemark_requests_total{api=\"")?.split('"').next());
+    let rows =
+        metrics.lines().filter_map(|line| line.strip_prefix("tidemark_requests_total{api=\"")?.split('"').next());
     let (rows, tested): (BTreeSet<_>, BTreeSet<_>) = (rows.collect(), cases.iter().map(|case| case.api).collect());
     let unmatched: Vec<_> = rows.symmetric_difference(&tested).collect();
     assert!(unmatched.is_empty(), "every row of the dispatch table needs a case in tests/security: {unmatched:?}");

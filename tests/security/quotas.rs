@@ -6,9 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness::{Broker, BrokerOptions, Connection, encode_request, eventually, frame, transactions::latest, wait::PATIENCE};
+use harness::{
+    Broker, BrokerOptions, Connection, encode_request, eventually, frame, transactions::latest, wait::PATIENCE,
+};
 use kafka_protocol::messages::*;
-use tidemark_client::wire::{append::{ConditionalAppendRequest, IdempotentAppendRequest}, mirror::MirrorAppendRequest};
+use tidemark_client::wire::{
+    append::{ConditionalAppendRequest, IdempotentAppendRequest},
+    mirror::MirrorAppendRequest,
+};
 use tidemark_record::BatchBuilder;
 
 use crate::{
@@ -162,7 +167,8 @@ fn changes_of_topics_are_rejected_once_the_mutation_quota_is_used() {
     assert_eq!(create(new_topic("a"), 7), (0, false), "failed and validated requests are free");
     assert_eq!(create(new_topic("b"), 7), (THROTTLING_QUOTA_EXCEEDED, true));
 
-    let automatic = build(|request: &mut MetadataRequest| add(request.topics.get_or_insert_default()).name = Some(text("b")));
+    let automatic =
+        build(|request: &mut MetadataRequest| add(request.topics.get_or_insert_default()).name = Some(text("b")));
     broker.connect().ask(&automatic, 12);
     assert_eq!(create(new_topic("b"), 5), (0, true), "an older client is served and then throttled");
 
@@ -181,7 +187,8 @@ fn an_address_that_connects_too_often_is_disconnected() {
     let broker = broker();
     set_quota(&mut broker.connect(), ("ip", Some("127.0.0.2")), "connection_creation_rate", Some(1.0));
     let served = |host: u8, count: usize| {
-        let connections: Vec<_> = (0..count).map(|_| Connection::open_from(Ipv4Addr::new(127, 0, 0, host), broker.kafka())).collect();
+        let connections: Vec<_> =
+            (0..count).map(|_| Connection::open_from(Ipv4Addr::new(127, 0, 0, host), broker.kafka())).collect();
         let request = encode_request(&ApiVersionsRequest::default(), 0, 1);
         connections.into_iter().filter_map(|mut connection| connection.exchange(&request).ok()?).count()
     };
@@ -192,9 +199,11 @@ fn an_address_that_connects_too_often_is_disconnected() {
 
 #[test]
 fn a_listener_delays_connections_above_its_own_rate() {
-let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
-let broker = options.set("listener.name.plaintext.max.connection.creation.rate", "2").start();
-let start = Instant::now();
-for _ in 0..22 { broker.connect().ask(&ApiVersionsRequest::default(), 0); }
-assert!(start.elapsed() >= Duration::from_secs(1));
+    let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
+    let broker = options.set("listener.name.plaintext.max.connection.creation.rate", "2").start();
+    let start = Instant::now();
+    for _ in 0..22 {
+        broker.connect().ask(&ApiVersionsRequest::default(), 0);
+    }
+    assert!(start.elapsed() >= Duration::from_secs(1));
 }

@@ -1,5 +1,4 @@
-//! Topics that are made because a client needs them, and not because it asked: here, or by the controller. Not here: which
-//! requests may do so.
+//! Creates topics automatically for Metadata and FindCoordinator, either locally or through the controller.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -16,7 +15,7 @@ use super::{
 };
 use crate::controller::NewTopic;
 
-/// How long a client waits at most for topics that are made on the way: it asks again anyway.
+/// The longest wait for automatic creation. The client retries after that.
 pub(super) const AUTO_CREATE_WAIT_MS: i32 = 2_000;
 
 /// Creates topics within the client's mutation quota. The caller has checked the permissions. Failures are only logged,
@@ -49,16 +48,16 @@ async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
             }
         }
     };
-    // another client may have needed it at the same time
+    // Another client may have created the topic at the same time.
     let refused: Vec<_> =
         refused.into_iter().filter(|(_, code, _)| *code != ResponseError::TopicAlreadyExists.code()).collect();
-    // one line, however many names a client makes up
+    // One line is logged, however many topics the request names.
     if let Some((topic, _, error)) = refused.first() {
         tracing::info!(topic, error, others = refused.len() - 1, "topic not created automatically");
     }
 }
 
-/// Name, error code, words.
+/// A topic's name, error code and error message.
 type Refused = (String, i16, String);
 
 fn creatable(topic: &NewTopic) -> CreatableTopic {

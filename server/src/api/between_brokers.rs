@@ -1,5 +1,4 @@
-//! Requests of Kafka that one broker asks another, or itself where it is the one to ask. Not here: connections between brokers, and
-//! which broker is asked.
+//! Sends a broker's own Kafka requests to another broker or to itself. `transport` provides the connections.
 
 use std::sync::Arc;
 
@@ -11,13 +10,13 @@ use kafka_protocol::{
 
 use super::{context::BrokerServices, forward::ForwardError, forwarded::answer_forwarded};
 
-/// What brokers ask each other besides what they forward to the controller.
+/// The APIs that brokers call on each other, apart from requests forwarded to the controller.
 pub(super) const ASKED: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
 
-/// A request as a client would send it, without its length.
+/// Encodes a request with its header, but without the length prefix.
 ///
 /// # Errors
-/// A field is set that the version cannot say.
+/// The request sets a field that this version does not have.
 pub(super) fn frame<R: Request>(request: &R, version: i16) -> Result<Bytes, String> {
     let header =
         RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version).with_client_id(None);
@@ -27,10 +26,10 @@ pub(super) fn frame<R: Request>(request: &R, version: i16) -> Result<Bytes, Stri
     Ok(frame.freeze())
 }
 
-/// Asks a broker one of [`ASKED`].
+/// Sends a request of one of the [`ASKED`] to a broker.
 ///
 /// # Errors
-/// There is no answer; the request may have been carried out all the same.
+/// No response arrived. The request may still have been executed.
 pub(super) async fn ask<R: Request>(
     broker: &Arc<BrokerServices>,
     to: i32,

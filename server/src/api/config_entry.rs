@@ -1,4 +1,4 @@
-//! Settings as DescribeConfigs and CreateTopics show them: value, source, and every source that would take its place.
+//! Builds the settings that DescribeConfigs and CreateTopics return, each with its value, source and synonyms.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -16,19 +16,19 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(super) struct ConfigEntry<'a> {
     pub(super) name: Cow<'a, str>,
-    /// None: null, or a secret.
+    /// `None` if the value is null or secret.
     pub(super) value: Option<String>,
     pub(super) source: ValueSource,
     pub(super) read_only: bool,
     pub(super) sensitive: bool,
-    /// Values by source, the one in force first. Empty where only Kafka's default is known.
+    /// The values by source, in order of precedence. This is empty if only Kafka's default exists.
     pub(super) synonyms: Vec<Synonym>,
-    /// None: unknown.
+    /// `None` if the type is unknown.
     pub(super) kind: Option<ConfigKind>,
     pub(super) doc: Option<Cow<'static, str>>,
 }
 
-/// A value that one source gives, under the name it has there.
+/// The value from one source, under the setting's name in that source.
 #[derive(Debug, Clone)]
 pub(super) struct Synonym {
     pub(super) name: String,
@@ -36,7 +36,7 @@ pub(super) struct Synonym {
     pub(super) source: ValueSource,
 }
 
-/// Where a broker's settings come from.
+/// The sources of a broker's settings.
 struct BrokerSources<'a> {
     own: Option<&'a BTreeMap<String, String>>,
     all: Option<&'a BTreeMap<String, String>>,
@@ -65,9 +65,9 @@ impl<'a> BrokerSources<'a> {
     }
 }
 
-/// Settings of topics. What brokers say of them is looked up once, for all topics of an answer.
+/// Builds the settings of topics. The broker's defaults are looked up once per response.
 pub(super) struct TopicEntries {
-    /// Beside the keys.
+    /// The inherited values, in the order of the topic keys.
     inherited: Vec<Vec<Synonym>>,
 }
 
@@ -79,14 +79,14 @@ impl TopicEntries {
         Self { inherited: TOPIC_KEYS.iter().map(of_brokers).collect() }
     }
 
-    /// Every setting of a topic with these own values.
+    /// All settings of a topic with these overrides.
     pub(super) fn of(&self, own: &BTreeMap<String, String>) -> impl Iterator<Item = ConfigEntry<'static>> {
         let inherited = TOPIC_KEYS.iter().zip(&self.inherited);
         inherited.map(|(key, inherited)| entry(key, own, ValueSource::Topic, inherited.clone()))
     }
 }
 
-/// Every setting of a group or another owner.
+/// All settings of a consumer group or metrics subscription.
 pub(super) fn owner_entries(
     controller: &Controller,
     owner: &ConfigOwner,
@@ -132,7 +132,7 @@ fn entry(
     }
 }
 
-/// Every setting of this broker: those that Kafka has, and those that only this broker has.
+/// All settings of this broker, both Kafka's and Tidemark's own.
 pub(super) fn broker_entries(controller: &Controller) -> Vec<ConfigEntry<'static>> {
     let image = controller.image();
     let sources = BrokerSources::of(controller, &image, controller.node_id());
@@ -142,7 +142,7 @@ pub(super) fn broker_entries(controller: &Controller) -> Vec<ConfigEntry<'static
     of_kafka.chain(own.map(|name| own_entry(name, sources.synonyms(name)))).collect()
 }
 
-/// A setting that Kafka does not have. Its type shows in its value.
+/// Builds a setting of Tidemark's own, whose type is inferred from its value.
 fn own_entry(name: &str, synonyms: Vec<Synonym>) -> ConfigEntry<'static> {
     let first = synonyms.first();
     let value = first.and_then(|first| first.value.clone());
@@ -182,12 +182,12 @@ fn broker_entry(key: &'static BrokerKey, mut synonyms: Vec<Synonym>) -> ConfigEn
     }
 }
 
-/// The dynamic settings that all brokers share, as far as they are set.
+/// The cluster-wide dynamic settings that have a value.
 pub(super) fn broker_default_entries(image: &Image) -> Vec<ConfigEntry<'_>> {
     let known = |name: &str| BROKER_KEYS.iter().find(|(known, ..)| *known == name);
     let entry = |(name, value): (&'_ String, &String)| {
         let kind = known(name).map(|(_, kind, ..)| *kind);
-        // what Kafka does not know it takes for a secret
+        // Kafka treats unknown settings as secrets.
         let sensitive = kind.is_none_or(|kind| kind == ConfigKind::Password);
         let value = Some(value.clone()).filter(|_| !sensitive);
         let source = ValueSource::BrokerDefault;

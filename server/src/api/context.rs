@@ -1,4 +1,4 @@
-//! What a handler may ask: the broker's services, and who is asking.
+//! The context of a request: the broker's services, the connection and the client.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -24,57 +24,57 @@ use crate::{
 pub struct BrokerServices {
     /// This broker's id.
     pub node_id: i32,
-    /// Partitions with a replica here.
+    /// The partitions that have a replica on this broker.
     pub partitions: Arc<Partitions>,
-    /// Decides changes of the metadata, and has the image.
+    /// The controller, which also holds the metadata image.
     pub controller: Arc<Controller>,
-    /// Groups that are coordinated here.
+    /// The coordinator of consumer groups.
     pub groups: Arc<GroupCoordinator>,
-    /// Transactions that are coordinated here.
+    /// The transaction coordinator.
     pub transactions: Arc<TxnCoordinator>,
-    /// The way to the broker that decides; none for one that is alone.
+    /// Sends requests to other brokers. A standalone broker has none.
     pub forward: Option<Arc<dyn Forward>>,
-    /// What consumers need not say again.
+    /// The incremental fetch sessions (KIP-227).
     pub fetch_sessions: FetchSessions,
-    /// Wall time.
+    /// The wall clock.
     pub clock: Clock,
-    /// Settings that handlers follow.
+    /// The settings of the handlers.
     pub config: ApiConfig,
 }
 
 impl BrokerServices {
-    /// `transaction.partition.verification.enable`, as it was at the start or changed since.
+    /// The current value of the dynamic setting `transaction.partition.verification.enable`.
     pub fn verifies_transactions(&self) -> bool {
         let image = self.controller.image();
         let changed = image.broker_config(self.node_id, "transaction.partition.verification.enable");
         changed.map_or(self.config.verify_transactions, |text| text.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// Whether consumers may leave it to the coordinator who reads what (KIP-848).
+    /// Whether the consumer protocol (KIP-848) is enabled.
     pub fn serves_consumer_protocol(&self) -> bool {
         self.groups.config().consumer.is_enabled && self.controller.image().feature_level(GROUP_VERSION) > 0
     }
 }
 
-/// Settings of this room.
+/// The settings of the handlers.
 #[derive(Debug, Clone)]
 pub struct ApiConfig {
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
     /// `delete.topic.enable`.
     pub delete_topics: bool,
-    /// `transaction.partition.verification.enable`: a batch begins a transaction only in a partition that its coordinator knows
-    /// to belong to it (KIP-890).
+    /// `transaction.partition.verification.enable`: whether the coordinator must confirm that a partition is part of a
+    /// transaction before the partition accepts its first batch (KIP-890).
     pub verify_transactions: bool,
-    /// `max.request.partition.size.limit`: partitions in one DescribeTopicPartitions answer.
+    /// `max.request.partition.size.limit`: the most partitions in one DescribeTopicPartitions response.
     pub described_partitions_max: i32,
     /// `replica.selector.class`: consumers are sent to a replica in their rack.
     pub rack_aware: bool,
-    /// How `__consumer_offsets` is made.
+    /// The settings with which `__consumer_offsets` is created.
     pub offsets_topic: InternalTopic,
-    /// How `__transaction_state` is made.
+    /// The settings with which `__transaction_state` is created.
     pub transactions_topic: InternalTopic,
-    /// Which events are shown.
+    /// The log levels.
     pub loggers: Arc<Loggers>,
     /// The authorizer, or `None` if ACLs are off.
     pub authorizer: Option<Arc<Authorizer>>,
@@ -102,24 +102,24 @@ impl Default for ApiConfig {
 /// One connection, as handlers see it.
 #[derive(Debug)]
 pub struct ConnectionInfo {
-    /// Host that clients are told for the listener that the request arrived on.
+    /// The advertised host of the listener that accepted the connection.
     pub advertised_host: Arc<str>,
-    /// Port that clients are told.
+    /// The advertised port of that listener.
     pub advertised_port: u16,
     /// The name of that listener. `None` for the bridge and the mirror, which see each broker's first listener.
     pub listener: Option<Arc<str>>,
-    /// Who connected.
+    /// The client's address.
     pub peer: IpAddr,
     /// The client's identity, from its login or certificate.
     pub principal: Principal,
     /// Whether the connection uses TLS.
     pub is_encrypted: bool,
-    /// Batches that are not answered, or will come again.
+    /// The batches of idempotent producers that are not acknowledged yet, or that the client will resend.
     pub(super) unacknowledged: Unacknowledged,
 }
 
 impl ConnectionInfo {
-    /// A connection that has just come in, by a listener that clients know under this host and port.
+    /// Describes a new connection to the listener with this advertised host and port.
     pub fn new(advertised_host: Arc<str>, advertised_port: u16, peer: IpAddr) -> Self {
         Self {
             advertised_host,
@@ -139,18 +139,18 @@ impl ConnectionInfo {
     }
 }
 
-/// One request's surroundings.
+/// The context of one request.
 #[derive(Debug, Clone)]
 pub struct RequestContext {
     /// The broker's services.
     pub broker: Arc<BrokerServices>,
-    /// The connection it came on.
+    /// The connection on which the request arrived.
     pub connection: Arc<ConnectionInfo>,
     /// API version.
     pub version: i16,
-    /// As the request's header says; may be null.
+    /// The client id from the request header.
     pub client_id: Option<StrBytes>,
-    /// The broker that the client asked: another one where it forwarded the request.
+    /// The id of the broker that received the request from the client. It differs from this broker's after forwarding.
     pub received_by: i32,
     /// The quotas that applied to the client when the request arrived.
     pub(super) quotas: ClientQuotas,

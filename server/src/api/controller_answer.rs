@@ -1,5 +1,4 @@
-//! Answers that the controller decides: which of them say that it was not the controller. Those may be asked again, elsewhere.
-//! (Kafka looks the same way at what its envelopes carry.)
+//! Detects NOT_CONTROLLER in a response, so that the request can be retried on another broker, as Kafka does.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -13,18 +12,18 @@ use kafka_protocol::{
 };
 use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
 
-/// An answer with error codes.
+/// A response with error codes.
 pub(super) trait ControllerAnswer {
     /// Whether any of its error codes is this one.
     fn has_error(&self, code: i16) -> bool;
 
-    /// Whether whoever gave it was not the controller.
+    /// Whether the responding broker was not the controller.
     fn is_not_controller(&self) -> bool {
         self.has_error(ResponseError::NotController.code())
     }
 }
 
-/// Type, and where its error codes are: places of the message, each a list or one.
+/// Implements the trait from a response type and an expression that tests all its error codes.
 macro_rules! answers {
     ($($answer:ty: |$message:ident, $is:ident| $found:expr;)*) => {
         $(impl ControllerAnswer for $answer {
@@ -60,7 +59,7 @@ answers! {
     RemoveRaftVoterResponse: |answer, is| is(answer.error_code);
     UnregisterBrokerResponse: |answer, is| is(answer.error_code);
     UpdateFeaturesResponse: |answer, is| is(answer.error_code);
-    // any broker answers these itself
+    // These requests are never forwarded.
     MetadataResponse: |_answer, _is| false;
     FindCoordinatorResponse: |_answer, _is| false;
     InitProducerIdResponse: |_answer, _is| false;

@@ -1,7 +1,7 @@
-//! The table of served APIs, and the way from a frame to a handler: header by hand, shape, decoder, handler.
+//! The table of APIs, and the dispatcher that parses a request's header, validates its shape and calls its handler.
 //!
-//! One row per API says its versions, shape, handler and what a caller must be allowed; ApiVersions answers from it.
-//! Not here: sockets, and what handlers do.
+//! Each row has an API's versions, shape and handler, and ApiVersions lists the rows. Each handler checks its own
+//! permissions, and `tests/security` fails for a row that has no test of them.
 
 use std::{net::IpAddr, str::FromStr, sync::Arc, time::Duration};
 
@@ -61,23 +61,23 @@ use crate::{
     quota::Quota,
 };
 
-/// Reads from a body how many milliseconds its answer may take.
+/// Reads the timeout in milliseconds from a request body.
 type TimeoutOf = fn(Bytes, i16) -> Result<i32, String>;
 
 /// One served API.
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) name: &'static str,
-    /// On the wire.
+    /// The API key.
     pub(super) key: i16,
-    /// First version that ApiVersions names.
+    /// The lowest version that ApiVersions lists.
     pub(super) advertised_since: i16,
-    /// First and last version that is handled.
+    /// The lowest and highest supported versions.
     pub(super) versions: (i16, i16),
     pub(super) shape: &'static Shape,
-    /// The controller answers it, within this time.
+    /// Set if the controller handles the request.
     pub(super) forwarded: Option<TimeoutOf>,
-    /// Decodes a body whose shape was judged, and handles it.
+    /// Decodes and handles a body whose shape is valid.
     handle: fn(&RequestContext, Bytes) -> Result<Handling, String>,
     /// Only decodes such a body.
     decode: fn(Bytes, i16) -> Result<(), String>,
@@ -86,9 +86,17 @@ pub(super) struct Api {
     pub(super) round_trip: fn(Bytes, i16) -> Result<(), String>,
 }
 
-/// A row: Kafka's name, the file that handles it, its request, and the permissions. With a timeout at the end: the controller
-/// answers it. With a decoder at the end: of a version that kafka-protocol does not decode, the last one. With `up to` and a version: the
-/// last one, whose request is that of the last version that kafka-protocol knows.
+/// Builds a row from the API's name, its handler module and its request type. There are four forms:
+///
+/// ```text
+/// api!(Fetch, fetch, FetchRequest)
+/// api!(CreateTopics, create_topics, CreateTopicsRequest, within |request| request.timeout_ms)
+/// api!(ListOffsets, list_offsets, ListOffsetsRequest, up to list_offsets::VERSION_MAX)
+/// api!(OffsetFetch, offset_fetch, OffsetFetchRequest, version TOPIC_IDS_SINCE by topic_ids::offset_fetch)
+/// ```
+///
+/// `within` forwards the request to the controller with that timeout. `up to` adds versions that have the same request
+/// as kafka-protocol's newest. `version … by` adds one version with its own decoder.
 macro_rules! api {
     ($name:ident, $file:ident, $request:ty) => {
         Api {
@@ -151,10 +159,10 @@ macro_rules! api {
     };
 }
 
-/// Every served API, by key.
+/// All supported APIs, sorted by key.
 pub(super) static APIS: &[Api] = &[
     Api {
-        // old librdkafka looks for version 0 here and gives up without it (KAFKA-18659)
+        // Older librdkafka versions give up unless version 0 is listed (KAFKA-18659).
         advertised_since: 0,
         ..api!(Produce, produce, ProduceRequest)
     },
@@ -270,7 +278,7 @@ impl Api {
         APIS.iter().enumerate().find(|(_, api)| api.key == key)
     }
 
-    /// Whether Kafka has such a request. Clients are told of no others: some fail on keys that they do not know.
+    /// Whether Kafka has this API. ApiVersions lists no others, because some clients fail on unknown keys.
     pub(super) fn is_kafkas(&self) -> bool {
         ApiKey::try_from(self.key).is_ok()
     }
@@ -283,13 +291,13 @@ impl Api {
         version >= self.shape.flexible_since
     }
 
-    /// Decodes a body whose shape was judged, and handles it here.
+    /// Decodes a body whose shape is valid, and handles it on this broker.
     pub(super) fn handle(&self, context: &RequestContext, body: Bytes) -> Result<Handling, String> {
         (self.handle)(context, body)
     }
 }
 
-/// A frame whose header was read and whose body has the shape that it should have.
+/// A request with a parsed header and a body whose shape is valid.
 pub(super) struct Judged {
     row: usize,
     pub(super) api: &'static Api,
@@ -299,7 +307,7 @@ pub(super) struct Judged {
 }
 
 impl Judged {
-    /// Judges a frame without its length.
+    /// Validates a frame without its length prefix.
     pub(super) fn of(mut frame: Bytes) -> Result<Self, Refusal> {
         let FixedHeader { api_key, api_version: version, .. } = FixedHeader::take(&mut frame)?;
         let (row, api) = Api::find(api_key).ok_or(Refusal::ApiKey(api_key))?;
@@ -308,7 +316,7 @@ impl Judged {
         }
         let client_id = take_client_id(&mut frame, api.is_flexible(version))?;
         let malformed = |error| Refusal::Malformed { api: api.name, version, error };
-        // librdkafka 2.12 asks for all topics with three bytes too many; Kafka lets them go, whatever the request
+        // Like Kafka, ignore trailing bytes. librdkafka 2.12 sends three in its Metadata request for all topics.
         frame.truncate(shape::message_len(api.shape, version, &frame).map_err(malformed)?);
         Ok(Self { row, api, version, client_id, body: frame })
     }
@@ -319,7 +327,7 @@ fn decoded<R: Decodable>(mut body: Bytes, version: i16) -> Result<R, String> {
     if body.is_empty() { Ok(request) } else { Err(format!("{} bytes are left over", body.len())) }
 }
 
-/// Takes any bytes as a frame, up to where a handler would get it: for the fuzz runner. Must never panic.
+/// Validates and decodes arbitrary bytes without calling a handler. The fuzzer checks that this never panics.
 pub fn fuzz_request(bytes: &[u8]) {
     let mut frame = Bytes::copy_from_slice(bytes);
     let Ok(header) = FixedHeader::take(&mut frame) else { return };
@@ -330,24 +338,24 @@ pub fn fuzz_request(bytes: &[u8]) {
     }
     if let Ok(len) = shape::message_len(api.shape, version, &frame) {
         frame.truncate(len);
-        // the decoder may still refuse, a text that is not UTF-8 for one
+        // The decoder may still fail, for example on invalid UTF-8.
         let _ = (api.decode)(frame, version);
     }
 }
 
-/// A frame on its way to an answer.
+/// The result of dispatching a request.
 pub struct Dispatched {
-    /// What comes before the answer's body.
+    /// The header of the response.
     pub header: ReplyHeader,
-    /// What to do.
+    /// The response, or the action that replaces it.
     pub handling: Handling,
-    /// For [`Dispatcher::answered`].
+    /// The row of the API, for [`Dispatcher::answered`].
     pub api: usize,
     /// The milliseconds for which the connection must not be read, because its client exceeds a quota.
     pub throttle_ms: i32,
 }
 
-/// Takes frames to handlers. Shared by all connections.
+/// Passes requests to their handlers. All connections share one dispatcher.
 #[derive(Debug)]
 pub struct Dispatcher {
     broker: Arc<BrokerServices>,
@@ -361,7 +369,7 @@ struct ApiMetrics {
 }
 
 impl Dispatcher {
-    /// For this broker; its metrics are named in `registry`.
+    /// Creates a dispatcher and registers its metrics.
     pub fn new(broker: Arc<BrokerServices>, registry: &Registry) -> Self {
         let metrics = APIS.iter().map(|api| {
             let labels = [("api", api.name)];
@@ -377,10 +385,10 @@ impl Dispatcher {
         Self { metrics: metrics.collect(), broker }
     }
 
-    /// Judges a frame and starts to handle it.
+    /// Validates a frame and starts to handle it.
     ///
     /// # Errors
-    /// The frame gets no answer and the connection must close.
+    /// The request is invalid. The connection must close without a response.
     pub fn dispatch(&self, connection: &Arc<ConnectionInfo>, frame: Bytes) -> Result<Dispatched, Refusal> {
         let FixedHeader { api_key, api_version, correlation_id } = FixedHeader::take(&mut frame.clone())?;
         if api_key == ApiKey::ApiVersions as i16
@@ -406,7 +414,8 @@ impl Dispatcher {
         if let Some(metrics) = self.metrics.get(row) {
             metrics.requests.increment();
         }
-        // old clients read ApiVersions' answer before they know what the broker speaks, so its header never has tags
+        // Clients read the ApiVersions response before they know the broker's versions, so its header is never
+        // flexible.
         let tagged = api.is_flexible(version) && api.key != ApiKey::ApiVersions as i16;
         Ok(Dispatched { header: ReplyHeader { correlation_id, tagged }, handling, api: row, throttle_ms })
     }
@@ -421,19 +430,19 @@ impl Dispatcher {
         charged.map_err(|throttle_ms| Duration::from_millis(throttle_ms.unsigned_abs().into()))
     }
 
-    /// A broker setting that was changed since the start.
+    /// The dynamic value of a broker setting, if it has one.
     pub fn changed_setting<T: FromStr>(&self, key: &str) -> Option<T> {
         self.broker.controller.image().broker_config(self.broker.node_id, key)?.trim().parse().ok()
     }
 
-    /// An answer ended halfway: the disk does not give the first byte of this part.
+    /// Reports that a response was cut short because the first byte of this part could not be read from disk.
     pub fn cannot_read(&self, part: &Part) {
         if let Part::File { file, position, .. } = part {
             self.broker.partitions.cannot_read(file, *position);
         }
     }
 
-    /// Takes note of an answer that left.
+    /// Records the latency of a response that was sent.
     pub fn answered(&self, api: usize, after: Duration) {
         if let Some(metrics) = self.metrics.get(api) {
             metrics.latency.observe(after);

@@ -1,4 +1,4 @@
-//! The only place where errors of the rooms below become Kafka's error codes. Not here: which answer carries them.
+//! Maps the errors of the other modules to Kafka's error codes.
 
 use kafka_protocol::{error::ResponseError, protocol::StrBytes};
 
@@ -12,18 +12,18 @@ use crate::{
 /// No error.
 pub(super) const NONE: i16 = 0;
 
-/// An error that a client can be told.
+/// An error that can be reported to a client.
 pub(super) trait ErrorCode {
-    /// Kafka's name for it.
+    /// The corresponding Kafka error.
     fn response_error(&self) -> ResponseError;
 
-    /// Kafka's number for it.
+    /// The corresponding Kafka error code.
     fn error_code(&self) -> i16 {
         self.response_error().code()
     }
 }
 
-/// PRODUCER_FENCED for clients that know it; those before `since` are told INVALID_PRODUCER_EPOCH (KIP-588).
+/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for versions before `since` (KIP-588).
 pub(super) fn fenced_since(since: i16, version: i16, error: ResponseError) -> ResponseError {
     match error {
         ResponseError::ProducerFenced if version < since => ResponseError::InvalidProducerEpoch,
@@ -97,7 +97,7 @@ impl ErrorCode for AppendError {
             Self::InvalidProducerEpoch(_) => ResponseError::InvalidProducerEpoch,
             Self::InvalidTxnState(_) => ResponseError::InvalidTxnState,
             Self::TransactionCoordinatorFenced(_) => ResponseError::TransactionCoordinatorFenced,
-            // only a compare-and-append can fail so, and no Kafka API does one
+            // Only a conditional append fails this way, and Kafka's APIs have none.
             Self::UnexpectedEnd { .. } => ResponseError::UnknownServerError,
             Self::NotEnoughReplicas { .. } | Self::UnknownProducer(_) => ResponseError::NotEnoughReplicas,
             Self::NotEnoughReplicasAfterAppend { .. } => ResponseError::NotEnoughReplicasAfterAppend,

@@ -1,11 +1,13 @@
-//! Incremental fetch sessions (KIP-227; Kafka `FetchSessionCache`): what a consumer asked for, so that it need not say it
-//! again, and what it was told, so that it hears only what changed. Memory only: a client that names a session that is
-//! gone starts anew. Not here: reading records, the wire.
+//! Incremental fetch sessions (KIP-227). A session remembers a consumer's partitions and their last reported state, so
+//! that requests and responses carry only changes. Sessions live in memory, and a client whose session is gone starts a
+//! new one.
 //!
-//! Bounds: [`SESSIONS_MAX`] sessions and [`PARTITIONS_MAX`] partitions in all of them. A fetch that would pass them gets
-//! no session and goes on with full requests, unless the session that was used least lately is idle for
-//! [`IDLE_BEFORE_EVICTION`]. Locks: the cache's, and one per session; none is held over an await, nor the cache's while a
-//! session's is taken.
+//! The cache holds up to [`SESSIONS_MAX`] sessions with [`PARTITIONS_MAX`] partitions in total. When it is full, the
+//! least recently used session is evicted if it has been idle for [`IDLE_BEFORE_EVICTION`]. Otherwise the new client
+//! gets no session and keeps sending full requests.
+//!
+//! The cache and each session have a lock. No lock is held across an await, and the cache's lock is never held while a
+//! session's is acquired.
 
 use std::{
     collections::BTreeMap,
@@ -19,20 +21,20 @@ use uuid::Uuid;
 
 use crate::os::random::Random;
 
-/// Sessions at most, as Kafka's `max.incremental.fetch.session.cache.slots`.
+/// The default of Kafka's `max.incremental.fetch.session.cache.slots`.
 const SESSIONS_MAX: usize = 1000;
-/// Partitions of all sessions at most: about 25 MiB.
+/// The most partitions in all sessions, which take about 25 MiB.
 const PARTITIONS_MAX: usize = 100_000;
 /// Kafka's `min.incremental.fetch.session.eviction.ms`.
 const IDLE_BEFORE_EVICTION: Duration = Duration::from_secs(120);
-/// "No session", as a session id.
+/// The session id of a fetch without a session.
 const NO_SESSION: i32 = 0;
 /// The epoch of a full fetch that wants a session.
 const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a full fetch that wants none.
 const FINAL_EPOCH: i32 = -1;
 
-/// What names a topic in a fetch: its name, or its id from version 13 on.
+/// Identifies a topic in a fetch.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum TopicKey {
     /// Up to version 12.
@@ -41,22 +43,22 @@ pub(super) enum TopicKey {
     Id(Uuid),
 }
 
-/// One partition that a fetch wants to hear about.
+/// One requested partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Wanted {
     /// The topic.
     pub(super) topic: TopicKey,
-    /// What the topic's id meant when the session first saw it.
+    /// The topic's name when the session first resolved its id.
     pub(super) known_name: Option<Arc<str>>,
     /// The partition.
     pub(super) partition: i32,
-    /// First offset wanted.
+    /// The first offset to read.
     pub(super) fetch_offset: i64,
-    /// Bytes at most; negative ones are the reader's to refuse.
+    /// The size limit. The reader refuses a negative one.
     pub(super) max_bytes: i32,
-    /// Negative: no check.
+    /// A negative epoch is not checked.
     pub(super) current_leader_epoch: i32,
-    /// Negative: no check for divergence.
+    /// A negative epoch disables the check for divergence.
     pub(super) last_fetched_epoch: i32,
 }
 
@@ -66,25 +68,26 @@ impl Wanted {
     }
 }
 
-/// What a session must know of an answer.
+/// The part of a partition's response that a session tracks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Told {
     /// -1 with an error.
     pub(super) high_watermark: i64,
     /// -1 with an error.
     pub(super) log_start_offset: i64,
-    /// Whether records go with it, or where to read them.
+    /// Whether the response has records or a preferred read replica.
     pub(super) has_records: bool,
-    /// An error, or a diverging epoch: to be told again and again, and once more when it is over.
+    /// Whether there is an error or a diverging epoch. The partition is then included in every response, and once more
+    /// afterwards.
     pub(super) is_trouble: bool,
     /// The topic's name, if it is known.
     pub(super) name: Option<Arc<str>>,
 }
 
-/// How a request names its session.
+/// The session fields of a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SessionRequest {
-    /// 0: none.
+    /// The session id, or 0.
     pub(super) id: i32,
     /// Counts the session's requests.
     pub(super) epoch: i32,
@@ -92,10 +95,10 @@ pub(super) struct SessionRequest {
     pub(super) by_id: bool,
 }
 
-/// A fetch between its two halves: what is wanted, and where to put what was told.
+/// A fetch between [`FetchSessions::open`] and [`FetchSessions::settle`].
 #[derive(Debug)]
 pub(super) struct OpenFetch {
-    /// In the order in which to read: partitions that gave records last time come last.
+    /// The partitions in reading order. Those that returned records last time come last.
     pub(super) wanted: Vec<Wanted>,
     kind: Kind,
 }
@@ -109,7 +112,7 @@ impl OpenFetch {
         }
     }
 
-    /// Whether there is or may be a session that remembers what is told.
+    /// Whether the fetch continues or requests a session.
     pub(super) fn has_session(&self) -> bool {
         !matches!(self.kind, Kind::Sessionless)
     }
@@ -122,12 +125,12 @@ enum Kind {
     Incremental { id: i32, next_epoch: i32, session: Arc<Mutex<Session>> },
 }
 
-/// What goes into the answer.
+/// The session's decision about a response.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Settled {
-    /// 0: none.
+    /// The session id, or 0.
     pub(super) session_id: i32,
-    /// By place in [`OpenFetch::wanted`]: whether the answer must have it.
+    /// For each partition of [`OpenFetch::wanted`], whether the response must include it.
     pub(super) include: Vec<bool>,
 }
 
@@ -158,7 +161,7 @@ impl Cache {
         }
     }
 
-    /// Makes room for a session; false if there is none to be had.
+    /// Evicts idle sessions until a new one fits. Returns false if it does not.
     fn has_capacity(&mut self, partitions: usize, now: Instant) -> bool {
         if partitions > PARTITIONS_MAX {
             return false;
@@ -174,7 +177,7 @@ impl Cache {
         true
     }
 
-    /// Notes a use and the new size; false if the session has outgrown what there is.
+    /// Records a use and the session's new size. Removes the session and returns false if it no longer fits.
     fn touch(&mut self, id: i32, partitions: usize, now: Instant) -> bool {
         let Some(slot) = self.slots.get_mut(&id) else { return true };
         self.partitions = self.partitions - slot.partitions + partitions;
@@ -188,15 +191,15 @@ impl Cache {
 }
 
 impl FetchSessions {
-    /// No sessions yet; their ids come from `random`.
+    /// Creates an empty cache that draws session ids from `random`.
     pub fn new(random: Random) -> Self {
         Self { random, cache: Mutex::default() }
     }
 
-    /// The first half: finds the session, and takes in what the request adds and forgets.
+    /// Finds the session, and applies the partitions that the request adds and forgets.
     ///
     /// # Errors
-    /// FETCH_SESSION_ID_NOT_FOUND (70), INVALID_FETCH_SESSION_EPOCH (71), FETCH_SESSION_TOPIC_ID_ERROR (106).
+    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub(super) fn open(
         &self,
         request: SessionRequest,
@@ -234,10 +237,10 @@ impl FetchSessions {
         Ok(OpenFetch { wanted, kind: Kind::Incremental { id, next_epoch, session } })
     }
 
-    /// The second half: `told` stands beside [`OpenFetch::wanted`]. Decides what the answer has to repeat.
+    /// Decides which partitions the response includes. The results are in the order of [`OpenFetch::wanted`].
     ///
     /// # Errors
-    /// INVALID_FETCH_SESSION_EPOCH (71): another request used the session meanwhile.
+    /// INVALID_FETCH_SESSION_EPOCH if another request has used the session in the meantime.
     pub(super) fn settle(&self, open: OpenFetch, told: &[Told], now: Instant) -> Result<Settled, ResponseError> {
         match open.kind {
             Kind::Sessionless => Ok(Settled { session_id: NO_SESSION, include: vec![true; told.len()] }),
@@ -256,7 +259,7 @@ impl FetchSessions {
         }
     }
 
-    /// The new session's id, or 0 if there is no room for one.
+    /// Returns the new session's id, or 0 if the cache is full.
     fn create(&self, wanted: Vec<Wanted>, told: &[Told], by_id: bool, now: Instant) -> i32 {
         let mut cache = self.cache();
         if !cache.has_capacity(wanted.len(), now) {
@@ -269,7 +272,7 @@ impl FetchSessions {
             session.remember(&key, told);
         }
         let id = loop {
-            // above 0, and not in use
+            // The id must be positive and unused.
             let id = (self.random.u64() >> 33) as i32;
             if id != NO_SESSION && !cache.slots.contains_key(&id) {
                 break id;
@@ -298,7 +301,7 @@ fn next_epoch(epoch: i32) -> i32 {
 /// One session. `partitions` is in reading order, `places` finds a partition in it.
 #[derive(Debug, Default)]
 struct Session {
-    /// That the next request must carry.
+    /// The epoch that the next request must have.
     epoch: i32,
     by_id: bool,
     partitions: BTreeMap<u64, Held>,
@@ -314,7 +317,7 @@ struct Held {
 }
 
 impl Session {
-    /// Adds a partition at the end, or changes what is asked of it where it stands.
+    /// Appends a new partition, or updates a known one in place.
     fn want(&mut self, wanted: Wanted) {
         if let Some(held) = self.places.get(&wanted.key()).and_then(|place| self.partitions.get_mut(place)) {
             let known_name = held.wanted.known_name.take();
@@ -348,7 +351,7 @@ impl Session {
         }
     }
 
-    /// Whether the answer must have this partition; one that gives records goes to the end of the line.
+    /// Returns whether the response must include the partition. A partition with records moves to the end.
     fn tell(&mut self, wanted: &Wanted, told: &Told) -> bool {
         let Some(&place) = self.places.get(&wanted.key()) else { return true };
         let Some(held) = self.partitions.get_mut(&place) else { return true };
@@ -363,7 +366,7 @@ impl Session {
 }
 
 impl Held {
-    /// Takes in what was told; whether it was news.
+    /// Records the reported state and returns whether the client needs it.
     fn note(&mut self, told: &Told) -> bool {
         if self.wanted.known_name.is_none() {
             self.wanted.known_name.clone_from(&told.name);

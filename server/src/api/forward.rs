@@ -4,29 +4,28 @@ use std::{fmt, pin::Pin};
 
 use bytes::Bytes;
 
-/// Why a forwarded request has no answer.
+/// The reason why a forwarded request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
     /// The other broker is not the controller either.
     #[error("not the controller")]
     NotController {
-        /// Who is, if it knows.
+        /// The controller's id, if that broker knows it.
         leader: Option<i32>,
     },
-    /// It takes no such request: another version, or no request at all.
+    /// The other broker does not support the request, or the request is malformed.
     #[error("refused: {0}")]
     Refused(String),
-    /// It was not reached, or did not answer; the request may have been carried out all the same.
+    /// The broker was unreachable or did not respond. The request may still have been executed.
     #[error("{0}")]
     Unreachable(String),
 }
 
-/// The answer of [`Forward::forward`].
+/// The future of [`Forward::forward`].
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
 
-/// The way to other brokers' dispatchers.
+/// Sends requests to the dispatchers of other brokers.
 pub trait Forward: fmt::Debug + Send + Sync {
-    /// Lets a broker answer a request, by [`super::answer_forwarded`] there: its frame without the length goes out, the body
-    /// of the answer comes back.
+    /// Passes a message to [`super::answer_forwarded`] on another broker, and returns the response body.
     fn forward(&self, to: i32, frame: Bytes) -> Forwarding;
 }

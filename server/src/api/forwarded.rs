@@ -1,6 +1,7 @@
-//! Requests that the controller answers, wherever they arrive: handled here if this broker is the controller, else sent on as
-//! they are, and tried again while the controller changes, up to the request's own timeout. A broker that is alone comes here
-//! never. Not here: connections between brokers.
+//! Forwards requests to the controller, and handles those that other brokers forward.
+//!
+//! A request is handled locally if this broker is the controller. While the controller changes, the request is retried
+//! until its timeout. A standalone broker never forwards.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -22,34 +23,34 @@ use super::{
 };
 use crate::{auth::Principal, controller::Role};
 
-/// Between two tries.
+/// The pause between two attempts.
 const RETRY: Duration = Duration::from_millis(50);
-/// For a change that has begun: its client waits longer than it said, but not for ever.
+/// How long after the request's timeout a change that has already started may take.
 const FINISH: Duration = Duration::from_secs(30);
-/// Bounds of what a request may wait for a controller, whatever timeout it says.
+/// The range to which a request's timeout is clamped.
 const WAIT_MS: std::ops::RangeInclusive<i32> = 1_000..=60_000;
-/// For requests that say none (Kafka `controller.socket.timeout.ms`).
+/// The timeout of requests that have none, as Kafka's `controller.socket.timeout.ms`.
 pub(super) const WAIT_DEFAULT_MS: i32 = 30_000;
 
-/// A request on its way to the controller.
+/// A request that the controller must handle.
 pub(super) struct ToController {
     pub(super) api: &'static Api,
     pub(super) context: RequestContext,
     pub(super) forward: Arc<dyn Forward>,
-    /// As it came, without the length.
+    /// The request as received, without the length prefix.
     pub(super) frame: Bytes,
-    /// Without the header.
+    /// The request without its header.
     pub(super) body: Bytes,
     pub(super) timeout_ms: i32,
 }
 
 impl ToController {
-    /// Answers once the controller has.
+    /// Waits for the controller's response.
     pub(super) fn handling(self) -> Handling {
         Handling::Exclusive(Box::pin(self.answer()))
     }
 
-    /// The controller's answer; this broker's own NOT_CONTROLLER if none came in time.
+    /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout.
     pub(super) async fn answer(self) -> Result<Reply, String> {
         let wait_ms = self.timeout_ms.clamp(*WAIT_MS.start(), *WAIT_MS.end());
         let deadline = Instant::now() + Duration::from_millis(wait_ms.unsigned_abs().into());
@@ -114,10 +115,11 @@ impl ToController {
     }
 }
 
-/// Answers a request that another broker forwarded, as if its client had come here, or one of its own: the body of the answer.
+/// Handles a message from another broker and returns the response body. A forwarded request runs with the original
+/// client's principal and address.
 ///
 /// # Errors
-/// This broker is not the controller, or takes no such request. Nothing was done.
+/// This broker is not the controller or does not support the request. Nothing was changed.
 pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
     let refused = |why: String| ForwardError::Refused(why);
     let (frame, client) = match PeerRequest::decode(frame).ok_or_else(|| refused("the message is malformed".into()))? {
@@ -169,7 +171,7 @@ fn without_address(principal: Principal) -> ConnectionInfo {
     ConnectionInfo::new("".into(), 0, Ipv4Addr::UNSPECIFIED.into()).with_principal(principal)
 }
 
-/// Makes topics for a client that only asked about them, as a CreateTopics request of this broker's own.
+/// Creates topics automatically, by a CreateTopics request with the broker's own principal.
 pub(super) async fn create_topics(
     context: &RequestContext,
     forward: Arc<dyn Forward>,

@@ -1,5 +1,5 @@
-//! Offsets of a group by topic and partition: which of those that a request names there are, and an answer with an error code
-//! for each. OffsetCommit and OffsetDelete share it. Not here: the messages.
+//! Checks the partitions of OffsetCommit, TxnOffsetCommit and OffsetDelete, and merges the errors with the
+//! coordinator's results.
 
 use std::collections::HashMap;
 
@@ -15,16 +15,16 @@ use crate::{
     metadata::Operation,
 };
 
-/// A topic as a request names it.
+/// A topic in a request.
 #[derive(Debug, Clone)]
 pub(super) struct AskedTopic<P> {
     pub(super) name: String,
-    /// Nil where the request names it.
+    /// Nil if the request identifies the topic by name.
     pub(super) topic_id: Uuid,
     pub(super) partitions: Vec<P>,
 }
 
-/// A topic of the answer: the error codes of its partitions.
+/// A topic in a response, with the error code of each partition.
 #[derive(Debug, Clone)]
 pub(super) struct AnsweredTopic {
     pub(super) name: String,
@@ -32,10 +32,10 @@ pub(super) struct AnsweredTopic {
     pub(super) partitions: Vec<(i32, i16)>,
 }
 
-/// Topics and partitions of a request, sorted into those that there are and those that are answered already.
+/// A request's partitions, divided into valid ones and those that already have an error.
 #[derive(Debug)]
 pub(super) struct GroupTopics<P> {
-    /// What the group is asked for; each stands for the answer at the place beside it.
+    /// The topics for the coordinator, each with its index in the response.
     known: Vec<(usize, AskedTopic<P>)>,
     answers: Vec<AnsweredTopic>,
 }
@@ -66,7 +66,7 @@ impl<P> GroupTopics<P> {
             (name, topic_id, topic, error, there, missing)
         });
         let split: Vec<_> = split.collect();
-        // where anything is missing, Kafka answers for a topic that stands twice once
+        // If any partition fails, Kafka merges the entries of a repeated topic.
         let merges = split.iter().any(|(.., missing)| !missing.is_empty());
         let mut places: HashMap<(String, Uuid), usize> = HashMap::new();
         let mut sorted = Self { known: Vec::new(), answers: Vec::with_capacity(split.len()) };
@@ -91,7 +91,7 @@ impl<P> GroupTopics<P> {
         sorted
     }
 
-    /// Takes out what the group is asked for, and leaves what answers it.
+    /// Returns the topics for the coordinator, and the incomplete response.
     pub(super) fn ask(self, index: impl Fn(&P) -> i32) -> (Vec<AskedTopic<P>>, Pending) {
         let indexes = |topic: &AskedTopic<P>| topic.partitions.iter().map(&index).collect();
         let places = self.known.iter().map(|(place, topic)| (*place, indexes(topic))).collect();
@@ -100,16 +100,16 @@ impl<P> GroupTopics<P> {
     }
 }
 
-/// Answers that wait for the group's.
+/// A response that still lacks the coordinator's results.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// Where the topics' answers stand, in the order asked, and which partitions they are about.
+    /// For each topic passed to the coordinator, its index in the response and its partitions.
     places: Vec<(usize, Vec<i32>)>,
     answers: Vec<AnsweredTopic>,
 }
 
 impl Pending {
-    /// With what the group said: for each partition, or of them all.
+    /// Adds the coordinator's results, or its one error for all partitions.
     pub(super) fn answered(mut self, said: Result<PartitionResults, i16>) -> Vec<AnsweredTopic> {
         let code = |result: Result<(), GroupError>| result.err().map_or(NONE, |error| error.error_code());
         match said {

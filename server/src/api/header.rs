@@ -1,4 +1,4 @@
-//! A request's header, read by hand: nothing else touches a frame before its key and version are known.
+//! Parses a request header by hand, so that no decoder sees a frame before its API key and version are known.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -6,10 +6,10 @@ use tidemark_wire::shape;
 
 use super::refusal::Refusal;
 
-/// Key, version and correlation id: what every frame has at least.
+/// The size of the API key, version and correlation id.
 pub(super) const FIXED_LEN: usize = 8;
 
-/// The part that every request begins with, whatever its version.
+/// The fields with which every request starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FixedHeader {
     pub(super) api_key: i16,
@@ -18,7 +18,7 @@ pub(super) struct FixedHeader {
 }
 
 impl FixedHeader {
-    /// Takes it off the front of a frame.
+    /// Removes these fields from the front of a frame.
     pub(super) fn take(frame: &mut Bytes) -> Result<Self, Refusal> {
         let &[k0, k1, v0, v1, c0, c1, c2, c3] =
             frame.first_chunk::<FIXED_LEN>().ok_or(Refusal::Header("is too short"))?;
@@ -31,8 +31,8 @@ impl FixedHeader {
     }
 }
 
-/// Takes client id and, in a flexible version, tagged fields off the front. The client id is a copy: whatever waits for
-/// an answer keeps it, and a slice would keep the whole frame.
+/// Removes the client id and any tagged fields from the front of a frame. The client id is copied, because a slice
+/// would keep the whole frame while the request waits.
 pub(super) fn take_client_id(frame: &mut Bytes, flexible: bool) -> Result<Option<StrBytes>, Refusal> {
     let len = i16::from_be_bytes(*frame.first_chunk::<2>().ok_or(Refusal::Header("has no client id"))?);
     let _ = frame.split_to(2);

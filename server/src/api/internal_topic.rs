@@ -1,27 +1,27 @@
-//! Kafka's own topics, which clients see and must not write: which they are, and how they are made when first needed. Not
-//! here: what is written there.
+//! The internal topics `__consumer_offsets` and `__transaction_state`, and the settings with which they are created.
+//! Clients can see them but not write to them.
 
 use super::context::BrokerServices;
 use crate::{
     controller::NewTopic, coordinator::partition_for, group::OFFSETS_TOPIC, metadata::Image, txn::TRANSACTIONS_TOPIC,
 };
 
-/// Replicas that have to have a transaction's record, where nobody has said how many.
+/// The default `min.insync.replicas` of the transaction topic.
 const INSYNC_MIN: i32 = 2;
-/// Replicas of a topic that nobody has said a factor for, where there are as many brokers.
+/// The default replication factor, if the cluster has enough brokers.
 const REPLICAS_MAX: usize = 3;
 
-/// How one of them is made. The keys are `offsets.topic.…` and `transaction.state.log.…`.
+/// The settings of an internal topic, from `offsets.topic.…` or `transaction.state.log.…`.
 #[derive(Debug, Clone)]
 pub struct InternalTopic {
     /// `….num.partitions`.
     pub partitions: i32,
-    /// `….replication.factor`; none: three, or one for each broker of a smaller cluster. Kafka would take three and make no
-    /// topic before there are three brokers.
+    /// `….replication.factor`. The default is three, or the number of brokers if that is lower. Kafka would wait for
+    /// three brokers.
     pub replication_factor: Option<i16>,
     /// `….segment.bytes`.
     pub segment_bytes: i32,
-    /// `….min.isr`, of transactions only; none: two, where there are as many replicas.
+    /// `….min.isr`, only for transactions. The default is two, or the replication factor if that is lower.
     pub insync_min: Option<i32>,
 }
 
@@ -31,14 +31,13 @@ impl Default for InternalTopic {
     }
 }
 
-/// Whether it is one of them.
+/// Whether this is the name of an internal topic.
 pub(super) fn is_internal(name: &str) -> bool {
     matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)
 }
 
-/// The partition of one of them whose leader coordinates a group or a transactional id. Coordinators know it: one that runs keeps to the
-/// count of partitions that it began with, however the topic grows. As in Kafka, a topic that is still to be made will have as many as
-/// it is to have.
+/// The partition whose leader coordinates a consumer group or transactional id. A running coordinator keeps its initial
+/// partition count even if the topic grows. As in Kafka, the configured count applies before the topic exists.
 pub(super) fn coordinated_by(broker: &BrokerServices, topic: &str, key: &str) -> i32 {
     let (known, planned) = match topic {
         OFFSETS_TOPIC => (broker.groups.partition_for(key), &broker.config.offsets_topic),
@@ -51,7 +50,7 @@ pub(super) fn coordinated_by(broker: &BrokerServices, topic: &str, key: &str) ->
     })
 }
 
-/// A topic that a client needs and nobody has described: with the broker's defaults, or as Kafka makes its own.
+/// The definition of an automatically created topic. An ordinary topic gets the broker's defaults.
 pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
     let topic = match name {
         OFFSETS_TOPIC => &broker.config.offsets_topic,
@@ -78,7 +77,7 @@ pub(super) fn automatic(broker: &BrokerServices, name: &str) -> NewTopic {
     }
 }
 
-/// Brokers that are down count, and so do voters that were never up: a factor is for life.
+/// Counts stopped brokers and voters that have never started too, because the factor is not adjusted later.
 fn replicas(broker: &BrokerServices, image: &Image) -> i16 {
     let brokers = image.brokers().len().max(broker.controller.quorum().voters.len());
     brokers.clamp(1, REPLICAS_MAX) as i16

@@ -1,5 +1,5 @@
-//! Loggers: which events of this broker are shown, by the part of the program that they come from. Clients change the levels as
-//! settings of a broker (Kafka `RuntimeLoggerManager`); a restart forgets them. Not here: where events are written.
+//! The broker's log levels by target. Clients change them as with Kafka's `RuntimeLoggerManager`, and a restart resets
+//! them. The program sets up the log output.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -13,10 +13,10 @@ use tracing::level_filters::LevelFilter;
 use super::{config_entry::ConfigEntry, resource::ResourceError};
 use crate::metadata::topic_config::ValueSource;
 
-/// The logger of everything that has no level of its own.
+/// The logger for all targets without their own level.
 pub const ROOT: &str = "root";
 
-/// Kafka's levels. No event here is more severe than an error, so FATAL shows none.
+/// Kafka's levels. No event is more severe than an error, so FATAL disables logging.
 const LEVELS: [(&str, LevelFilter); 6] = [
     ("TRACE", LevelFilter::TRACE),
     ("DEBUG", LevelFilter::DEBUG),
@@ -26,7 +26,7 @@ const LEVELS: [(&str, LevelFilter); 6] = [
     ("FATAL", LevelFilter::OFF),
 ];
 
-/// Packages and the broker's rooms, whose events have these targets; a level counts for all targets that begin with its name.
+/// The known targets. A level applies to all targets that start with its name.
 const NAMES: &[&str] = &[
     crate::auth::audit::TARGET,
     "openraft",
@@ -57,13 +57,13 @@ const NAMES: &[&str] = &[
     "tidemark_server::txn",
 ];
 
-/// Levels by target, [`ROOT`] among them.
+/// The levels by target, including [`ROOT`].
 pub type Levels = BTreeMap<String, LevelFilter>;
 
-/// Makes levels count.
+/// Applies levels to the log output.
 type Show = dyn Fn(&Levels) + Send + Sync;
 
-/// The levels in force.
+/// The current log levels.
 pub struct Loggers {
     levels: Mutex<Levels>,
     show: Box<Show>,
@@ -82,23 +82,23 @@ impl fmt::Debug for Loggers {
 }
 
 impl Loggers {
-    /// With the levels that count already, and what makes others count.
+    /// Takes the initial levels and a callback that applies new ones.
     pub fn new(levels: Levels, show: impl Fn(&Levels) + Send + Sync + 'static) -> Self {
         Self { levels: Mutex::new(levels), show: Box::new(show) }
     }
 
-    /// Every logger with its level in force.
+    /// Every logger with its effective level.
     pub(super) fn entries(&self) -> Vec<ConfigEntry<'static>> {
         let levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
         let others = levels.keys().filter(|name| !NAMES.contains(&name.as_str())).cloned();
         let names = NAMES.iter().map(|name| (*name).to_owned()).chain(others);
-        // Kafka's own tool takes no `::` in a name
+        // Kafka's tool does not accept `::` in a name.
         let entry =
             |name: String| ConfigEntry::of_logger(level_name(in_force(&levels, &name)), name.replace("::", "."));
         names.map(entry).collect()
     }
 
-    /// Changes levels: all that are named, or none.
+    /// Changes the requested levels atomically.
     pub(super) fn alter(&self, asked: &AlterConfigsResource, validate_only: bool) -> Result<(), ResourceError> {
         const SET: i8 = 0;
         const DELETE: i8 = 1;

@@ -1,11 +1,11 @@
-//! The Kafka APIs: one file each, one dispatch table that knows them all.
+//! The Kafka APIs, with one handler for each in `handlers` and one table in `dispatch`.
 //!
-//! A handler gets a decoded request and what it may ask of the broker, and gives a [`Handling`]: an answer in hand, or
-//! one that waits. Only Produce lets the connection read on while its answer waits; answers leave in request order.
+//! A handler gets a decoded request and its context, checks permissions through `access`, and returns a [`Handling`]
+//! with a ready or pending response. Responses are sent in request order. Only appends let the connection read further
+//! requests while they wait. `throttle` charges requests to quotas.
 //!
-//! What changes the metadata is answered by the controller: on another broker of a cluster the dispatcher forwards it.
-//!
-//! Not here: sockets and frames (`net`), what partitions and the controller decide, files.
+//! The dispatcher forwards metadata changes to the controller. `net` handles sockets and frames, and `partition` and
+//! `controller` make the decisions.
 
 #![allow(clippy::needless_pass_by_value, reason = "a handler owns its request, whether it keeps parts of it or not")]
 

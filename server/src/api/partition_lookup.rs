@@ -1,5 +1,4 @@
-//! From a topic in the image and a partition's number to the partition that serves it here, with Kafka's two ways to
-//! say no: nobody has it, or somebody else does. Not here: topics by name or id (`metadata::Image`).
+//! Finds the local replica or the leader of a partition. `metadata::Image` finds topics by name or id.
 
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use crate::{
     partition::{OffsetError, Partition},
 };
 
-/// "No epoch", on the wire and at the partition's door.
+/// The value for no epoch, both on the wire and in `partition`.
 const NO_EPOCH: i32 = -1;
 const NO_LEADER: BrokerId = BrokerId(-1);
 
@@ -34,7 +33,7 @@ pub(super) fn partition_of(
     broker.partitions.get(topic.id, partition).ok_or(ResponseError::NotLeaderOrFollower)
 }
 
-/// Who leads the partition, for a client that asked in the wrong place or epoch (KIP-951); -1 for what is not known.
+/// The leader and its epoch for a client with stale metadata (KIP-951). Both are -1 if unknown.
 pub(super) fn leader_of(broker: &BrokerServices, topic: Option<&Arc<Topic>>, partition: i32) -> Leader {
     let unknown = Leader { id: NO_LEADER, epoch: NO_EPOCH };
     let Some((topic, info)) = topic.and_then(|topic| Some((topic, topic.partition(partition)?))) else {
@@ -44,10 +43,10 @@ pub(super) fn leader_of(broker: &BrokerServices, topic: Option<&Arc<Topic>>, par
     described.leader.map_or(unknown, |id| Leader { id, epoch: described.leader_epoch })
 }
 
-/// Where an epoch ends, as Kafka's `LeaderEpochFileCache.endOffsetFor` answers it; `None` for an epoch that did not begin.
+/// The end offset of an epoch, like Kafka's `LeaderEpochFileCache.endOffsetFor`, or `None` if the epoch has not begun.
 ///
 /// # Errors
-/// Those of [`Partition::end_offset_for_epoch`].
+/// See [`Partition::end_offset_for_epoch`].
 pub(super) fn epoch_end(
     partition: &Partition,
     epoch: i32,
@@ -57,7 +56,7 @@ pub(super) fn epoch_end(
     Ok(if epoch == NO_EPOCH || epoch > partition.leader_epoch() {
         None
     } else if found == NO_EPOCH {
-        // older than all that is left: the first epoch there is begins where it ended
+        // The epoch is older than all retained records, so it ends at the log start offset.
         Some((epoch, partition.log_start_offset()))
     } else {
         Some((found, end_offset))

@@ -1,4 +1,4 @@
-//! Why a frame gets no answer: the connection then closes, as Kafka's does, and the reason is logged and counted.
+//! The reasons for closing a connection without a response, as Kafka does. `net` logs and counts them.
 
 use tidemark_wire::shape::ShapeError;
 
@@ -8,41 +8,41 @@ pub enum Refusal {
     /// The header cannot be read.
     #[error("the request header {0}")]
     Header(&'static str),
-    /// Not in the table.
+    /// The API is not supported.
     #[error("api key {0} is not served")]
     ApiKey(i16),
-    /// In the table, in other versions.
+    /// The API is supported, but not in this version.
     #[error("version {version} of {api} is not served")]
     Version {
         /// The API.
         api: &'static str,
-        /// What was asked for.
+        /// The requested version.
         version: i16,
     },
-    /// The body is not a message of its version.
+    /// The body does not have the shape of its version.
     #[error("malformed {api} request of version {version}: {error}")]
     Malformed {
         /// The API.
         api: &'static str,
         /// Its version.
         version: i16,
-        /// What is wrong.
+        /// The violation.
         error: ShapeError,
     },
-    /// Well formed, but the decoder refused it.
+    /// The shape is valid, but the decoder failed.
     #[error("undecodable {api} request of version {version}: {error}")]
     Undecodable {
         /// The API.
         api: &'static str,
         /// Its version.
         version: i16,
-        /// What the decoder said.
+        /// The decoder's message.
         error: String,
     },
 }
 
 impl Refusal {
-    /// A word for a metric's label.
+    /// The value of the metric label `reason`.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Header(_) => "header",

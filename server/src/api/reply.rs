@@ -1,4 +1,4 @@
-//! An answer on its way to the socket: pieces of memory and of files, and how the connection must treat it.
+//! An encoded response, which consists of buffers and file ranges, and the ways in which a handler can deliver it.
 
 use std::{future::Future, pin::Pin};
 
@@ -20,15 +20,15 @@ pub enum Part {
     File {
         /// The segment.
         file: SharedFile,
-        /// First byte.
+        /// The position of the first byte.
         position: u64,
-        /// Bytes.
+        /// The length in bytes.
         len: usize,
     },
 }
 
 impl Part {
-    /// Bytes.
+    /// The length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Self::Bytes(bytes) => bytes.len(),
@@ -42,17 +42,17 @@ impl Part {
     }
 }
 
-/// What comes before an answer's body on the wire.
+/// The header of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplyHeader {
-    /// As the request said.
+    /// The request's correlation id.
     pub correlation_id: i32,
-    /// Header version 1: an empty tagged section follows.
+    /// Whether an empty tagged section follows, as in header version 1.
     pub tagged: bool,
 }
 
 impl ReplyHeader {
-    /// Length prefix and header before a body of `body_len` bytes. `None` where no frame can be so long.
+    /// Encodes the length prefix and the header. Returns `None` if the body is too long for a frame.
     pub fn frame(self, body_len: usize) -> Option<Bytes> {
         let len = i32::try_from(body_len + 4 + usize::from(self.tagged)).ok()?;
         let mut head = BytesMut::with_capacity(9);
@@ -63,29 +63,29 @@ impl ReplyHeader {
     }
 }
 
-/// The body of an answer, without its header. One without parts is never sent: nobody waits for it.
+/// A response body. A reply without parts is not sent, which acks=0 relies on.
 #[derive(Debug, Clone, Default)]
 pub struct Reply {
-    /// One behind the other on the wire.
+    /// The parts in the order in which they are sent.
     pub parts: Vec<Part>,
-    /// It says NOT_CONTROLLER: another broker may have a better answer.
+    /// Whether the response has the error NOT_CONTROLLER, so that the request may be retried on another broker.
     pub not_controller: bool,
     /// The milliseconds for which the connection must not be read after this response.
     pub throttle_ms: i32,
 }
 
 impl Reply {
-    /// An answer of one message.
+    /// Encodes a message.
     ///
     /// # Errors
-    /// A field is set that the version cannot say: a handler's fault, which ends the connection.
+    /// The handler set a field that this version does not have. The connection then closes.
     pub fn encode(message: &impl Encodable, version: i16) -> Result<Self, String> {
         let mut out = BytesMut::new();
         message.encode(&mut out, version).map_err(|error| error.to_string())?;
         Ok(Self { parts: vec![Part::Bytes(out.freeze())], ..Self::default() })
     }
 
-    /// Bytes of all parts.
+    /// The total length in bytes.
     pub fn len(&self) -> usize {
         self.parts.iter().map(Part::len).sum()
     }
@@ -96,31 +96,31 @@ impl Reply {
     }
 }
 
-/// An answer that is not there yet. An error says why the connection must close without one.
+/// A pending response. On an error, the connection closes without a response.
 pub type Waiting = Pin<Box<dyn Future<Output = Result<Reply, String>> + Send>>;
 
-/// What a handler wants the connection to do.
+/// The action that the connection must take for a request.
 #[must_use]
 pub enum Handling {
-    /// Answer, in turn.
+    /// Send this response after all earlier ones.
     Ready(Reply),
-    /// Answer later, and read on meanwhile (Produce).
+    /// Wait for the response while reading further requests.
     Pipelined(Waiting),
-    /// Answer later; read nothing before.
+    /// Wait for the response before reading the next request.
     Exclusive(Waiting),
-    /// Answer nothing (Produce with acks=0).
+    /// Send no response, as for Produce with acks=0.
     Silent,
-    /// Close without an answer, for a logged reason.
+    /// Close the connection and log this reason.
     Close(String),
 }
 
 impl Handling {
-    /// An answer in hand.
+    /// Encodes a response that is ready.
     pub fn ready(message: &impl Encodable, version: i16) -> Self {
         Reply::encode(message, version).map_or_else(Self::Close, Self::Ready)
     }
 
-    /// The answer, once it is there.
+    /// Waits for the response.
     pub(super) async fn reply(self) -> Result<Reply, String> {
         match self {
             Self::Ready(reply) => Ok(reply),
@@ -130,8 +130,8 @@ impl Handling {
         }
     }
 
-    /// Makes a change, then answers with a message; nothing is read before. A change that has begun is carried to its end
-    /// in a task of its own, since the connection drops what it waits for when the peer leaves.
+    /// Makes a change and responds before the next request is read. The change runs in its own task, so it completes
+    /// even if the client disconnects.
     pub(super) fn decided<M: Encodable + ControllerAnswer + Send + 'static>(
         version: i16,
         message: impl Future<Output = M> + Send + 'static,

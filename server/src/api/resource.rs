@@ -1,4 +1,4 @@
-//! Config resources as the three config APIs name them (Kafka `ConfigResource.Type`). Not here: their settings.
+//! The resources of the config APIs (Kafka's `ConfigResource.Type`), and per-item results of administrative requests.
 
 use kafka_protocol::{error::ResponseError, protocol::StrBytes};
 
@@ -18,7 +18,7 @@ pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
 pub(super) const GROUP: i8 = 32;
 
-/// Why a resource was refused.
+/// The error of one item in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ResourceError {
     pub(super) code: i16,
@@ -86,7 +86,7 @@ pub(super) fn parse(kind: i8, name: &str) -> Result<Resource, ResourceError> {
     }
 }
 
-/// Loggers are each broker's own business: only the one that the client asked can be meant.
+/// Checks that a logger resource names the broker that received the request, because log levels are local.
 pub(super) fn check_logger_owner(context: &RequestContext, name: &str) -> Result<(), ResourceError> {
     let refuse = |message: String| Err(ResourceError { code: ResponseError::InvalidRequest.code(), message });
     let here = context.broker.node_id;

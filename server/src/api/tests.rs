@@ -1,4 +1,4 @@
-//! A broker for this room's and `net`'s tests: real partitions on a simulated disk, a metadata log that only remembers.
+//! A broker for the tests of `api` and `net`, with real partitions on a simulated disk and an in-memory metadata log.
 
 use std::{
     path::PathBuf,
@@ -27,7 +27,7 @@ use crate::{
     txn::{TxnConfig, TxnCoordinator},
 };
 
-/// A metadata log that only remembers. Offsets are places in it.
+/// An in-memory metadata log whose offsets are indexes.
 #[derive(Debug, Default, Clone)]
 struct Memory(Arc<Mutex<Vec<MetadataRecord>>>);
 
@@ -76,14 +76,14 @@ impl ImageListener for Follow {
     }
 }
 
-/// Broker 1 of cluster `test-cluster`, alone, registered at registered.test:1.
+/// The standalone broker 1 of the cluster `test-cluster`, registered at registered.test:1.
 pub(crate) async fn broker(config: ApiConfig) -> BrokerServices {
     let broker = broker_over(1, Memory::default(), config, |controller| controller);
     broker.controller.register_broker("test-cluster", "registered.test", 1, Some("r1")).await.unwrap();
     broker
 }
 
-/// A broker over a metadata log, with its controller made as it shall be.
+/// Builds a broker on a metadata log. The callback can adjust its controller.
 fn broker_over(
     node_id: i32,
     log: Memory,
@@ -92,7 +92,7 @@ fn broker_over(
 ) -> BrokerServices {
     let (disk, random, clock) = (Arc::new(SimDisk::new()), Random::seeded(7), Clock::manual(1_000_000));
     let config_of_storage = StorageConfig::new(PathBuf::from("/data"), node_id);
-    // a second start, so that there is an epoch before the leader's own
+    // Opening the storage twice creates an epoch before the leader's current one.
     Storage::open(disk.clone(), &config_of_storage, &random).unwrap().close().unwrap();
     let storage = Storage::open(disk, &config_of_storage, &random).unwrap();
     let broker_defaults = BrokerDefaults::default();
@@ -138,7 +138,7 @@ fn broker_over(
     }
 }
 
-/// A dispatcher, and a connection that came in by listener.test:9.
+/// A dispatcher with one connection to the listener listener.test:9.
 pub(crate) struct Client {
     dispatcher: Dispatcher,
     connection: Arc<ConnectionInfo>,
@@ -157,7 +157,7 @@ impl Client {
         Self { dispatcher: Dispatcher::new(broker, &Registry::new()), connection: Arc::new(connection_info()) }
     }
 
-    /// Sends a request through the dispatcher; gives the decoded answer.
+    /// Sends a request through the dispatcher and returns the decoded response.
     pub(crate) async fn ask<R: Request>(&self, version: i16, request: R) -> R::Response {
         let answer = self.answer(frame(version, 77, &request)).await.unwrap();
         let mut answer = answer.slice(4..);
@@ -168,7 +168,7 @@ impl Client {
         response
     }
 
-    /// What the connection would be told to do.
+    /// Dispatches a frame without waiting for the response.
     pub(crate) fn dispatch(&self, frame: Bytes) -> Handling {
         self.dispatcher.dispatch(&self.connection, frame).unwrap().handling
     }

@@ -1,4 +1,4 @@
-//! What several APIs say of brokers, topics and partitions. Not here: any one API's answer.
+//! Descriptions of brokers and partitions that several responses share.
 
 use kafka_protocol::{error::ResponseError, messages::BrokerId, protocol::StrBytes};
 use uuid::Uuid;
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::metadata::{self, Image, PartitionInfo};
 
-/// A broker under the address that this client can use.
+/// A broker with the address that this client can use.
 pub(super) struct Endpoint {
     pub(super) id: BrokerId,
     pub(super) host: StrBytes,
@@ -17,7 +17,7 @@ pub(super) struct Endpoint {
     pub(super) rack: Option<StrBytes>,
 }
 
-/// The broker that leads a partition, and since which epoch.
+/// A partition's leader and its epoch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Leader {
     pub(super) id: BrokerId,
@@ -40,19 +40,19 @@ pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> O
     Some(Endpoint { id: BrokerId(broker.id), host: text(host), port: port.into(), rack })
 }
 
-/// The broker that answers tell to be the controller: this one, as in Kafka any that is alive, since all forward.
+/// The controller id for responses. As in Kafka, any live broker will do because all forward, so this is the local one.
 pub(super) fn controller_id(context: &RequestContext) -> BrokerId {
     BrokerId(context.broker.node_id)
 }
 
-/// A partition as answers describe it.
+/// A partition's leader and replicas, as responses report them.
 pub(super) struct Described {
-    /// None: nobody is known to lead it, or its leader is not available.
+    /// `None` if the leader is unknown or unavailable.
     pub(super) leader: Option<BrokerId>,
     pub(super) leader_epoch: i32,
     pub(super) replicas: Vec<BrokerId>,
     pub(super) isr: Vec<BrokerId>,
-    /// Replicas on brokers that are fenced or gone, and those whose log was lost until another is filled.
+    /// The replicas on fenced or unregistered brokers, and lost replicas whose replacement is not complete.
     pub(super) offline: Vec<BrokerId>,
     /// The error that explains an absent leader.
     no_leader: ResponseError,
@@ -76,8 +76,8 @@ impl Described {
     }
 }
 
-/// What is known of a partition: from this broker's own replica where it is the only one, else as its leader reported it, or as
-/// its group here knows it where that is newer.
+/// Describes a partition from the leader's last report. The local replica takes precedence if it is the only one, or if
+/// it knows a newer leader.
 pub(super) fn describe(
     broker: &BrokerServices,
     image: &Image,
@@ -87,7 +87,7 @@ pub(super) fn describe(
     let id = BrokerId;
     let available = |id: &i32| image.is_available(*id);
     let mut leader = image.leader_of(info);
-    // a group's first leader is elected in this epoch, nearly always
+    // A Raft group's first leader is almost always elected in epoch 1.
     let mut leader_epoch = if info.leader_epoch < 0 && leader.is_some() { 1 } else { info.leader_epoch.max(0) };
     let replica = broker.partitions.get(topic_id, index);
     if info.replicas.len() == 1 && leader == Some(broker.node_id) {
@@ -96,7 +96,7 @@ pub(super) fn describe(
     } else if let Some((elected, epoch)) = replica.and_then(|replica| replica.known_leader())
         && epoch > info.leader_epoch
     {
-        // its report is on its way
+        // The new leader's report has not reached the metadata yet.
         (leader, leader_epoch) = (Some(elected).filter(available), epoch);
     }
     let replicas = info.broker_ids();
@@ -110,7 +110,7 @@ pub(super) fn describe(
     }
 }
 
-/// A text for an answer.
+/// Copies a string into the type that responses use.
 pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }

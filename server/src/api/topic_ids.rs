@@ -1,5 +1,5 @@
-//! OffsetCommit and OffsetFetch of version 10, which name topics by id (KIP-848): kafka-protocol knows their answers and not
-//! the requests, so they are decoded here. All else of them is as in version 9.
+//! Decodes version 10 of OffsetCommit and OffsetFetch, which identifies topics by id (KIP-848) and otherwise equals
+//! version 9. kafka-protocol supports only the responses of this version.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::{
@@ -15,10 +15,10 @@ use uuid::Uuid;
 /// The version that is decoded here.
 pub(super) const TOPIC_IDS_SINCE: i16 = 10;
 
-/// An OffsetCommit of version 10 whose shape was judged.
+/// Decodes an OffsetCommit request of version 10.
 ///
 /// # Errors
-/// The shape was not judged after all.
+/// The body is malformed.
 pub(super) fn offset_commit(body: Bytes) -> Result<OffsetCommitRequest, String> {
     let mut fields = Fields(body);
     let group_id = GroupId(fields.string()?.unwrap_or_default());
@@ -47,10 +47,10 @@ pub(super) fn offset_commit(body: Bytes) -> Result<OffsetCommitRequest, String> 
         .with_topics(topics.unwrap_or_default()))
 }
 
-/// An OffsetFetch of version 10 whose shape was judged.
+/// Decodes an OffsetFetch request of version 10.
 ///
 /// # Errors
-/// The shape was not judged after all.
+/// The body is malformed.
 pub(super) fn offset_fetch(body: Bytes) -> Result<OffsetFetchRequest, String> {
     let mut fields = Fields(body);
     let groups = fields.array(|fields| {
@@ -70,7 +70,7 @@ pub(super) fn offset_fetch(body: Bytes) -> Result<OffsetFetchRequest, String> {
     Ok(OffsetFetchRequest::default().with_groups(groups.unwrap_or_default()).with_require_stable(require_stable))
 }
 
-/// What is left of a message of a flexible version.
+/// The unread bytes of a flexible message.
 struct Fields(Bytes);
 
 impl Fields {
@@ -107,13 +107,13 @@ impl Fields {
         StrBytes::try_from(self.take(len)?).map(Some).map_err(|error| error.to_string())
     }
 
-    /// `None` for null. Nothing is reserved for a count.
+    /// Reads a nullable array without reserving memory for its claimed length.
     fn array<T>(&mut self, mut element: impl FnMut(&mut Self) -> Result<T, String>) -> Result<Option<Vec<T>>, String> {
         let Some(count) = self.uvarint()?.checked_sub(1) else { return Ok(None) };
         (0..count).map(|_| element(self)).collect::<Result<_, _>>().map(Some)
     }
 
-    /// No tag is known.
+    /// Skips all tagged fields.
     fn tags(&mut self) -> Result<(), String> {
         for _ in 0..self.uvarint()? {
             self.uvarint()?;

@@ -1,5 +1,5 @@
-//! Partitions that a producer writes to in its transaction, and the coordinator's word about them (KIP-890): clients of version 2 have
-//! them added by the broker that they write to, those before have them verified. Not here: the coordinator.
+//! Calls the transaction coordinator on behalf of a producer (KIP-890). Under transaction version 2 the broker adds the
+//! partitions to the transaction, and for older clients it verifies them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,25 +22,25 @@ use crate::{
 };
 
 const VERSION: i16 = 5;
-/// Kafka's `add.partitions.to.txn.retry.backoff.max.ms`: the transaction before may be ending for so long, until the client has to
-/// come again.
+/// How long to wait for the previous transaction to end before the client must retry (Kafka's
+/// `add.partitions.to.txn.retry.backoff.max.ms`).
 const ENDS_WITHIN: Duration = Duration::from_millis(100);
-/// Between two tries, at first and at most.
+/// The first and the longest pause between attempts.
 const RETRY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
 
-/// What a client can be told, by the version of its request.
+/// The transaction protocol that a request's version implies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Spoken {
-    /// It knows no TRANSACTION_ABORTABLE. Its partitions are verified.
+    /// Partitions are verified, and the client does not support TRANSACTION_ABORTABLE.
     Classic,
-    /// It does. Its partitions are verified.
+    /// Partitions are verified, and the client supports TRANSACTION_ABORTABLE.
     Abortable,
-    /// Its partitions are added.
+    /// The broker adds the partitions.
     Adding,
 }
 
 impl Spoken {
-    /// By the first version of a request that knows TRANSACTION_ABORTABLE, and the first whose partitions are added.
+    /// Selects the protocol from the versions in which the API introduced each one.
     pub fn of(version: i16, abortable_since: i16, adding_since: i16) -> Self {
         if version < abortable_since {
             Self::Classic
@@ -52,7 +52,7 @@ impl Spoken {
     }
 }
 
-/// Who writes in a transaction.
+/// A transactional producer.
 #[derive(Debug, Clone)]
 pub(super) struct Writer {
     pub transactional_id: String,
@@ -60,11 +60,10 @@ pub(super) struct Writer {
     pub spoken: Spoken,
 }
 
-/// Partitions that may not be written to, and why.
+/// The partitions that the producer may not write to, each with its error.
 pub(super) type Refused = Vec<(String, i32, ResponseError)>;
 
-/// Asks the transaction's coordinator, wherever it is, whether the partitions belong to the transaction; those of clients that leave
-/// it to brokers are added.
+/// Verifies or adds the partitions at the transaction's coordinator, which may be another broker.
 pub(super) async fn verify_or_add(
     broker: &Arc<BrokerServices>,
     writer: &Writer,
@@ -124,7 +123,7 @@ async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &Topic
     refused
 }
 
-/// In words that the client's version knows.
+/// Maps an error to one that the client's version supports.
 fn told(error: ResponseError, spoken: Spoken) -> ResponseError {
     match error {
         ResponseError::ProducerFenced => ResponseError::InvalidProducerEpoch,
@@ -140,7 +139,7 @@ fn coordinator(broker: &BrokerServices, transactional_id: &str) -> Option<i32> {
     Some(leader_of(broker, Some(topic), partition).id.0).filter(|leader| image.is_available(*leader))
 }
 
-/// Where a group's offsets are, as a partition of a transaction.
+/// The partition of `__consumer_offsets` that holds a group's offsets.
 pub(super) fn offsets_partition(broker: &BrokerServices, group_id: &str) -> TopicPartitions {
     TopicPartitions::from([(OFFSETS_TOPIC.to_owned(), [coordinated_by(broker, OFFSETS_TOPIC, group_id)].into())])
 }

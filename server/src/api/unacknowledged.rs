@@ -1,7 +1,8 @@
-//! Batches of idempotent producers that came on one connection and are not acknowledged. A producer sends the next ones meanwhile, and
-//! a log that does not know it takes any sequence: where the first batch was refused, because the broker does not lead yet, the
-//! second would be taken, and librdkafka takes its acknowledgement for one of all that came before. Not here: what a log knows of its
-//! producers.
+//! Tracks the unacknowledged batches of idempotent producers on one connection.
+//!
+//! A log accepts any sequence from a producer that it does not know. If the first batch is refused, for example because
+//! the broker is not the leader yet, a pipelined second batch could be accepted. librdkafka would treat its
+//! acknowledgement as covering the first batch too. `log` tracks the producers that it knows.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -12,21 +13,21 @@ use std::{
 use kafka_protocol::error::ResponseError;
 use tidemark_record::BatchHeader;
 
-/// So many producers and partitions are remembered. One more, and all are forgotten: what follows is as in Kafka.
+/// The most tracked pairs of producer and partition. Beyond it, the table is cleared and the behaviour is Kafka's.
 const REMEMBERED_MAX: usize = 4096;
 
-/// A batch as its producer numbers it: to which partition, by whom, and its first sequence.
+/// The partition, producer and base sequence of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Numbered {
     key: Key,
     base_sequence: i32,
 }
 
-/// Checksum of the topic as the request names it, partition, producer, epoch.
+/// A hash of the topic's name or id, the partition, the producer id and the epoch.
 type Key = (u64, i32, i64, i16);
 
 impl Numbered {
-    /// `None`: it has no number.
+    /// Returns `None` for a batch without a sequence.
     pub fn of(topic: impl Hash, partition: i32, header: &BatchHeader) -> Option<Self> {
         if !header.has_producer_id() || header.base_sequence < 0 {
             return None;
@@ -38,7 +39,7 @@ impl Numbered {
     }
 }
 
-/// The first of them by partition and producer.
+/// The first unacknowledged batch of each partition and producer.
 #[derive(Debug, Default)]
 pub struct Unacknowledged(Mutex<HashMap<Key, i32>>);
 
@@ -47,7 +48,7 @@ impl Unacknowledged {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A batch came. Whether others of its producer came before.
+    /// Records the arrival of a batch. Returns whether earlier batches of its producer are unacknowledged.
     pub fn begin(&self, batch: Numbered) -> bool {
         let mut first = self.lock();
         if first.len() >= REMEMBERED_MAX {
@@ -59,7 +60,8 @@ impl Unacknowledged {
         follows_unacknowledged
     }
 
-    /// It is acknowledged, and then the log knows its producer; or it is not, and then it comes again or never.
+    /// Records the outcome of a batch. After a success the log knows the producer, and after an error the client may
+    /// resend.
     pub fn end(&self, batch: Numbered, refused: Option<ResponseError>) {
         if let Entry::Occupied(first) = self.lock().entry(batch.key)
             && refused.is_none_or(|error| !error.is_retriable() && *first.get() == batch.base_sequence)

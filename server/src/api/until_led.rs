@@ -1,14 +1,14 @@
-//! Waiting for the leaders of partitions that were just made, so that whoever hears of them can write at once. Not here: who leads.
+//! Waits until new partitions have leaders, so that a client can produce immediately after creating them.
 
 use std::time::Duration;
 
 use crate::controller::Controller;
 
-/// Clients learn of leaders from any broker; a group that elects none by then has lost brokers.
+/// The longest wait. A Raft group that has no leader by then has lost brokers.
 const WAIT_MS_MAX: i32 = 5_000;
 
-/// Waits until all partitions of these topics have leaders, for at most half of the time that the client gives its request: the answer
-/// must be there before that is over, by way of another broker too.
+/// Waits until all partitions of these topics have leaders. It uses at most half of the request's timeout, so that even
+/// a forwarded response arrives in time.
 pub(super) async fn until_led(controller: &Controller, topics: &[&str], timeout_ms: i32) {
     let is_led = |name: &&str| {
         let image = controller.image();
@@ -23,6 +23,6 @@ pub(super) async fn until_led(controller: &Controller, topics: &[&str], timeout_
         }
     };
     let within = Duration::from_millis((timeout_ms / 2).clamp(0, WAIT_MS_MAX).unsigned_abs().into());
-    // who is sent to a leader that is none yet comes again
+    // After a timeout, clients find the leader by retrying.
     let _ = tokio::time::timeout(within, led).await;
 }

@@ -1,4 +1,4 @@
-//! A broker as the metadata knows it. Not here: whether it was heard from lately (`controller`).
+//! A broker's registration. `controller` tracks its heartbeats.
 
 use uuid::Uuid;
 
@@ -10,7 +10,7 @@ pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
 /// The encoded size of a listener with an empty name and host.
 const LISTENER_LEN_MIN: usize = 6;
 
-/// Where a port can be reached.
+/// A network address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     /// Host name or address.
@@ -55,9 +55,9 @@ impl ListenerEndpoint {
 pub struct Broker {
     /// Node id.
     pub id: i32,
-    /// One incarnation of its process.
+    /// Identifies one run of the broker's process.
     pub incarnation: Uuid,
-    /// Its data directory; nil: not told. Another one means that all logs it had are gone.
+    /// The id of the data directory, or nil if unknown. A changed id means that the broker has lost all its logs.
     pub directory_id: Uuid,
     /// Advertised host.
     pub host: String,
@@ -68,9 +68,10 @@ pub struct Broker {
     pub listeners: Vec<ListenerEndpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Where other brokers reach it; a broker that is alone has no such port.
+    /// The address for other brokers. A standalone broker has none.
     pub raft: Option<Endpoint>,
-    /// It was not heard from, or leaves: clients are not sent there, and nothing new is placed there if it can be helped.
+    /// Whether the broker has missed its heartbeats or is shutting down. Clients are not directed to a fenced broker,
+    /// and new replicas avoid it if possible.
     pub fenced: bool,
 }
 

@@ -1,34 +1,33 @@
-//! Client quotas as the metadata knows them (KIP-546): who is meant, and how much. Not here: which keys there are (`controller`), and
-//! holding clients to them.
+//! The entities and values of client quotas (KIP-546). `controller` validates the keys, and `quota` enforces them.
 
 use std::collections::BTreeMap;
 
-/// What a part of an entity names (Kafka `ClientQuotaEntity`).
+/// The type of one part of a quota entity (Kafka's `ClientQuotaEntity`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum EntityType {
     /// A principal's name.
     User = 0,
-    /// What clients call themselves.
+    /// The client id in the request header.
     ClientId = 1,
-    /// An address that connects.
+    /// A client's IP address.
     Ip = 2,
 }
 
 impl EntityType {
     const ALL: [Self; 3] = [Self::User, Self::ClientId, Self::Ip];
 
-    /// By its name on the wire.
+    /// Finds the type by its name on the wire.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|known| known.name() == name)
     }
 
-    /// By its number.
+    /// Finds the type by its number in a metadata record.
     pub(super) fn from_byte(byte: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|known| *known as u8 == byte)
     }
 
-    /// Its name on the wire.
+    /// The type's name on the wire.
     pub fn name(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -38,15 +37,15 @@ impl EntityType {
     }
 }
 
-/// Whom a quota is for; `None` is everybody who has no quota of their own.
+/// The clients to which a quota applies. The name `None` is the default for clients without their own quota.
 pub type QuotaEntity = BTreeMap<EntityType, Option<String>>;
 
-/// A limit. Finite; two are equal if their bits are.
+/// The finite value of a quota. Values are compared by their bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuotaValue(u64);
 
 impl QuotaValue {
-    /// `None` for what is no number, or infinite.
+    /// Returns `None` if the value is NaN or infinite.
     pub fn new(value: f64) -> Option<Self> {
         value.is_finite().then_some(Self(value.to_bits()))
     }

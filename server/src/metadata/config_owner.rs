@@ -1,11 +1,11 @@
-//! What has settings of its own besides topics and brokers. Not here: which settings (`topic_config`).
+//! The resources other than topics and brokers that have settings. `topic_config` lists their keys.
 
-/// A name, and of what.
+/// The type and name of such a resource.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigOwner {
-    /// A group; it need not be there.
+    /// A consumer group, which need not exist.
     Group(String),
-    /// A subscription to the metrics of clients (KIP-714). Kept and told; none are collected.
+    /// A subscription to client metrics (KIP-714). It is stored and listed, but no metrics are collected.
     ClientMetrics(String),
 }
 

@@ -1,5 +1,5 @@
-//! Features whose level all brokers of a cluster share (KIP-584), and the levels that this version can work at. Not here: the level that a
-//! cluster has (`Image::feature_level`), and who may change it (`controller`).
+//! Cluster-wide features (KIP-584) and the levels that this release supports. `Image::feature_level` returns a
+//! cluster's current level, and `controller` changes it.
 
 use std::ops::RangeInclusive;
 
@@ -8,22 +8,22 @@ use std::ops::RangeInclusive;
 pub struct Feature {
     /// Kafka's name.
     pub name: &'static str,
-    /// What this version can work at; 0 is without the feature. A new cluster has the highest.
+    /// The supported levels, where 0 means disabled. A new cluster starts with the highest.
     pub levels: RangeInclusive<i16>,
 }
 
-/// Whether groups may be under the consumer protocol.
+/// Controls whether consumer groups may use the consumer protocol.
 pub const GROUP_VERSION: &str = "group.version";
 
-/// How producers, coordinators and partitions speak of transactions.
+/// Selects the transaction protocol of producers, coordinators and partitions.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
-/// All that there are. Clients are told of them by ApiVersions.
+/// All features. ApiVersions lists them for clients.
 pub static FEATURES: &[Feature] = &[
-    // 30 is Kafka 4.3: nothing here works otherwise at an older one, but tools read the version of a cluster from it
+    // Level 30 is Kafka 4.3. The level changes no behaviour here, but tools derive the cluster's version from it.
     Feature { name: "metadata.version", levels: 30..=30 },
-    // with 0, ConsumerGroupHeartbeat is refused (KIP-848); its API is listed all the same, as in Kafka
+    // At level 0, ConsumerGroupHeartbeat (KIP-848) is refused but still listed, as in Kafka.
     Feature { name: GROUP_VERSION, levels: 0..=1 },
-    // with 2, Kafka's clients leave it to brokers to add partitions to a transaction (KIP-890)
+    // At level 2, Kafka's clients rely on the brokers to add partitions to a transaction (KIP-890).
     Feature { name: TRANSACTION_VERSION, levels: 0..=2 },
 ];

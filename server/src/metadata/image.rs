@@ -1,4 +1,4 @@
-//! The image: what all applied records add up to. Topics are shared between images, so a changed image is cheap.
+//! The metadata image, which is the result of all applied records. Images share unchanged topics, so a copy is cheap.
 
 mod snapshot;
 
@@ -31,16 +31,16 @@ use super::{
 pub struct Image {
     cluster_id: String,
     brokers: BTreeMap<i32, Broker>,
-    /// Data directories of brokers that were unregistered: replicas may be assigned to them still.
+    /// The directory ids of unregistered brokers, to which replicas may still be assigned.
     former_directories: BTreeMap<i32, Uuid>,
     topics: BTreeMap<String, Arc<Topic>>,
     names: BTreeMap<Uuid, String>,
-    /// What topics are called in metric names → their names; those alone that can collide.
+    /// Maps metric names to topic names, for the topics whose names can collide.
     metric_names: BTreeMap<String, BTreeSet<String>>,
     broker_configs: BTreeMap<i32, BTreeMap<String, String>>,
     client_quotas: BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
     owner_configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
-    /// Those above 0.
+    /// The features with a level above 0.
     feature_levels: BTreeMap<String, i16>,
     security: Security,
     next_producer_id: i64,
@@ -48,12 +48,12 @@ pub struct Image {
 }
 
 impl Image {
-    /// Takes in one change. A record about something that is not there changes nothing.
+    /// Applies one record. A record about something that does not exist has no effect.
     pub fn apply(&mut self, record: &MetadataRecord) {
         match record {
             MetadataRecord::Cluster { cluster_id } => {
                 self.cluster_id.clone_from(cluster_id);
-                // clusters that are older than the feature say nothing of it, and have had what it stands for
+                // Clusters older than this feature have no record for it, but already supported the protocol.
                 self.feature_levels.entry(GROUP_VERSION.to_owned()).or_insert(1);
             }
             MetadataRecord::Snapshot => *self = Self::default(),
@@ -240,17 +240,17 @@ impl Image {
         &self.cluster_id
     }
 
-    /// Brokers by id, fenced ones too.
+    /// All brokers in the order of their ids, including fenced ones.
     pub fn brokers(&self) -> impl ExactSizeIterator<Item = &Broker> {
         self.brokers.values()
     }
 
-    /// A broker.
+    /// Finds a broker by its id.
     pub fn broker(&self, id: i32) -> Option<&Broker> {
         self.brokers.get(&id)
     }
 
-    /// The data directory that a broker had when it registered last, if it told it; also of one that was unregistered since.
+    /// The directory id from a broker's last registration, if it had one, even if the broker was unregistered since.
     pub fn directory_of(&self, broker_id: i32) -> Option<Uuid> {
         let registered = self.broker(broker_id).map(|broker| broker.directory_id);
         registered.or_else(|| self.former_directories.get(&broker_id).copied()).filter(|id| !id.is_nil())
@@ -270,52 +270,52 @@ impl Image {
         self.is_available(leader).then_some(leader)
     }
 
-    /// Topics by name.
+    /// All topics in the order of their names.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
         self.topics.values()
     }
 
-    /// Topics by name, from `first` on.
+    /// The topics in the order of their names, starting at `first`.
     pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(_, topic)| topic)
     }
 
-    /// A topic.
+    /// Finds a topic by its name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    /// A topic whose metric names would be those of a topic of this name.
+    /// Finds a topic that has the same metric name as `name`.
     pub fn topic_colliding(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(self.metric_names.get(&metric_name(name)?)?.first()?)
     }
 
-    /// A topic by its id.
+    /// Finds a topic by its id.
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topics.get(self.names.get(&id)?)
     }
 
-    /// Partitions of all topics.
+    /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions
     }
 
-    /// Dynamic settings of a broker, or of all with -1.
+    /// The dynamic settings of a broker. The id -1 selects the cluster-wide defaults.
     pub fn broker_configs(&self, broker_id: i32) -> Option<&BTreeMap<String, String>> {
         self.broker_configs.get(&broker_id)
     }
 
-    /// A dynamic setting of a broker: its own, else that of all.
+    /// A broker's own dynamic value of a setting, or else the cluster-wide one.
     pub fn broker_config(&self, broker_id: i32, key: &str) -> Option<&str> {
         [broker_id, -1].iter().find_map(|id| self.broker_configs.get(id)?.get(key)).map(String::as_str)
     }
 
-    /// Settings of groups and other owners, of those that have any.
+    /// The settings of all consumer groups and metrics subscriptions that have any.
     pub fn owner_configs(&self) -> &BTreeMap<ConfigOwner, BTreeMap<String, String>> {
         &self.owner_configs
     }
 
-    /// Clients' quotas by whom they are for.
+    /// The client quotas by entity.
     pub fn client_quotas(&self) -> &BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>> {
         &self.client_quotas
     }
@@ -340,17 +340,17 @@ impl Image {
         self.security.login_secret.as_ref()
     }
 
-    /// The level of a feature that the cluster works at; 0: without it.
+    /// The cluster's level of a feature, where 0 means disabled.
     pub fn feature_level(&self, name: &str) -> i16 {
         self.feature_levels.get(name).copied().unwrap_or(0)
     }
 
-    /// Features that the cluster works with, and their levels.
+    /// The enabled features and their levels.
     pub fn feature_levels(&self) -> &BTreeMap<String, i16> {
         &self.feature_levels
     }
 
-    /// First producer id that was not given out in a block.
+    /// The first producer id that is not part of an allocated block.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }

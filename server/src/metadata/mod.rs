@@ -1,6 +1,6 @@
-//! The cluster's metadata as a value: an image that changes only by applying records. Pure: no I/O, no tokio.
+//! The cluster's metadata as a value: an image that changes only by applying records. This module does no I/O.
 //!
-//! Not here: where records are stored, who may propose them, and the wire's names for all this.
+//! `controller` proposes records, `node` stores them, and `api` translates them to Kafka's messages.
 
 mod acl;
 mod acl_index;

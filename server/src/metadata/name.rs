@@ -1,17 +1,17 @@
-//! Which topic names are allowed (Kafka `Topic.validate`).
+//! Validates topic names like Kafka's `Topic.validate`.
 
-/// The most characters of a name.
+/// The maximum length of a name.
 const NAME_LEN_MAX: usize = 249;
 
-/// Why a name is refused: INVALID_TOPIC_EXCEPTION (17), with Kafka's words.
+/// An invalid topic name, with Kafka's message. Clients get INVALID_TOPIC_EXCEPTION.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NameError(String);
 
-/// Letters, digits, `.`, `_` and `-`, at most 249, not `.` or `..`.
+/// Checks that a name has up to 249 letters, digits, `.`, `_` and `-`, and is not `.` or `..`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The error names the rule that the name breaks.
 pub fn check_topic_name(name: &str) -> Result<(), NameError> {
     let refuse = |what: String| Err(NameError(what));
     if name.is_empty() {
@@ -32,8 +32,8 @@ pub fn check_topic_name(name: &str) -> Result<(), NameError> {
     Ok(())
 }
 
-/// What a topic is called in metric names: two topics of one such name collide. `None` for a name without `.` and `_`, which
-/// collides with none.
+/// The name of a topic in Kafka's metrics. Two topics with the same metric name collide. Returns `None` for a name
+/// without `.` and `_`, which cannot collide.
 pub fn metric_name(name: &str) -> Option<String> {
     name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }

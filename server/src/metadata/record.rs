@@ -1,4 +1,4 @@
-//! One change of the metadata: the value of a record in `__cluster_metadata`. Its bytes are in `encoding`.
+//! The records of `__cluster_metadata`. `encoding` converts them to and from bytes.
 
 mod encoding;
 
@@ -15,19 +15,19 @@ use super::{
     topic_mirror::TopicMirror,
 };
 
-/// One change.
+/// One change of the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetadataRecord {
-    /// The cluster has this id; the first record of all.
+    /// Sets the cluster's id. This is the first record of the log.
     Cluster {
-        /// 22 characters of base64url, as Kafka's.
+        /// The id as 22 characters of base64url, as in Kafka.
         cluster_id: String,
     },
-    /// A broker is there, under this address.
+    /// Registers a broker and its addresses.
     RegisterBroker {
         /// Its node id.
         broker_id: i32,
-        /// One incarnation of its process.
+        /// Identifies one run of the broker's process.
         incarnation: Uuid,
         /// Advertised host.
         host: String,
@@ -37,35 +37,35 @@ pub enum MetadataRecord {
         listeners: Vec<ListenerEndpoint>,
         /// `broker.rack`.
         rack: Option<String>,
-        /// Where other brokers reach it; none for one that is alone.
+        /// The address for other brokers. A standalone broker has none.
         raft: Option<Endpoint>,
-        /// Its data directory; nil: not told.
+        /// The id of the data directory, or nil if unknown.
         directory_id: Uuid,
-        /// It has yet to catch up with the metadata.
+        /// Whether the broker still has to catch up with the metadata.
         fenced: bool,
     },
-    /// A topic is there, without partitions yet.
+    /// Creates a topic without partitions.
     CreateTopic {
         /// Its id.
         topic_id: Uuid,
         /// Its name.
         name: String,
     },
-    /// A partition of a topic is there.
+    /// Adds a partition to a topic.
     CreatePartition {
         /// Its topic.
         topic_id: Uuid,
         /// Its number.
         partition: i32,
-        /// Members of its group, the preferred leader first.
+        /// The members of the Raft group, starting with the preferred leader.
         replicas: Vec<Replica>,
     },
-    /// A topic and all its partitions and settings are gone.
+    /// Deletes a topic with its partitions and settings.
     DeleteTopic {
         /// Its id.
         topic_id: Uuid,
     },
-    /// A topic's setting; `None` takes it back to its default.
+    /// Sets a topic's setting, or resets it if the value is `None`.
     TopicConfig {
         /// Its topic.
         topic_id: Uuid,
@@ -74,7 +74,7 @@ pub enum MetadataRecord {
         /// The value.
         value: Option<String>,
     },
-    /// A broker's dynamic setting; an empty broker is the default of all.
+    /// Sets or removes a dynamic broker setting.
     BrokerConfig {
         /// The broker, or -1 for all.
         broker_id: i32,
@@ -83,95 +83,95 @@ pub enum MetadataRecord {
         /// The value.
         value: Option<String>,
     },
-    /// Producer ids below this were given out in blocks.
+    /// Allocates a block of producer ids.
     ProducerIds {
         /// First id of the next block.
         next_producer_id: i64,
     },
-    /// A broker was not heard from, or leaves. Says nothing of a later incarnation.
+    /// Fences a broker that missed its heartbeats or is shutting down. A later incarnation is not affected.
     FenceBroker {
         /// The broker.
         broker_id: i32,
-        /// The incarnation that this is about.
+        /// The incarnation to fence.
         incarnation: Uuid,
     },
-    /// A broker is back, or has caught up for the first time.
+    /// Unfences a broker that has caught up.
     UnfenceBroker {
         /// The broker.
         broker_id: i32,
-        /// The incarnation that this is about.
+        /// The incarnation to unfence.
         incarnation: Uuid,
     },
-    /// A broker is gone for good.
+    /// Removes a broker permanently.
     UnregisterBroker {
         /// The broker.
         broker_id: i32,
     },
-    /// What a partition's leader reported. An older epoch than the known one says nothing.
+    /// Records a report from a partition's leader. A report with an older epoch is ignored.
     PartitionState {
         /// Its topic.
         topic_id: Uuid,
         /// Its number.
         partition: i32,
-        /// Broker that leads, or -1.
+        /// The leader's broker id, or -1.
         leader: i32,
-        /// Since which epoch.
+        /// The leader epoch.
         leader_epoch: i32,
-        /// Brokers in sync.
+        /// The broker ids of the in-sync replicas.
         isr: Vec<i32>,
     },
-    /// A partition's group has these members now.
+    /// Records the current members of a partition's Raft group.
     PartitionReplicas {
         /// Its topic.
         topic_id: Uuid,
         /// Its number.
         partition: i32,
-        /// Members, the preferred leader first.
+        /// The members, starting with the preferred leader.
         replicas: Vec<Replica>,
-        /// Highest incarnation ever given, if that is not among them.
+        /// The highest incarnation ever assigned, which may belong to a former member.
         last_incarnation: u32,
     },
-    /// What follows in the same batch is all there is; what came before counts no more.
+    /// Clears the image. The rest of the batch rebuilds it.
     Snapshot,
-    /// A partition's group shall have these members.
+    /// Sets the target of a partition's reassignment.
     PartitionTarget {
         /// Its topic.
         topic_id: Uuid,
         /// Its number.
         partition: i32,
-        /// Members, the preferred leader first; `None`: as they are.
+        /// The wanted members, starting with the preferred leader. `None` keeps the current members.
         target: Option<Vec<Replica>>,
     },
-    /// A limit for clients; `None` takes it away.
+    /// Sets or removes a client quota.
     ClientQuota {
-        /// Whom it is for.
+        /// The clients to which the quota applies.
         entity: QuotaEntity,
-        /// What it limits.
+        /// The quota's key, such as `producer_byte_rate`.
         key: String,
-        /// How much.
+        /// The limit, or `None` to remove it.
         value: Option<QuotaValue>,
     },
-    /// The cluster works at this level of a feature.
+    /// Sets the cluster's level of a feature.
     FeatureLevel {
         /// Its name.
         name: String,
-        /// 0: without it.
+        /// The level, where 0 disables the feature.
         level: i16,
     },
-    /// A setting of a group, or of another owner; `None` takes it back to its default.
+    /// Sets a setting of a consumer group or metrics subscription, or resets it if the value is `None`.
     OwnerConfig {
-        /// Whose it is.
+        /// The resource that has the setting.
         owner: ConfigOwner,
         /// The key.
         key: String,
         /// The value.
         value: Option<String>,
     },
-    /// A topic's records come from another cluster, or did.
+    /// Sets the mirroring state of a topic that is or was a copy from another cluster.
     TopicMirror {
         /// The topic.
         topic_id: Uuid,
-        /// From where, and how that stands.
+        /// The source and the state.
         mirror: TopicMirror,
     },
     /// A mirror has copied a topic of this cluster up to these offsets.
@@ -187,7 +187,7 @@ pub enum MetadataRecord {
 
 #[cfg(test)]
 impl MetadataRecord {
-    /// A broker that is up, of which nothing else matters.
+    /// The registration of an unfenced broker with placeholder values.
     pub fn registers(broker_id: i32) -> Self {
         let (incarnation, directory_id) = (Uuid::nil(), Uuid::nil());
         let (host, rack, raft) = ("h".to_owned(), None, None);

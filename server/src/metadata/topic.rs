@@ -1,6 +1,6 @@
-//! Topics and partitions as the metadata knows them: which replicas there are, which are wanted, and what the leader last said.
+//! Topics and partitions, with their current replicas, their target replicas and their leader's last report.
 //!
-//! Who leads is decided inside the partition's own Raft group; the metadata repeats what its leader reported.
+//! Each partition's Raft group elects its own leader. The metadata only records what that leader reported.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use uuid::Uuid;
 
 use super::topic_mirror::TopicMirror;
 
-/// "Nobody" where a broker id stands.
+/// The broker id that stands for no broker.
 pub const NO_BROKER: i32 = -1;
 
-/// One log of a partition. A broker that lost its log, or left and came back, gets a new incarnation: Raft must not take it for
-/// one that still knows what it promised.
+/// One replica of a partition. A broker that lost its log, or was removed and added again, gets a new incarnation,
+/// because Raft must not mistake it for a member that remembers its votes and entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Replica {
     /// The broker that holds it.
     pub broker_id: i32,
-    /// Which of the logs that the broker ever had of this partition.
+    /// Distinguishes the replicas of this partition that the broker has had over time.
     pub incarnation: u32,
 }
 
@@ -28,7 +28,7 @@ impl Replica {
     }
 }
 
-/// First logs of these brokers.
+/// The first incarnation of a replica on each of these brokers.
 pub fn first_replicas(broker_ids: &[i32]) -> Vec<Replica> {
     broker_ids.iter().map(|id| Replica::new(*id, 0)).collect()
 }
@@ -36,27 +36,27 @@ pub fn first_replicas(broker_ids: &[i32]) -> Vec<Replica> {
 /// A partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionInfo {
-    /// Members of its group, the preferred leader first.
+    /// The members of the Raft group, starting with the preferred leader.
     pub replicas: Vec<Replica>,
-    /// Members that its group shall have, while that differs.
+    /// The wanted members, while they differ from the current ones.
     pub target: Option<Vec<Replica>>,
-    /// Members of earlier targets that nobody wants any more. The group may have taken them in before its leader heard of it: their
-    /// logs stay until it says that it consists of others.
+    /// The members of earlier targets that are no longer wanted. The Raft group may already have added them, so their
+    /// logs are kept until the leader reports a membership without them.
     pub dropped: Vec<Replica>,
-    /// Members whose logs are gone: another log was once wanted in their place, whatever is wanted now.
+    /// The members whose logs are lost. They stay lost even if the target that replaced them changes.
     pub lost: Vec<Replica>,
-    /// Broker that leads, as its leader reported it; before the first report the one that shall lead first, or -1.
+    /// The broker id of the reported leader. Before the first report, this is the intended first leader or -1.
     pub leader: i32,
-    /// Since which epoch; -1 before the first report.
+    /// The leader epoch, or -1 before the first report.
     pub leader_epoch: i32,
-    /// Brokers in sync, as the leader reported it.
+    /// The broker ids of the in-sync replicas, as the leader reported them.
     pub isr: Vec<i32>,
-    /// Highest incarnation that any replica of it ever had.
+    /// The highest incarnation that any replica of this partition has had.
     pub last_incarnation: u32,
 }
 
 impl PartitionInfo {
-    /// A partition that was just made.
+    /// Creates the state of a new partition.
     pub fn new(replicas: Vec<Replica>) -> Self {
         let isr = replicas.iter().map(|replica| replica.broker_id).collect();
         let last_incarnation = highest(&replicas);
@@ -72,56 +72,57 @@ impl PartitionInfo {
         }
     }
 
-    /// Whether somebody leads it, as far as is known: the only replica does so from the start, the others once they say so.
+    /// Whether a leader is known. A single replica leads from the start, and a Raft group's leader must report first.
     pub fn has_leader(&self) -> bool {
         self.replicas.len() == 1 || self.leader_epoch >= 0
     }
 
-    /// Members that the leader works towards: the target, or what there is.
+    /// The target replicas, or the current ones if there is no target.
     pub fn wanted(&self) -> &[Replica] {
         self.target.as_deref().unwrap_or(&self.replicas)
     }
 
-    /// The replica that a broker shall hold: its log is made if it is not there.
+    /// The replica that a broker should hold. The broker creates its log if it is missing.
     pub fn wanted_on(&self, broker_id: i32) -> Option<Replica> {
         self.wanted().iter().find(|replica| replica.broker_id == broker_id).copied()
     }
 
-    /// The replica that a broker shall hold, or may still hold though it is not wanted any more: the log of such a one is kept while
-    /// it is there, and never made. One that is lost is not told.
+    /// The replica that a broker should hold, or an unwanted one that it may still hold. The log of an unwanted replica
+    /// is kept but never created. Lost replicas are not returned.
     pub fn replica_on(&self, broker_id: i32) -> Option<Replica> {
         let mut left = self.replicas.iter().filter(|replica| !self.lost.contains(replica)).chain(&self.dropped);
         self.wanted_on(broker_id).or_else(|| left.find(|replica| replica.broker_id == broker_id).copied())
     }
 
-    /// Whether a replica is none that a broker holds or shall hold, and never will be again. One that the image has yet to hear of
-    /// is not gone.
+    /// Whether a replica has been removed permanently. A replica that is newer than this image does not count as
+    /// removed.
     pub fn is_gone(&self, replica: Replica) -> bool {
         replica.incarnation <= self.last_incarnation && self.replica_on(replica.broker_id) != Some(replica)
     }
 
-    /// Its brokers as Kafka lists them: those wanted, then those that leave.
+    /// The broker ids in Kafka's order: first the wanted replicas, then those being removed.
     pub fn broker_ids(&self) -> Vec<i32> {
         let wanted = self.wanted().iter().map(|replica| replica.broker_id);
         wanted.chain(self.removing()).collect()
     }
 
-    /// Brokers that it moves to.
+    /// The brokers that a reassignment adds.
     pub fn adding(&self) -> Vec<i32> {
         outside(self.wanted(), &self.replicas)
     }
 
-    /// Brokers that it moves away from.
+    /// The brokers that a reassignment removes.
     pub fn removing(&self) -> Vec<i32> {
         outside(&self.replicas, self.wanted())
     }
 
-    /// Whether it moves from broker to broker. A log that is replaced on its own broker does not count, as no Kafka API can say it.
+    /// Whether replicas are moving between brokers. Replacing a log on the same broker does not count, because Kafka's
+    /// APIs cannot express it.
     pub fn is_reassigning(&self) -> bool {
         self.target.is_some() && !(self.adding().is_empty() && self.removing().is_empty())
     }
 
-    /// Whether a broker lost its log, and the one in its place is not a member yet.
+    /// Whether a broker lost its log and the replacement is not a member yet.
     pub fn is_refilled_on(&self, broker_id: i32) -> bool {
         let had = self.replicas.iter().find(|replica| replica.broker_id == broker_id);
         had.is_some_and(|had| self.wanted_on(broker_id).is_some_and(|wanted| wanted != *had))
@@ -132,7 +133,7 @@ impl PartitionInfo {
         self.wanted().first().map_or(NO_BROKER, |replica| replica.broker_id)
     }
 
-    /// Its group has other members now.
+    /// Records a new membership of the Raft group.
     pub(super) fn set_replicas(&mut self, replicas: &[Replica], last_incarnation: u32) {
         self.replicas = replicas.to_vec();
         self.dropped.clear();
@@ -141,18 +142,18 @@ impl PartitionInfo {
         self.last_incarnation = self.last_incarnation.max(last_incarnation);
     }
 
-    /// Its group shall have other members; or stays as it is.
+    /// Sets or clears the target.
     pub(super) fn set_target(&mut self, target: Option<&[Replica]>) {
         let before = std::mem::replace(&mut self.target, target.map(<[Replica]>::to_vec));
         self.dropped.extend(before.unwrap_or_default());
-        // one whose broker shall hold a replica is that one, or lost
+        // If its broker should hold a replica, then this one is either that replica or lost, but not dropped.
         let kept = |replica: &Replica| !self.replicas.contains(replica) && self.wanted_on(replica.broker_id).is_none();
         self.dropped = self.dropped.iter().copied().filter(|replica| target.is_some() && kept(replica)).collect();
         self.note_lost();
         self.saw_incarnations(target.unwrap_or_default());
     }
 
-    /// A member is lost for good once another log is wanted on its broker.
+    /// Marks a member as lost once another incarnation is wanted on its broker.
     fn note_lost(&mut self) {
         let wanted = self.target.as_deref().unwrap_or_default();
         let other = |member: &Replica| {
@@ -172,7 +173,7 @@ fn highest(replicas: &[Replica]) -> u32 {
     replicas.iter().map(|replica| replica.incarnation).max().unwrap_or(0)
 }
 
-/// Brokers of `these` that have nothing in `those`.
+/// The brokers that have a replica in `these` but none in `those`.
 fn outside(these: &[Replica], those: &[Replica]) -> Vec<i32> {
     let has = |id: i32| those.iter().any(|replica| replica.broker_id == id);
     these.iter().map(|replica| replica.broker_id).filter(|id| !has(*id)).collect()
@@ -181,11 +182,11 @@ fn outside(these: &[Replica], those: &[Replica]) -> Vec<i32> {
 /// A topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topic {
-    /// Its id, never used again.
+    /// The topic's id, which is never reused.
     pub id: Uuid,
     /// Its name.
     pub name: String,
-    /// By number, from 0.
+    /// The partitions by index.
     pub partitions: Vec<PartitionInfo>,
     /// Settings that differ from their defaults.
     pub configs: BTreeMap<String, String>,
@@ -196,7 +197,7 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// A partition by its number.
+    /// Finds a partition by its index.
     pub fn partition(&self, index: i32) -> Option<&PartitionInfo> {
         self.partitions.get(usize::try_from(index).ok()?)
     }

@@ -1,33 +1,33 @@
-//! What the metadata says of a topic that is a copy of another cluster's: where its records come from, which mirror process may append
-//! them, and whether it still is a copy. Not here: who may change that (`controller`), and the records themselves.
+//! The metadata of a topic that is a copy from another cluster: its source, its state, and the mirror process that may
+//! append to it. `controller` decides the state changes.
 
 use uuid::Uuid;
 
-/// The source of a mirrored topic, and how its mirroring stands.
+/// The source and state of a mirrored topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicMirror {
     /// The id of the cluster that the records come from.
     pub source_cluster_id: String,
-    /// The source topic's id; nil if the source cluster knows none.
+    /// The source topic's id, or nil if the source cluster has no topic ids.
     pub source_topic_id: Uuid,
     /// The source topic's name.
     pub source_topic: String,
-    /// Which mirror process may append: each one that takes the topic over has a higher epoch, and fences those below.
+    /// The epoch of the mirror process that may append. Each takeover increases it and fences the earlier processes.
     pub epoch: i32,
-    /// How it stands.
+    /// The state of the copy.
     pub state: MirrorState,
 }
 
-/// How the mirroring of a topic stands.
+/// The state of a mirrored topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MirrorState {
-    /// A mirror process appends what the source has; nobody else does.
+    /// A mirror process is the only writer.
     Mirroring,
-    /// Nobody appends, because the source is not what was copied any more; the text says why. An operator decides.
+    /// The source no longer matches the copy, for the given reason. Nothing is appended until an operator intervenes.
     Stopped(String),
-    /// Nobody appends: what the source's producers left open is being ended.
+    /// Producers are still refused while the transactions that were open in the source are ended.
     Promoting,
-    /// It is a topic like any other, which producers write to.
+    /// The topic is an ordinary writable topic.
     Promoted,
     /// `mirror reverse` is preparing the topic for a failback, and is its only writer.
     Reversing,
@@ -41,7 +41,7 @@ impl TopicMirror {
         self.state != MirrorState::Promoted
     }
 
-    /// What a refused producer is told: who feeds the topic, and what makes it writable.
+    /// The error message for a producer. It names the source and explains how to make the topic writable.
     pub fn refusal(&self, topic: &str) -> String {
         let Self { source_cluster_id, source_topic, .. } = self;
         format!(

@@ -1,4 +1,4 @@
-//! The table against the decoder: random messages of every API and version, and mutations of them.
+//! Checks the shapes against the decoder, with random and mutated messages of every API and version.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Request;
@@ -7,7 +7,7 @@ use tidemark_wire::shape::{Field, Kind};
 use super::*;
 use crate::os::random::Random;
 
-/// Decodes, encodes and decodes again; the crate must take all bytes and lose nothing that it knows.
+/// Decodes, encodes and decodes again. The decoder must consume all bytes and preserve all known fields.
 pub(super) fn round_trip<R: Request + PartialEq>(bytes: Bytes, version: i16) -> Result<(), String> {
     let first: R = decoded(bytes, version)?;
     let mut out = BytesMut::new();
@@ -16,7 +16,7 @@ pub(super) fn round_trip<R: Request + PartialEq>(bytes: Bytes, version: i16) -> 
     if first == second { Ok(()) } else { Err("the second decoding differs".into()) }
 }
 
-/// Makes messages from a shape.
+/// Generates random messages from a shape.
 struct Maker<'a> {
     random: &'a Random,
     version: i16,
@@ -184,7 +184,7 @@ fn mutations_are_judged_without_a_panic_and_what_passes_is_decoded_without_one()
             }
             if shape::check(api.shape, version, &message).is_ok() {
                 passed += 1;
-                // the crate may still refuse it, e.g. two fields that exclude each other; it must only not fall over
+                // The decoder may still refuse the message, for example for conflicting fields, but it must not panic.
                 let _ = (api.round_trip)(message.into(), version);
             }
         }

@@ -1,4 +1,4 @@
-//! Sessions: made, continued, refused and evicted.
+//! Tests of creating, continuing, refusing and evicting sessions.
 
 use super::*;
 
@@ -40,7 +40,7 @@ impl Consumer {
         Self { sessions: FetchSessions::new(Random::seeded(1)), now: Instant::now() }
     }
 
-    /// Opens, answers the same for each partition as `tell` says, settles.
+    /// Runs one fetch in which a callback provides each partition's result.
     fn fetch(
         &self,
         request: SessionRequest,
@@ -85,7 +85,7 @@ fn an_error_is_told_again_and_so_is_its_end() {
     }
     assert_eq!(consumer.fetch(request(id, 3), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, false)]);
     assert_eq!(consumer.fetch(request(id, 4), vec![], &[], |_| told(5)).unwrap().1, [(0, false), (1, false)]);
-    // a divergence is trouble with valid offsets
+    // A divergence counts as an error although its offsets are valid.
     let diverging = |_: &Wanted| Told { is_trouble: true, ..told(5) };
     assert_eq!(consumer.fetch(request(id, 5), vec![], &[], diverging).unwrap().1, [(0, true), (1, true)]);
     assert_eq!(consumer.fetch(request(id, 6), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, true)]);

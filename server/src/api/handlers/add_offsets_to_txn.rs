@@ -1,5 +1,5 @@
-//! AddOffsetsToTxn (Kafka `AddOffsetsToTxnRequest`; KIP-98): a producer is going to commit a group's offsets in its transaction. Not here: the
-//! offsets.
+//! AddOffsetsToTxn (KIP-98): adds a consumer group's offsets partition to a transaction. `txn_offset_commit` then
+//! writes the offsets.
 
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use tidemark_wire::shape::{Kind, Shape, field};

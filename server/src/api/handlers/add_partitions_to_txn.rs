@@ -1,5 +1,5 @@
-//! AddPartitionsToTxn (Kafka `AddPartitionsToTxnRequest`; KIP-98, KIP-890 several transactions, and asking only): producers, and the
-//! brokers that they write to, add partitions to a transaction. Not here: who asks for a producer (`txn_partitions`).
+//! AddPartitionsToTxn (KIP-98, KIP-890): adds partitions to a transaction, or verifies that they are part of it.
+//! Producers send it, and `txn_partitions` sends it on their behalf.
 
 use futures_util::future::join_all;
 use kafka_protocol::{
@@ -48,7 +48,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version of brokers: several transactions, and internal topics.
+/// The first version for brokers, which allows several transactions and internal topics.
 const BROKERS_SINCE: i16 = 4;
 /// First version that knows PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
@@ -86,7 +86,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToT
     }))
 }
 
-/// Adds partitions, or says which do not belong to the transaction.
+/// Adds or verifies the partitions of one transaction.
 async fn added(context: &RequestContext, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
     let AddPartitionsToTxnTransaction { transactional_id, verify_only, topics, .. } = transaction;
     if context.version < BROKERS_SINCE
@@ -130,7 +130,7 @@ async fn added(context: &RequestContext, transaction: AddPartitionsToTxnTransact
         .with_topic_results(results(topics, code))
 }
 
-/// Why a partition cannot be in a transaction.
+/// The reason why a partition cannot join a transaction, if any.
 fn unknown(context: &RequestContext, topic: &str, partition: i32) -> Option<ResponseError> {
     if context.version < BROKERS_SINCE
         && (is_internal(topic) || context.authorize_topic(Operation::Write, topic).is_err())
@@ -141,7 +141,7 @@ fn unknown(context: &RequestContext, topic: &str, partition: i32) -> Option<Resp
     let Some(topic) = image.topic(topic).filter(|topic| topic.partition(partition).is_some()) else {
         return Some(ResponseError::UnknownTopicOrPartition);
     };
-    // the marker that would end the transaction there would take an offset of the source's
+    // In a mirrored copy, the transaction's marker would occupy an offset that belongs to the source.
     topic.is_read_only().then_some(ResponseError::PolicyViolation)
 }
 

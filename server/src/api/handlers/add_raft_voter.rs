@@ -1,5 +1,5 @@
-//! AddRaftVoter: gives a vote on the metadata to a broker that follows it (KIP-853). Where it is, its registration says: the
-//! request's listeners are not looked at.
+//! AddRaftVoter (KIP-853): makes an observer of the metadata log a voter. The address comes from the broker's
+//! registration, and the request's listeners are ignored.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     metadata::Operation,
 };
 
-/// However long a client would wait, a decision ends.
+/// The longest wait for the new voter to catch up, regardless of the request's timeout.
 const CATCH_UP_MS_MAX: i32 = 60_000;
 
 pub(in crate::api) static REQUEST: Shape = Shape {

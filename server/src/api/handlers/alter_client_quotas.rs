@@ -1,4 +1,4 @@
-//! AlterClientQuotas (KIP-546): limits for users, clients and addresses, set and taken away.
+//! AlterClientQuotas (KIP-546): sets and removes the quotas of users, client ids and addresses.
 
 use std::collections::HashMap;
 
@@ -62,7 +62,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuota
             }
             propagation::await_all_brokers(&context.broker).await;
         }
-        // as in Kafka's map: each entity once, with what was said of it last
+        // As in Kafka, a repeated entity gets only the result of its last entry.
         let mut places = HashMap::new();
         let mut entries: Vec<EntryData> = Vec::with_capacity(outcomes.len());
         for ((asked, change), outcome) in request.entries.into_iter().zip(changes).zip(outcomes) {

@@ -1,4 +1,4 @@
-//! AlterConfigs: all settings of a resource replaced by those named.
+//! AlterConfigs: replaces all settings of a resource.
 
 use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, alter_configs_request::AlterConfigsResource,

@@ -1,5 +1,5 @@
-//! AlterMirrors, a request of Tidemark's own: who feeds a copy of another cluster's topic, and when it becomes a topic like any other. The
-//! controller decides.
+//! AlterMirrors, an API of Tidemark's own: changes the state of mirrored topics and the mirror process that may write
+//! to them. The controller handles it.
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
@@ -24,7 +24,7 @@ use crate::{
 
 pub(in crate::api) static REQUEST: Shape = AlterMirrorsRequest::SHAPE;
 
-/// Answers once all that is allowed is committed.
+/// Responds when all valid changes are committed.
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> Handling {
     let (context, controller) = (context.clone(), context.broker.controller.clone());
     Handling::decided(context.version, async move {
@@ -79,7 +79,7 @@ fn admit(
     Ok(())
 }
 
-/// `None` for an action that only a later version knows.
+/// Returns `None` for an unknown action.
 fn change(asked: AlterMirror) -> Option<MirrorChange> {
     let source = MirrorClaim {
         source_cluster_id: asked.source_cluster_id,

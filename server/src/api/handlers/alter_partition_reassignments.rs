@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments: moves partitions to other brokers, or takes a move back (KIP-455).
+//! AlterPartitionReassignments (KIP-455): starts or cancels the reassignment of partitions.
 
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
@@ -83,7 +83,7 @@ fn response(partition: i32, altered: Result<(), ControllerError>) -> Reassignabl
     let response = ReassignablePartitionResponse::default().with_partition_index(partition);
     match altered {
         Ok(()) => response.with_error_code(NONE).with_error_message(None),
-        // its name says it all
+        // This error needs no message.
         Err(error @ ControllerError::NoReassignmentInProgress) => {
             response.with_error_code(error.error_code()).with_error_message(None)
         }

@@ -1,4 +1,4 @@
-//! ApiVersions: what this broker serves, read off the dispatch table, and the features that the cluster works with.
+//! ApiVersions: lists the APIs of the dispatch table and the cluster's features.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -43,7 +43,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsReque
 }
 
 fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVersionsResponse {
-    // the offset first: clients keep what came with the highest, so it must not be newer than the levels
+    // The offset is read first. Clients keep the levels with the highest offset, so it must not be newer than they are.
     let image = context.broker.controller.image_handle();
     let epoch = image.applied() - 1;
     let finalized = image
@@ -57,7 +57,7 @@ fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVe
                 .with_max_version_level(*level)
         })
         .collect();
-    // older clients take no lowest level of 0 (KAFKA-17011)
+    // Older clients reject a minimum level of 0 (KAFKA-17011).
     let told = |feature: &&Feature| context.version >= 4 || *feature.levels.start() > 0;
     let supported = FEATURES.iter().filter(told).map(|feature| {
         SupportedFeatureKey::default()
@@ -71,8 +71,8 @@ fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVe
         .with_finalized_features(finalized)
 }
 
-/// The answer to a version that is not served, in the form that every client reads: version 0, with the range of this
-/// one API (KIP-511).
+/// The response to an unsupported version. It uses version 0, which every client can read, and lists only this API
+/// (KIP-511).
 pub(in crate::api) fn unsupported() -> Handling {
     let own = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions as i16);
     let answer = ApiVersionsResponse::default()

@@ -1,5 +1,5 @@
-//! ConsumerGroupDescribe (Kafka `ConsumerGroupDescribeRequest`; KIP-848): consumer groups with their members, what those have and
-//! what they shall have. Not here: classic groups (`describe_groups`).
+//! ConsumerGroupDescribe (KIP-848): describes consumer groups with their members' current and target assignments.
+//! `describe_groups` handles classic groups.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -28,7 +28,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     fields: &[field("group_ids", Kind::List(&Kind::String)), field("include_authorized_operations", Kind::Bool)],
 };
 
-/// First version that tells the protocol of each member.
+/// The first version that reports each member's protocol.
 const MEMBER_TYPE_SINCE: i16 = 1;
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;

@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat (Kafka `ConsumerGroupHeartbeatRequest`; KIP-848): a consumer says what it reads and learns what it
-//! gets. Not here: who gets what (`group`).
+//! ConsumerGroupHeartbeat (KIP-848): receives a consumer's subscription and returns the assignment that `group`
+//! computes.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -44,7 +44,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 /// First version whose members choose their ids.
 const MEMBER_ID_SINCE: i16 = 1;
-/// "As before".
+/// The value for an unchanged timeout.
 const NO_TIMEOUT: i32 = -1;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -> Handling {
@@ -86,7 +86,7 @@ fn authorize(context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) 
         .try_for_each(|name| context.authorize_topic(Operation::Describe, name))
 }
 
-/// What cannot be meant, in Kafka's order.
+/// Validates the request, in the same order as Kafka.
 fn check(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
     let is_blank = |text: &str| text.trim().is_empty();
     let epoch = request.member_epoch;

@@ -1,4 +1,4 @@
-//! CreatePartitions: topics may only grow.
+//! CreatePartitions: increases the partition count of topics.
 
 use std::collections::HashSet;
 
@@ -65,7 +65,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitions
             .collect();
         let throttle_ms = charge.settle(&names);
         until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
-        // a name that stands twice is refused once
+        // A repeated name gets one error.
         let mut told = HashSet::new();
         let once = request.topics.into_iter().zip(grown).filter(|(topic, _)| told.insert(topic.name.clone()));
         let results = once.map(|(topic, grown)| {

@@ -1,4 +1,4 @@
-//! CreateTopics. The controller decides; from version 5 the answer tells the settings of what was made.
+//! CreateTopics: creates topics on the controller. From version 5, the response includes their settings.
 
 use std::collections::HashSet;
 
@@ -75,7 +75,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequ
             topics.iter().zip(&made).filter(|(_, made)| made.is_ok()).map(|(topic, _)| topic.name.as_str()).collect();
         let throttle_ms = charge.settle(&names);
         until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
-        // a name that stands twice is refused once
+        // A repeated name gets one error.
         let mut told = HashSet::new();
         let entries = TopicEntries::new(controller);
         let results = request

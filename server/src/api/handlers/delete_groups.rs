@@ -1,4 +1,4 @@
-//! DeleteGroups (Kafka `DeleteGroupsRequest`; KIP-229): groups without members, with their offsets.
+//! DeleteGroups (KIP-229): deletes empty consumer groups and their offsets.
 
 use std::collections::HashSet;
 
@@ -26,7 +26,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequ
     let mut told = HashSet::new();
     let groups: Vec<_> = request.groups_names.into_iter().filter(|group| told.insert(group.clone())).collect();
     Handling::Exclusive(Box::pin(async move {
-        // what they write is committed together
+        // The deletions run concurrently, so that their records are committed together.
         let deleted = join_all(groups.iter().map(|group| delete(&context, group))).await;
         let results = groups.iter().zip(deleted).map(|(group, deleted)| {
             let code = deleted.err().map_or(NONE, |error| error.code());

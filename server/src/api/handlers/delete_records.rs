@@ -1,5 +1,5 @@
-//! DeleteRecords (Kafka `DeleteRecordsRequest`; KIP-107): moves log starts up, and answers when the moves would survive a
-//! crash. Not here: the files, which retention removes.
+//! DeleteRecords (KIP-107): advances log start offsets and responds when they are durable. Retention removes the files
+//! later.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -26,7 +26,6 @@ use crate::{
     partition::DeletedRecords,
 };
 
-/// The request.
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 2,
     fields: &[
@@ -44,10 +43,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Milliseconds that this broker's own disk gets at least: Kafka's timeout bounds the wait for other replicas.
+/// The minimum wait for the local disk. In Kafka, the request's timeout applies only to other replicas.
 const DISK_WAIT_MIN_MS: u64 = 1000;
 
-/// Moves at once, answers later.
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsRequest) -> Handling {
     let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0).max(DISK_WAIT_MIN_MS);
     let deadline = Instant::now() + Duration::from_millis(wait_ms);
@@ -62,7 +60,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsReq
     Handling::Exclusive(Box::pin(async move { Reply::encode(&finish(topics, deadline).await, version) }))
 }
 
-/// As in Kafka's map: each topic and partition once, with what was said of it last.
+/// Removes duplicate partitions. As in Kafka, the last entry applies.
 fn without_repeats(topics: Vec<DeleteRecordsTopic>) -> Vec<DeleteRecordsTopic> {
     let mut places: HashMap<TopicName, usize> = HashMap::new();
     let mut partition_places: HashMap<(usize, i32), usize> = HashMap::new();

@@ -52,7 +52,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
     }
     let context = context.clone();
     Handling::decided(context.version, async move {
-        // a topic that stands twice is refused once
+        // A repeated topic gets one error.
         let mut told = HashSet::new();
         let (mut asked, again): (Vec<_>, Vec<_>) = asked.into_iter().partition(|topic| told.insert(identity(topic)));
         let again: HashSet<Identity> = again.iter().map(identity).collect();
@@ -101,7 +101,7 @@ fn admit(
     Ok(charge.admit(name, topic.map_or(0, |topic| topic.partitions.len()))?)
 }
 
-/// What makes two entries the same.
+/// The fields by which duplicate entries are detected.
 type Identity = (Option<TopicName>, Uuid);
 
 fn identity(topic: &DeleteTopicState) -> Identity {

@@ -1,4 +1,4 @@
-//! DescribeClientQuotas (KIP-546): which limits there are for the users, clients and addresses that a filter matches.
+//! DescribeClientQuotas (KIP-546): lists the quotas of the users, client ids and addresses that match a filter.
 
 use std::collections::BTreeMap;
 
@@ -38,16 +38,16 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// What one kind of part must be.
+/// The condition on one part of an entity.
 enum Wanted {
     /// This name, or the default.
     Exactly(Option<StrBytes>),
-    /// Any name, the default too.
+    /// Any name, including the default.
     Any,
 }
 
 type Filter = BTreeMap<EntityType, Wanted>;
-/// An error and its words.
+/// An error and its message.
 type Refused = (ResponseError, String);
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> Handling {

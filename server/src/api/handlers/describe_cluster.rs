@@ -1,4 +1,4 @@
-//! DescribeCluster: the brokers and which of them takes administrative requests.
+//! DescribeCluster: lists the brokers, and names one that accepts administrative requests.
 
 use kafka_protocol::{
     error::ResponseError,

@@ -1,4 +1,4 @@
-//! DescribeConfigs: every setting of topics and brokers, with where its value comes from.
+//! DescribeConfigs: lists the settings of a resource with the source of each value.
 
 use std::collections::HashSet;
 
@@ -42,8 +42,8 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Resources that may stand in a request again. An answer about what there is stays as small as that is; one about the
-/// same over and over would be thousands of times its request.
+/// The most repeated resources in a request. Without a limit, a response could be thousands of times larger than its
+/// request.
 const REPEATS_MAX: usize = 100;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> Handling {
@@ -91,7 +91,7 @@ fn described(
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     resource::authorize(context, Operation::DescribeConfigs, asked.resource_type, &asked.resource_name)?;
     let controller = &context.broker.controller;
-    // none named means all, in either way of naming none
+    // Both a null and an empty list select all keys.
     let keys = asked.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
     let wanted = |entry: &ConfigEntry<'_>| keys.is_none_or(|keys| keys.iter().any(|key| **key == *entry.name));
     let shown = |entry: ConfigEntry<'_>| result(entry, show);
@@ -126,7 +126,7 @@ fn described(
 }
 
 fn result(entry: ConfigEntry<'_>, show: Show) -> DescribeConfigsResourceResult {
-    // CreateTopics shows values as they were sent, this API as they were understood
+    // This API shows normalized values, whereas CreateTopics shows them as they were sent.
     let parsed =
         |value: String| entry.kind.map_or_else(|| value.clone(), |kind| parsed_text(&entry.name, kind, &value));
     let synonyms = entry.synonyms.into_iter().filter(|_| show.synonyms).map(|synonym| {
@@ -146,7 +146,7 @@ fn result(entry: ConfigEntry<'_>, show: Show) -> DescribeConfigsResourceResult {
         .with_documentation(entry.doc.filter(|_| show.docs).map(|doc| text(&doc)))
 }
 
-/// Kafka names the same mistakes differently here than where settings are changed.
+/// Kafka uses other messages for these errors in this API than in the APIs that change settings.
 fn in_words_of_describe(error: ResourceError) -> ResourceError {
     let message = match error.message.strip_prefix("Unknown resource type") {
         Some(_) => {

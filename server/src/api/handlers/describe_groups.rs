@@ -1,5 +1,5 @@
-//! DescribeGroups (Kafka `DescribeGroupsRequest`): groups with their members. One that is not there is dead; from version 6 on
-//! it is an error.
+//! DescribeGroups: describes classic groups and their members. An unknown group has the state Dead, and from version 6
+//! also an error.
 
 use kafka_protocol::{
     messages::{
@@ -27,7 +27,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     fields: &[field("groups", Kind::List(&Kind::String)), field("include_authorized_operations", Kind::Bool).since(3)],
 };
 
-/// First version with an error for a group that is not there.
+/// The first version with an error for an unknown group.
 const NOT_FOUND_SINCE: i16 = 6;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeGroupsRequest) -> Handling {

@@ -1,5 +1,5 @@
-//! DescribeLogDirs (Kafka `DescribeLogDirsRequest`; KIP-113, KIP-827 volume sizes): the data directory and what each
-//! partition takes of it; how far followers are behind, in a field that is not Kafka's. Not here: measuring.
+//! DescribeLogDirs (KIP-113, KIP-827): reports the size of the data directory and of each partition. A tagged field of
+//! Tidemark's own adds the lag of followers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ use crate::{
     metadata::Operation,
 };
 
-/// The request, version 1 and later; null topics are all.
+/// The request from version 1. A null list selects all topics.
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 2,
     fields: &[field(
@@ -37,12 +37,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     .nullable_since(0)],
 };
 
-/// The answer says in addition whether a directory is cordoned (KIP-1066); kafka-protocol does not know it.
+/// This version adds whether a directory is cordoned (KIP-1066). kafka-protocol does not support it.
 pub(in crate::api) const VERSION_MAX: i16 = 5;
-/// Kafka's lag of a replica that is not there.
+/// The lag that Kafka reports for an unavailable replica.
 const INVALID_OFFSET_LAG: i64 = -1;
 
-/// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Handling {
     if let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let response = DescribeLogDirsResponse::default().with_error_code(denial.code());
@@ -86,8 +85,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
     }
 }
 
-/// Makes an answer of version 4 one of version 5. The new field is the last of the only directory: two empty tagged sections come after it,
-/// the directory's and the answer's.
+/// Converts a response from version 4 to 5. The new field is the last one of the only directory, so only two empty
+/// tagged sections follow it.
 fn with_cordoned(mut reply: Reply) -> Reply {
     if let [Part::Bytes(bytes)] = &mut reply.parts[..] {
         let is_cordoned = 0;
@@ -97,7 +96,7 @@ fn with_cordoned(mut reply: Reply) -> Reply {
     reply
 }
 
-/// How far the followers are behind, of a partition whose group is led here.
+/// The lag of the followers, if this broker leads the partition.
 fn followers(context: &RequestContext, (topic_id, index): (Uuid, i32)) -> BTreeMap<i32, Bytes> {
     let Some(partition) = context.broker.partitions.get(topic_id, index) else { return BTreeMap::new() };
     let (followers, end) = (partition.followers(), partition.log_end_offset());

@@ -1,5 +1,4 @@
-//! DescribeMirrors, a request of Tidemark's own: which topics are copies of another cluster's, and how they stand. Any broker answers from what
-//! it knows of the metadata.
+//! DescribeMirrors, an API of Tidemark's own: lists mirrored topics and their states from this broker's metadata.
 
 use std::collections::HashSet;
 
@@ -19,7 +18,7 @@ use crate::{
 
 pub(in crate::api) static REQUEST: Shape = DescribeMirrorsRequest::SHAPE;
 
-/// Answers at once. Topics that are no copies are left out.
+/// Topics that are not mirrored are omitted.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> Handling {
     let asked: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
@@ -33,7 +32,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsR
     Handling::ready(&DescribeMirrorsResponse { topics }, context.version)
 }
 
-/// A copy as answers tell it.
+/// Builds the response entry of a mirrored topic.
 pub(in crate::api) fn described(
     name: &str,
     (topic_id, partitions): (Uuid, i32),

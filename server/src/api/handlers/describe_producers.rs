@@ -1,5 +1,5 @@
-//! DescribeProducers (Kafka `DescribeProducersRequest`; KIP-664): the producers that a partition remembers. Not here:
-//! transactions as a whole.
+//! DescribeProducers (KIP-664): lists the producer state of partitions. `describe_transactions` describes whole
+//! transactions.
 
 use std::collections::HashSet;
 
@@ -21,7 +21,6 @@ use crate::{
     partition::ProducerDescription,
 };
 
-/// The request.
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 0,
     fields: &[field(
@@ -30,7 +29,6 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     )],
 };
 
-/// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducersRequest) -> Handling {
     let image = context.broker.controller.image();
     let mut told = HashSet::new();
@@ -47,7 +45,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducer
                 return answer.with_error_code(error.code()).with_error_message(Some(text(message)));
             }
             match partition_of(&context.broker, found, index) {
-                // thousands of producers over and over would be an answer beyond all memory
+                // Repeating a partition with thousands of producers could exhaust the memory.
                 Ok(_) if !told.insert((topic.name.clone(), index)) => {
                     answer.with_error_code(ResponseError::InvalidRequest.code())
                 }

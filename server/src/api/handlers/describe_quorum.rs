@@ -1,4 +1,4 @@
-//! DescribeQuorum: how the replicas of the metadata's log stand (KIP-595, KIP-836, KIP-853).
+//! DescribeQuorum (KIP-595, KIP-836, KIP-853): reports the state of the metadata log's replicas.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -31,9 +31,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     )],
 };
 
-/// The only log that is asked about.
+/// The only topic that this API describes.
 const TOPIC: &str = "__cluster_metadata";
-/// What its port for other brokers is called.
+/// The listener name under which the Raft port is reported.
 const LISTENER: &str = "CONTROLLER";
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> Handling {
@@ -87,7 +87,7 @@ fn state(replica: QuorumReplica) -> ReplicaState {
         .with_last_caught_up_timestamp(replica.last_caught_up_ms)
 }
 
-/// Voters that have a port for other brokers.
+/// The addresses of the voters that have a Raft port.
 fn nodes(quorum: &Quorum, image: &Image) -> Vec<Node> {
     let node = |voter: &QuorumReplica| {
         let raft = image.broker(voter.broker_id)?.raft.as_ref()?;

@@ -68,7 +68,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
     Handling::ready(&answer, context.version)
 }
 
-/// The answer to a cursor that no page ended with.
+/// The response to an invalid cursor.
 fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let topic = |topic: &TopicRequest| {
         DescribeTopicPartitionsResponseTopic::default()
@@ -78,7 +78,7 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
     DescribeTopicPartitionsResponse::default().with_topics(request.topics.iter().map(topic).collect())
 }
 
-/// An answer that fills up.
+/// A response under construction.
 struct Page<'a> {
     context: &'a RequestContext,
     image: &'a Image,
@@ -90,7 +90,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// Adds a topic from a partition on; false once the page is full.
+    /// Adds a topic's partitions starting at `first`. Returns false once the page is full.
     fn add(&mut self, name: &str, first: usize) -> bool {
         let cursor = |partition: usize| {
             Some(Cursor::default().with_topic_name(TopicName(text(name))).with_partition_index(partition as i32))

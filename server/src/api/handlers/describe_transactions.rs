@@ -1,4 +1,4 @@
-//! DescribeTransactions (Kafka `DescribeTransactionsRequest`; KIP-664): where transactional ids stand that are coordinated here.
+//! DescribeTransactions (KIP-664): reports the state of transactional ids that this broker coordinates.
 
 use kafka_protocol::{
     messages::{

@@ -1,4 +1,5 @@
-//! ElectLeaders: lets preferred replicas lead (KIP-460). An unclean election, which could lose records, is never made.
+//! ElectLeaders (KIP-460): transfers leadership to preferred replicas. It never holds an unclean election, which could
+//! lose records.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -53,7 +54,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequ
         let asked = request.topic_partitions.unwrap_or_else(|| all(&controller.image()));
         let mut results = elect(&controller, kind, asked).await;
         if every {
-            // every topic is named, but of its partitions only those with something to say
+            // The response lists every topic, but only the partitions that needed an election.
             let not_needed = ResponseError::ElectionNotNeeded.code();
             for topic in &mut results {
                 topic.partition_result.retain(|partition| partition.error_code != not_needed);

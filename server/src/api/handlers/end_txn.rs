@@ -1,5 +1,4 @@
-//! EndTxn (Kafka `EndTxnRequest`; KIP-98, KIP-890 a new epoch in the answer): a producer commits or aborts its transaction. Not here: how
-//! partitions learn of it.
+//! EndTxn (KIP-98, KIP-890): commits or aborts a transaction. `txn` then writes the markers.
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 use tidemark_wire::shape::{Kind, Shape, field};
@@ -26,7 +25,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 /// First version that knows PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
-/// First version whose producers take another epoch after each transaction.
+/// The first version in which the producer gets a new epoch after each transaction.
 const BUMPED_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -> Handling {

@@ -1,8 +1,8 @@
-//! Fetch (Kafka `FetchRequest`; KIP-74 limits, KIP-227 sessions, KIP-320 epochs, KIP-392 followers, KIP-516 topic ids, KIP-951 leaders): reads
-//! what is wanted, and waits for more by notification while it is less than asked for. Records leave as ranges of
-//! segments. Not here: what a session remembers (`fetch_session`), the answer's bytes (`envelope`), files.
+//! Fetch (KIP-74 limits, KIP-227 sessions, KIP-320 epochs, KIP-392 followers, KIP-516 topic ids, KIP-951 leaders):
+//! reads the requested partitions, and waits for a notification while there are fewer than `min_bytes`.
 //!
-//! One request holds no thread and no timer but its deadline; dropped with its connection, it leaves nothing behind.
+//! Records are sent as ranges of segment files. `fetch_session` tracks sessions, and `envelope` encodes the response. A
+//! waiting fetch holds only the timer of its deadline, and is dropped with its connection.
 
 mod envelope;
 mod preferred;
@@ -88,15 +88,15 @@ static PARTITION: &[Field] = &[
     field("high_watermark", Kind::Int64).since(18).tagged(1),
 ];
 
-/// First version whose replica id lies in a tagged field.
+/// The first version with the replica id in a tagged field.
 const REPLICA_STATE_SINCE: i16 = 15;
-/// No poll is longer: a peer that vanished without a word must not be waited for until its 24 days are over.
+/// The longest wait. The protocol allows 24 days, which is too long to keep a fetch for a client that has vanished.
 const WAIT_MAX: Duration = Duration::from_secs(600);
-/// A request about more unknown partitions is answered at once: what is there is bounded, what is made up is not, and
-/// all of it would be held while it waits.
+/// A request with more unknown partitions does not wait, because a client can invent any number of them and they would
+/// stay in memory.
 const UNKNOWN_HELD_MAX: usize = 1000;
 
-/// Reads at once; waits only if there is too little and the request has time.
+/// Reads immediately, and waits only if there is too little data and the request allows it.
 pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest) -> Handling {
     let version = context.version;
     let by_id = version >= TOPIC_IDS_SINCE;
@@ -149,7 +149,7 @@ fn wanted(request: &FetchRequest, by_id: bool) -> Vec<Wanted> {
     without_repeats(all)
 }
 
-/// As in Kafka's map: a partition that stands twice is read once, in its first place, by what was said of it last.
+/// Removes duplicate partitions. As in Kafka, the last entry applies, at the position of the first.
 fn without_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
     if all.len() < 2 || !has_repeats(&all) {
         return all;
@@ -194,7 +194,7 @@ fn session_error(error: ResponseError, version: i16) -> Reply {
     Envelope { error: Some(error), session_id: 0, partitions: &[], endpoints: &[] }.encode(version)
 }
 
-/// An isolation level that does not exist: Kafka's handler fails and says so for the request and each partition.
+/// The response to an invalid isolation level. Kafka reports its error for the request and for each partition.
 fn undefined_isolation(wanted: &[Wanted], version: i16) -> Handling {
     let error = ResponseError::UnknownServerError;
     let answers: Vec<_> = wanted.iter().map(|wanted| refused(wanted, error, Some(Vec::new()))).collect();
@@ -203,11 +203,11 @@ fn undefined_isolation(wanted: &[Wanted], version: i16) -> Handling {
     Handling::Ready(envelope.encode(version))
 }
 
-/// One fetch that found its partitions.
+/// A fetch whose partitions have been looked up.
 struct Fetch {
     context: RequestContext,
     open: OpenFetch,
-    /// Beside the session's wanted ones.
+    /// One source for each requested partition, in the same order.
     sources: Vec<Source>,
     limits: Limits,
 }
@@ -217,7 +217,7 @@ impl Fetch {
         read(&self.context, &self.limits, &self.open.wanted, &self.sources)
     }
 
-    /// As Kafka's `ReplicaManager.fetchMessages`: what the metadata does not know does not end a wait for the rest.
+    /// As in Kafka's `ReplicaManager.fetchMessages`, an unknown partition does not end the wait for the others.
     fn is_enough(&self, read: &Read) -> bool {
         let unknown = self.sources.iter().filter(|source| matches!(source, Source::Unknown(_))).count();
         let not_held = unknown == self.sources.len() || unknown > UNKNOWN_HELD_MAX;
@@ -275,7 +275,7 @@ impl Fetch {
         };
         let included = read.answers.iter().zip(settled.include);
         let mut partitions: Vec<_> = included.filter_map(|(answer, include)| include.then_some(answer)).collect();
-        // what the metadata does not know comes last, as from Kafka
+        // Unknown partitions come last, as in Kafka.
         partitions.sort_by_key(|answer| answer.error.is_some() && answer.aborted.is_some());
         let endpoints = endpoints(&self.context, &partitions);
         let session_id = settled.session_id;
@@ -302,7 +302,7 @@ impl Fetch {
     }
 }
 
-/// Where the leaders are that an answer names.
+/// The addresses of the leaders that the response names.
 fn endpoints(context: &RequestContext, partitions: &[&PartitionAnswer]) -> Vec<Endpoint> {
     let named = |id| partitions.iter().any(|partition| partition.leader.is_some_and(|leader| leader.id == id));
     if context.version < NODE_ENDPOINTS_SINCE || partitions.iter().all(|partition| partition.leader.is_none()) {

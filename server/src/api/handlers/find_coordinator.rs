@@ -1,5 +1,5 @@
-//! FindCoordinator (Kafka `FindCoordinatorRequest`; KIP-699 several keys): which broker has a group, or a transactional id. Their own
-//! topics are made here when they are first needed. Not here: what a coordinator does.
+//! FindCoordinator (KIP-699): finds the broker that coordinates a consumer group or a transactional id. The first
+//! request creates the coordinator's internal topic.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -71,7 +71,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     {
         return Handling::ready(&answer(version, found(context, topic, keys)), version);
     }
-    // Kafka answers COORDINATOR_NOT_AVAILABLE at once, and its clients come again
+    // Kafka would respond with COORDINATOR_NOT_AVAILABLE and let the client retry. This waits briefly instead.
     let context = context.clone();
     Handling::decided(version, async move {
         auto_create::create(&context, &[automatic(&context.broker, topic)]).await;

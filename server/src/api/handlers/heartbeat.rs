@@ -1,4 +1,4 @@
-//! Heartbeat (Kafka `HeartbeatRequest`): a member is alive, and learns of a rebalance.
+//! Heartbeat: keeps a member of a classic group alive and notifies it of a rebalance.
 
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use tidemark_wire::shape::{Kind, Shape, field};
@@ -29,7 +29,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: HeartbeatRequest
         return Handling::ready(&response, context.version);
     }
     let code = match beat(context, request) {
-        // nothing is known of the member yet, and it need not hear of that
+        // A member need not react while the coordinator is loading.
         Ok(()) | Err(GroupError::CoordinatorLoadInProgress) => NONE,
         Err(error) => error.error_code(),
     };

@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs: single keys set, reset, or changed as lists.
+//! IncrementalAlterConfigs: sets or resets single settings, or changes the items of a list.
 
 use std::collections::HashMap;
 
@@ -48,7 +48,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Whether a request changes levels of loggers and nothing else: the broker that was asked answers it, not the controller.
+/// Whether a request changes only log levels. The receiving broker handles such a request instead of the controller.
 pub(in crate::api) fn is_about_loggers(body: Bytes, version: i16) -> bool {
     let request = IncrementalAlterConfigsRequest::decode(&mut { body }, version);
     request.is_ok_and(|request| !request.resources.is_empty() && request.resources.iter().all(is_logger))

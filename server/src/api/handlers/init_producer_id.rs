@@ -1,5 +1,5 @@
-//! InitProducerId (Kafka `InitProducerIdRequest`; KIP-360 going on after an error): a producer id for idempotent producers, and for those
-//! that have a transactional id. Not here: who has it.
+//! InitProducerId (KIP-98, KIP-360): returns a producer id and epoch to an idempotent or transactional producer. `txn`
+//! tracks transactional ids.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -52,12 +52,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRe
         (id, epoch) => Some(ProducerIdentity { id, epoch }),
     };
     let broker = context.broker.clone();
-    // without a transaction Kafka gives a new id and looks at nothing else
+    // Without a transactional id, Kafka allocates a new producer id and ignores the other fields.
     let Some(transactional_id) = request.transactional_id else {
         return Handling::decided(version, async move {
             match broker.controller.allocate_producer_id().await {
                 Ok(id) => initialised(ProducerIdentity { id, epoch: 0 }),
-                // Kafka's word for "no controller gives a block of ids now": clients ask again
+                // Kafka returns this retriable error when no controller can allocate a block of ids.
                 Err(ControllerError::Propose(ProposeError::NotController { .. })) => {
                     refused(ResponseError::CoordinatorLoadInProgress)
                 }

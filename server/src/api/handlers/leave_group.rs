@@ -1,4 +1,4 @@
-//! LeaveGroup (Kafka `LeaveGroupRequest`; KIP-345 several members): one member before version 3, then a list of them.
+//! LeaveGroup (KIP-345): removes one member from a classic group, or several from version 3.
 
 use kafka_protocol::{
     messages::{

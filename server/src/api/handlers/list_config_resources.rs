@@ -1,4 +1,4 @@
-//! ListConfigResources (KIP-1142): topics and brokers, and groups and subscriptions that have settings.
+//! ListConfigResources (KIP-1142): lists topics, brokers, and the groups and metrics subscriptions that have settings.
 
 use std::collections::HashSet;
 

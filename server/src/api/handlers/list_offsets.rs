@@ -1,5 +1,5 @@
-//! ListOffsets (Kafka `ListOffsetsRequest`; KIP-79 by time, KIP-734 -3, KIP-405 -4, KIP-1005 -5, KIP-1023 -6): offsets by meaning or
-//! by record time. Not here: the lookup in segments, which reads files in the caller's time.
+//! ListOffsets: finds offsets by timestamp (KIP-79) or by a special value (-3 KIP-734, -4 KIP-405, -5 KIP-1005, -6
+//! KIP-1023). The lookup in `log` reads files on the caller's task.
 
 use std::collections::BTreeSet;
 
@@ -44,18 +44,17 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// As version 10, and knows a further meaning.
+/// This version has the format of version 10 and adds the special value -6.
 pub(in crate::api) const VERSION_MAX: i16 = 11;
 /// First version whose answer names a leader epoch.
 const LEADER_EPOCH_SINCE: i16 = 4;
 /// First version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
 const NOT_AVAILABLE_SINCE: i16 = 5;
-/// First offset that has yet to go to another tier.
+/// The special value for the first offset that awaits upload to tiered storage.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-/// Isolation level read_committed; 0 is the other one there is.
+/// The isolation level read_committed. The only other level is 0.
 const READ_COMMITTED: i8 = 1;
 
-/// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> Handling {
     let image = context.broker.controller.image();
     let mut seen = BTreeSet::new();
@@ -70,7 +69,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
     }
     let read_committed = request.isolation_level == READ_COMMITTED;
     let topics = request.topics.into_iter().map(|topic| {
-        // a partition that stands twice is refused once
+        // A repeated partition gets one error.
         let mut told = BTreeSet::new();
         let once = topic.partitions.iter().filter(|asked| told.insert(asked.partition_index));
         let authorized = context.authorize_topic(Operation::Describe, &topic.name);
@@ -110,10 +109,10 @@ fn lookup(
     })
 }
 
-/// What a timestamp means in a version; `None` if it means nothing yet.
+/// Interprets a timestamp. Returns `None` for a special value that this version does not have.
 fn spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
     if timestamp == EARLIEST_PENDING_UPLOAD {
-        // without tiers nothing waits to go to one, as nothing has gone there
+        // Without tiered storage, neither a pending nor an uploaded offset exists.
         return (version >= VERSION_MAX).then_some(OffsetSpec::LastTiered);
     }
     let spec = OffsetSpec::from_timestamp(timestamp)?;

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: which partitions move, and between which brokers (KIP-455).
+//! ListPartitionReassignments (KIP-455): lists the reassignments in progress.
 
 use kafka_protocol::messages::{
     BrokerId, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
@@ -56,7 +56,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionRea
     Handling::ready(&answer, context.version)
 }
 
-/// What moves of these partitions of a topic, if anything.
+/// The reassignments among these partitions of a topic, if there are any.
 fn ongoing(topic: &Topic, partitions: impl IntoIterator<Item = i32>) -> Option<OngoingTopicReassignment> {
     let moving = |index: i32| topic.partition(index).filter(|info| info.is_reassigning()).map(|info| told(index, info));
     let partitions: Vec<_> = partitions.into_iter().filter_map(moving).collect();

@@ -1,5 +1,5 @@
-//! ListTransactions (Kafka `ListTransactionsRequest`; KIP-664, KIP-994 filters by duration, KIP-1152 by a pattern): transactional ids that are
-//! coordinated here.
+//! ListTransactions (KIP-664): lists the transactional ids that this broker coordinates, optionally filtered by
+//! duration (KIP-994) or by a pattern (KIP-1152).
 
 use kafka_protocol::{
     error::ResponseError,

@@ -1,4 +1,4 @@
-//! Metadata: brokers, topics, partitions and their leaders; the way in for every client. It may make topics.
+//! Metadata: lists brokers, topics, partitions and leaders. It can create missing topics automatically.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -41,7 +41,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Topics asked for.
+/// The requested topics.
 enum Wanted {
     All,
     Names(Vec<TopicName>),
@@ -61,7 +61,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
         Wanted::Names(names) if creates => missing(&context.broker, &image, names),
         _ => Vec::new(),
     };
-    // made before the answer, but told in the next one, as Kafka does: clients ask again
+    // As in Kafka, a topic that this request creates appears only in the response to the client's retry.
     let mut answer = answer(context, &image, &request, &wanted);
     answer.topics.extend(denied);
     if missing.is_empty() {
@@ -76,7 +76,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
 
 fn wanted(request: &MetadataRequest, version: i16) -> Result<Wanted, ResponseError> {
     let Some(topics) = &request.topics else { return Ok(Wanted::All) };
-    // version 0 has no null: its empty list means all
+    // Version 0 has no null list, so an empty list selects all topics.
     if version == 0 && topics.is_empty() {
         return Ok(Wanted::All);
     }
@@ -84,13 +84,13 @@ fn wanted(request: &MetadataRequest, version: i16) -> Result<Wanted, ResponseErr
     if version < 12 && topics.iter().any(|topic| topic.name.is_none() || named_by_id(topic)) {
         return Err(ResponseError::InvalidRequest);
     }
-    // one id, and names are not looked at (KafkaApis.handleTopicMetadataRequest)
+    // If any topic has an id, names are ignored (`KafkaApis.handleTopicMetadataRequest`).
     if topics.iter().any(named_by_id) {
         let mut seen = HashSet::new();
         let ids = topics.iter().filter(|topic| named_by_id(topic)).map(|topic| topic.topic_id);
         return Ok(Wanted::Ids(ids.filter(|id| seen.insert(*id)).collect()));
     }
-    // Kafka falls over a topic with neither; its clients never send one
+    // Kafka fails on a topic with neither name nor id, which its clients never send.
     if topics.iter().any(|topic| topic.name.is_none()) {
         return Err(ResponseError::UnknownServerError);
     }
@@ -100,7 +100,7 @@ fn wanted(request: &MetadataRequest, version: i16) -> Result<Wanted, ResponseErr
     ))
 }
 
-/// What Kafka answers when the request itself is refused (`MetadataRequest.getErrorResponse`).
+/// Kafka's response to an invalid request (`MetadataRequest.getErrorResponse`).
 fn refused(request: MetadataRequest, error: ResponseError) -> MetadataResponse {
     let topics = request.topics.unwrap_or_default().into_iter().map(|topic| {
         MetadataResponseTopic::default()
@@ -149,7 +149,7 @@ fn answer(context: &RequestContext, image: &Image, request: &MetadataRequest, wa
         false => OPERATIONS_NOT_REQUESTED,
     };
     let known = |topic: &Arc<Topic>| described(context, image, topic, operations(&topic.name));
-    // the order is Kafka's: unknown ids, known topics, unknown names
+    // Kafka's order is unknown ids, known topics, and then unknown names.
     let topics = match wanted {
         Wanted::All => image.topics().filter(|topic| context.may_describe_topic(&topic.name)).map(known).collect(),
         Wanted::Names(names) => {
@@ -221,7 +221,7 @@ fn described(context: &RequestContext, image: &Image, topic: &Topic, operations:
         .with_topic_authorized_operations(operations)
 }
 
-/// Clients of version 0 take a replica that is not among the brokers for an error, so they are told one and not the replica.
+/// Clients of version 0 fail on a replica whose broker is not listed, so they get an error code instead of the replica.
 fn hide_offline(described: &mut Described) -> i16 {
     if described.leader.is_some() && !described.offline.is_empty() {
         described.replicas.retain(|id| !described.offline.contains(id));

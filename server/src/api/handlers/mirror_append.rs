@@ -1,6 +1,7 @@
-//! MirrorAppend, a request of Tidemark's own: a mirror process appends batches to a copy as its source has them, at the same offsets. Only the
-//! process that has the topic's newest epoch may. Each partition is judged by itself, and answered with where it ends, so that a mirror that
-//! was mistaken goes on from there. Not here: what a batch may hold (`partition`), and who gets an epoch (`alter_mirrors`).
+//! MirrorAppend, an API of Tidemark's own: appends a source's batches to its copy, unchanged and at the same offsets.
+//!
+//! Only the mirror process with the topic's newest epoch may append, and `alter_mirrors` assigns the epochs. Each
+//! partition's result has its log end offset, from which the mirror can resume. `partition` validates the batches.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,10 +28,11 @@ pub(in crate::api) static REQUEST: Shape = MirrorAppendRequest::SHAPE;
 
 /// Kafka's `request.timeout.ms` between brokers.
 const COMMIT_WAIT: Duration = Duration::from_secs(30);
-/// Without a majority no group has room: then the append says so.
+/// A Raft group without a majority never frees capacity, so the wait is limited and the append reports the error.
 const CAPACITY_WAIT: Duration = Duration::from_secs(1);
 
-/// Appends at once, or once the partitions have room; answers when all is committed. The connection reads on meanwhile.
+/// Appends as soon as the partitions have capacity, and responds after the commit. Further requests are read during the
+/// commit.
 pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> Handling {
     let image = context.broker.controller.image();
     let partitions: Vec<_> = request.partitions.into_iter().map(|asked| Target::find(context, &image, asked)).collect();
@@ -40,7 +42,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequ
         return append(context.version, partitions);
     }
     let version = context.version;
-    // nothing is read meanwhile: a mirror that is faster than the group is slowed down by its own connection
+    // The connection is not read during this wait, which slows down a mirror that outpaces replication.
     Handling::Exclusive(Box::pin(async move {
         let _ = timeout(CAPACITY_WAIT, join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity())))
             .await;
@@ -60,16 +62,16 @@ fn append(version: i16, targets: Vec<Target>) -> Handling {
     }))
 }
 
-/// An error of Kafka's, and its words.
+/// An error and its message.
 type Refusal = (ResponseError, String);
 
-/// What a request asks of one partition, and the partition if it may.
+/// One entry of the request, with its partition or its error.
 struct Target {
     asked: MirrorAppendPartition,
     partition: Result<Arc<Partition>, Refusal>,
 }
 
-/// Batches on their way into one partition.
+/// The uncommitted appends to one partition.
 struct OnTheirWay {
     answer: MirrorAppendedPartition,
     partition: Option<Arc<Partition>>,
@@ -128,7 +130,7 @@ impl OnTheirWay {
     }
 }
 
-/// Whether the sender still is the one who feeds the topic.
+/// Checks that the sender may write to the topic and has its current mirror epoch.
 fn check_epoch(context: &RequestContext, image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refusal> {
     let Some(topic) = image.topic_by_id(asked.topic_id) else {
         return Err((ResponseError::UnknownTopicId, "this cluster has no topic of this id".to_owned()));
@@ -139,13 +141,13 @@ fn check_epoch(context: &RequestContext, image: &Image, asked: &MirrorAppendPart
         return Err((ResponseError::PolicyViolation, format!("topic {name} is no copy that a mirror keeps")));
     };
     if asked.mirror_epoch > mirror.epoch {
-        // the controller has given it out, and this broker has yet to hear of it
+        // The controller has assigned the epoch, but this broker has not applied the record yet.
         return Err((
             ResponseError::UnknownLeaderEpoch,
             format!("this broker does not know the epoch of topic {name} yet"),
         ));
     }
-    // whoever promotes it ends what its source's producers have left behind
+    // A promotion appends the markers that end the source's open transactions.
     let is_fed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting | MirrorState::Reversing);
     if asked.mirror_epoch < mirror.epoch || !is_fed {
         return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));

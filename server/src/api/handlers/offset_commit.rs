@@ -1,5 +1,4 @@
-//! OffsetCommit (Kafka `OffsetCommitRequest`; KIP-848 topic ids): a group's place in each partition, remembered. Not here: whether the member may
-//! (`group`).
+//! OffsetCommit (KIP-848 topic ids): stores a consumer group's offsets. `group` validates the member.
 
 use kafka_protocol::{
     messages::{
@@ -49,9 +48,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version of clients that know the consumer protocol, and that may be told that there is no such group.
+/// The first version that supports the consumer protocol and GROUP_ID_NOT_FOUND.
 const MEMBER_EPOCHS_SINCE: i16 = 9;
-/// The broker's own retention.
+/// The value that selects the broker's retention time.
 const NO_RETENTION: i64 = -1;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequest) -> Handling {

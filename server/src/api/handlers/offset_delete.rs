@@ -1,4 +1,4 @@
-//! OffsetDelete (Kafka `OffsetDeleteRequest`; KIP-496): a group's place in some partitions, forgotten.
+//! OffsetDelete (KIP-496): deletes a consumer group's committed offsets of some partitions.
 
 use kafka_protocol::{
     messages::{
@@ -60,7 +60,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequ
     }))
 }
 
-/// An error of the whole request leaves no room for those of partitions.
+/// A response with a top-level error has no partition results.
 fn refused(error: GroupError) -> OffsetDeleteResponse {
     OffsetDeleteResponse::default().with_error_code(error.error_code())
 }

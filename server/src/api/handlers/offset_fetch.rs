@@ -1,5 +1,5 @@
-//! OffsetFetch (Kafka `OffsetFetchRequest`; KIP-709 several groups, KIP-848 topic ids): a group's place in each partition, as it was committed.
-//! Not here: which offsets are in the middle of a transaction (`group`).
+//! OffsetFetch (KIP-709 several groups, KIP-848 topic ids): returns committed offsets. `group` tracks which of them an
+//! open transaction is changing.
 
 use std::collections::HashMap;
 
@@ -84,7 +84,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchReque
     Handling::ready(&fetched(context, &image, group, request.require_stable).alone(version), version)
 }
 
-/// What is answered for one group.
+/// The result for one group.
 struct FetchedGroup {
     group_id: GroupId,
     error_code: i16,
@@ -130,7 +130,7 @@ fn fetched(
             let visible = found.into_iter().filter(|(name, _)| !asks_all || context.may_describe_topic(name));
             let topics = visible.filter_map(|(name, partitions)| {
                 let topic_id = id_of(&name);
-                // a topic that is gone has no id to be told by
+                // A deleted topic has no id by which the response could name it.
                 (version < TOPIC_IDS_SINCE || topic_id.is_some()).then(|| FetchedTopic {
                     topic_id: topic_id.unwrap_or_default(),
                     name,
@@ -140,7 +140,7 @@ fn fetched(
             });
             FetchedGroup { group_id, error_code: NONE, topics: topics.chain(unknown).collect() }
         }
-        // before there was room for an error of the group, each partition said it
+        // Older versions have no top-level error, so each partition reports it.
         Err(error) if version < WHOLE_ERROR_SINCE => {
             let error_code = error.error_code();
             let topics = request.topics.unwrap_or_default().into_iter();
@@ -151,7 +151,7 @@ fn fetched(
     }
 }
 
-/// What the group is asked for; and what is answered already, because no topic has this id.
+/// Divides the topics into those to look up and those that are denied or have an unknown id.
 fn sorted(
     context: &RequestContext,
     image: &Image,
@@ -182,7 +182,7 @@ fn nothing(name: String, topic_id: Uuid, error_code: i16, partitions: Vec<i32>) 
     FetchedTopic { name, topic_id, error_code, partitions: partitions.into_iter().map(FetchedOffset::none).collect() }
 }
 
-/// The topic's error, or that of an offset which is about to change.
+/// The topic's error, or UNSTABLE_OFFSET_COMMIT if a transaction is changing the offset.
 fn code(topic: i16, offset: &FetchedOffset) -> i16 {
     if offset.unstable { ResponseError::UnstableOffsetCommit.code() } else { topic }
 }

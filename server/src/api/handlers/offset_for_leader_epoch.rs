@@ -1,5 +1,5 @@
-//! OffsetForLeaderEpoch (Kafka `OffsetsForLeaderEpochRequest`; KIP-101, KIP-320): where an epoch ends, so that a consumer
-//! finds out whether what it read is still there. Not here: the epochs themselves.
+//! OffsetForLeaderEpoch (KIP-101, KIP-320): returns the end offset of a leader epoch, so that a consumer can detect
+//! truncation.
 
 use kafka_protocol::{
     error::ResponseError,
@@ -43,7 +43,6 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Answers at once.
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetForLeaderEpochRequest) -> Handling {
     let image = context.broker.controller.image();
     let topics = request.topics.into_iter().map(|topic| {

@@ -1,6 +1,7 @@
-//! Produce (Kafka `ProduceRequest`; KIP-98 idempotence, KIP-467 errors by record, KIP-951 current leader, KIP-516 topic
-//! ids): appends each partition's batch in the connection's own time, then waits for the commits. Records are slices of
-//! the request's frame from the socket to the segment. Not here: what a batch may say and the write (`partition`).
+//! Produce (KIP-98 idempotence, KIP-467 record errors, KIP-516 topic ids, KIP-951 current leader): appends each
+//! partition's batch on the connection's task, and then waits for the commits.
+//!
+//! The records stay slices of the request frame from the socket to the segment. `partition` validates and writes them.
 
 mod in_transaction;
 
@@ -66,16 +67,16 @@ const TOPIC_IDS_SINCE: i16 = 13;
 const ZSTD_SINCE: i16 = 7;
 /// First version that lists errors by record.
 const RECORD_ERRORS_SINCE: i16 = 8;
-/// First version that can say who leads.
+/// The first version that reports the current leader.
 const CURRENT_LEADER_SINCE: i16 = 10;
-/// Milliseconds that the wait for this broker's own disk gets at least. Kafka's timeout bounds the wait for other
-/// replicas: there, one replica with a timeout of 0 is answered without an error, so the sync must not count against it.
+/// The minimum wait for the local disk. Kafka's timeout applies only to other replicas, so a request with a timeout of
+/// 0 succeeds on a single replica.
 const DISK_WAIT_MIN_MS: u64 = 1000;
-/// The client id that may write to Kafka's own topics.
+/// The client id that may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// Appends at once, or once the coordinator of its transaction was asked and the partitions have room; answers when what has to be
-/// committed is.
+/// Appends immediately, unless it must first verify a transaction or wait for a partition's full queue. Responds when
+/// `acks` is satisfied.
 pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceRequest) -> Handling {
     drop_repeats(&mut request.topic_data);
     let image = context.broker.controller.image();
@@ -93,10 +94,10 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
         );
     }
     let context = context.clone();
-    // nothing is read meanwhile: a producer that is faster than the group is slowed down by its own connection
+    // The connection is not read during this wait, which slows down a producer that outpaces replication.
     Handling::Exclusive(Box::pin(async move {
         let capacity = join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity()));
-        // without a majority there is none: the append says so
+        // Without a majority the queue never drains, and the append reports the error.
         let _ = timeout(wait_of(&request), capacity).await;
         let verified = match within {
             Ok(Some(within)) => Ok(within.verify(&context.broker).await),
@@ -107,7 +108,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     }))
 }
 
-/// Partitions of the request whose groups take no more now.
+/// The partitions of the request whose Raft group has a full queue.
 fn full_partitions(context: &RequestContext, image: &Image, request: &ProduceRequest) -> Vec<Arc<Partition>> {
     let mut full_partitions = Vec::new();
     for data in &request.topic_data {
@@ -180,7 +181,7 @@ fn append(
     Handling::Pipelined(Box::pin(answered(context.clone(), answers, waits, deadline)))
 }
 
-/// As in Kafka's map: of a partition that stands twice only the last entry counts.
+/// Removes duplicate partitions. As in Kafka, the last entry applies.
 fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
     if topics.iter().map(|topic| topic.partition_data.len()).sum::<usize>() < 2 {
         return;
@@ -195,7 +196,7 @@ fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
     topics.retain(|topic| !topic.partition_data.is_empty());
 }
 
-/// How to append, or why nothing may be.
+/// The options for all appends of the request, or the error for all of them.
 fn options_of(
     request: &ProduceRequest,
     headers: &[ParsedHeader],
@@ -211,7 +212,7 @@ fn options_of(
     Ok(if version >= ADDING_SINCE { options.epoch_bumped() } else { options })
 }
 
-/// Where the leaders are that an answer names.
+/// The addresses of the leaders that the response names.
 fn endpoints(context: &RequestContext, answers: &[TopicProduceResponse]) -> Vec<NodeEndpoint> {
     let partitions = || answers.iter().flat_map(|topic| &topic.partition_responses);
     let unnamed = LeaderIdAndEpoch::default();
@@ -226,7 +227,7 @@ fn endpoints(context: &RequestContext, answers: &[TopicProduceResponse]) -> Vec<
     brokers(context, &image).filter(|broker| named(broker.id)).map(endpoint).collect()
 }
 
-/// Appends on their way, by their place in the answer.
+/// An uncommitted append and its position in the response.
 struct Wait {
     place: (usize, usize),
     topic: Option<Arc<Topic>>,
@@ -234,7 +235,8 @@ struct Wait {
     append: Append,
 }
 
-/// Waits until the leader's log has what nobody waits for: until then it takes memory, and counts as a request on its way.
+/// For acks=0, waits until the leader has appended the batches, so that the request and its memory are counted until
+/// then.
 async fn taken(waits: Vec<Wait>) -> Result<Reply, String> {
     for wait in waits {
         wait.append.done().await.map_err(|error| format!("produce with acks=0 failed: {error}"))?;
@@ -255,7 +257,7 @@ async fn answered(
         match tokio::time::timeout_at(deadline, append.done()).await {
             Ok(Ok(placed)) => place_in(answer, &placed),
             Ok(Err(error)) => failed_later(&context, topic.as_ref(), answer, &error),
-            // the batch may stay; as in Kafka, the answer still says where it lies
+            // The batch may still be committed. As in Kafka, the response keeps its offset.
             Err(_) => answer.error_code = ResponseError::RequestTimedOut.code(),
         }
         if let Some(batch) = batch {
@@ -271,7 +273,7 @@ fn place_in(answer: &mut PartitionProduceResponse, placed: &Appended) {
     answer.log_start_offset = placed.log_start_offset;
 }
 
-/// A batch that was taken and is not acknowledged: where it lies stays said, if it was.
+/// Records that an append failed after it had started. The result keeps any offset that it already has.
 fn failed_later(
     context: &RequestContext,
     topic: Option<&Arc<Topic>>,
@@ -283,7 +285,7 @@ fn failed_later(
     name_leader(context, topic, error, answer);
 }
 
-/// Who leads, for a client that came to the wrong broker.
+/// Adds the current leader for a client that sent the batch to the wrong broker.
 fn name_leader(
     context: &RequestContext,
     topic: Option<&Arc<Topic>>,
@@ -302,7 +304,7 @@ fn response(context: &RequestContext, answers: Vec<TopicProduceResponse>) -> Pro
     ProduceResponse::default().with_responses(answers).with_throttle_time_ms(throttle_ms).with_node_endpoints(endpoints)
 }
 
-/// One request on its way through its partitions.
+/// The state of a request while its batches are appended.
 struct Work<'a> {
     context: &'a RequestContext,
     options: Result<AppendOptions, ResponseError>,
@@ -353,18 +355,20 @@ impl Work<'_> {
             });
         }
         let answer = TopicProduceResponse::default().with_partition_responses(partitions);
-        // a copy: a slice would hold the whole frame until the answer leaves, and its memory could not serve the next one
+        // The name is copied, because a slice would keep the frame's buffer from being reused until the response is
+        // sent.
         let name = || TopicName(StrBytes::from_string(data.name.to_string()));
         self.answers.push(if by_id { answer.with_topic_id(data.topic_id) } else { answer.with_name(name()) });
     }
 
-    /// What its producer calls a batch, if it waits for the answer.
+    /// The producer id, epoch and sequence of a batch, or `None` for acks=0.
     fn numbered(&self, topic: (Uuid, &str), partition: i32, header: &ParsedHeader) -> Option<Numbered> {
         self.options.as_ref().ok().filter(|options| options.acks != AckLevel::None)?;
         Numbered::of(topic, partition, header.as_ref().ok()?)
     }
 
-    /// `follows_unacknowledged`: its producer sent others before, which are not acknowledged.
+    /// `follows_unacknowledged` means that earlier batches of this producer on this connection are not acknowledged
+    /// yet.
     fn append(
         &self,
         topic: Option<&Arc<Topic>>,
@@ -391,7 +395,7 @@ impl Work<'_> {
             .map_err(|error| Failure::of_append(error, partition.log_start_offset()))
     }
 
-    /// What this version can tell about a failure.
+    /// Builds an error result with the details that this version supports.
     fn failed(&self, topic: Option<&Arc<Topic>>, index: i32, failure: Failure) -> PartitionProduceResponse {
         let mut answer = PartitionProduceResponse::default()
             .with_index(index)
@@ -412,7 +416,7 @@ fn topic_of<'a>(version: i16, image: &'a Image, data: &TopicProduceData) -> Opti
     if version >= TOPIC_IDS_SINCE { image.topic_by_id(data.topic_id) } else { image.topic(&data.name) }
 }
 
-/// A copy of another cluster's topic takes records from its mirror alone, until it is promoted.
+/// Refuses a mirrored topic, to which only its mirror may write until it is promoted.
 fn check_writable(topic: Option<&Arc<Topic>>) -> Result<(), Failure> {
     let read_only =
         topic.and_then(|topic| Some((topic, topic.mirror.as_ref().filter(|mirror| mirror.is_read_only())?)));
@@ -425,8 +429,8 @@ fn check_writable(topic: Option<&Arc<Topic>>) -> Result<(), Failure> {
     }
 }
 
-/// As Kafka's `ProduceRequest.validateRecords`: exactly one batch, of magic 2. What it refuses never reaches a log. Bytes
-/// behind it that are no whole batch are not looked at.
+/// Requires exactly one batch of magic 2, like Kafka's `ProduceRequest.validateRecords`. Trailing bytes that do not
+/// form a whole batch are ignored.
 fn check_one_batch(records: &[u8], header: &ParsedHeader) -> Result<BatchHeader, ResponseError> {
     match *header {
         Ok(header) if header.size_in_bytes() <= records.len() => {
@@ -434,7 +438,7 @@ fn check_one_batch(records: &[u8], header: &ParsedHeader) -> Result<BatchHeader,
             let whole = another.is_ok_and(|next| header.size_in_bytes() + next.size_in_bytes() <= records.len());
             if whole { Err(ResponseError::InvalidRecord) } else { Ok(header) }
         }
-        // a magic to come is not a record format at all
+        // An unknown magic byte counts as corruption.
         Err(BatchError::Magic(magic)) if !(0..=2).contains(&magic) => Err(ResponseError::CorruptMessage),
         Err(BatchError::Length(_)) => Err(ResponseError::CorruptMessage),
         Ok(_) | Err(_) => Err(ResponseError::InvalidRecord),
@@ -459,7 +463,7 @@ impl Failure {
     fn of_append(append: AppendError, log_start_offset: i64) -> Self {
         let (error, message) = (append.response_error(), Some(append.to_string()));
         match append {
-            // Kafka tells the log start only where the log itself refused
+            // Kafka reports the log start offset only for errors from the log itself.
             AppendError::CorruptMessage(_)
             | AppendError::MessageTooLarge { .. }
             | AppendError::UnsupportedCompression(_)

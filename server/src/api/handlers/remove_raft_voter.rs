@@ -1,4 +1,4 @@
-//! RemoveRaftVoter: takes a broker's vote on the metadata, which it goes on following (KIP-853).
+//! RemoveRaftVoter (KIP-853): turns a voter of the metadata log into an observer.
 
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use tidemark_wire::shape::{Kind, Shape, field};

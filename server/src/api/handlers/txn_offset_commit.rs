@@ -1,5 +1,5 @@
-//! TxnOffsetCommit (Kafka `TxnOffsetCommitRequest`; KIP-98, KIP-447 members): a group's place in each partition, remembered if the
-//! producer's transaction is committed. Not here: whether the member may (`group`), how the transaction ends.
+//! TxnOffsetCommit (KIP-98, KIP-447): stores offsets that take effect if the producer's transaction commits. `group`
+//! validates the member.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 /// First version whose clients know that a coordinator may be loading (KAFKA-7296).
 const LOADING_SINCE: i16 = 2;
-/// First version whose clients abort where they are told to (KIP-890).
+/// The first version that supports TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_SINCE: i16 = 4;
 /// First version whose partition is added by the broker.
 const ADDING_SINCE: i16 = 5;
@@ -106,7 +106,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
     }))
 }
 
-/// Has the transaction's coordinator vouch for the partition that the group's offsets are in, unless the transaction is open there.
+/// Verifies the group's offsets partition with the transaction coordinator, unless the transaction is already open
+/// there.
 async fn verified(
     broker: &Arc<BrokerServices>,
     writer: &Writer,
@@ -124,7 +125,8 @@ async fn verified(
         if let Some((_, _, error)) = refused.first() {
             return Err(explained(*error).code());
         }
-        // the end of the transaction before may have arrived meanwhile: the coordinator's word is for what comes behind
+        // A marker can arrive during the call. The result may then be about the ended transaction, so the call is
+        // repeated.
         let now = at()?;
         if now == before {
             return Ok(before);
@@ -134,7 +136,7 @@ async fn verified(
     Ok(Some(VerifiedAt::WHILE_OPEN))
 }
 
-/// As Kafka tells clients: this error has them come again without looking for the group's coordinator.
+/// As in Kafka, maps a network error to one that clients retry without looking up the coordinator again.
 fn explained(error: ResponseError) -> ResponseError {
     match error {
         ResponseError::NetworkException => ResponseError::CoordinatorLoadInProgress,
@@ -154,7 +156,7 @@ fn topic_commit(AskedTopic { name, topic_id, partitions }: AskedTopic<TxnOffsetC
 
 fn code(error: GroupError, version: i16) -> i16 {
     let told = match error {
-        // producers know no epochs of members: only this error lets them abort and go on
+        // Producers do not know member epochs, and only this error lets them abort and continue.
         GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch => GroupError::IllegalGeneration,
         GroupError::CoordinatorLoadInProgress if version < LOADING_SINCE => GroupError::CoordinatorNotAvailable,
         error => error,

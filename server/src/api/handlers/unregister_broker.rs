@@ -1,4 +1,4 @@
-//! UnregisterBroker: forgets a broker that is gone for good (KIP-631).
+//! UnregisterBroker (KIP-631): removes the registration of a broker that has left permanently.
 
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use tidemark_wire::shape::{Kind, Shape, field};

@@ -1,4 +1,4 @@
-//! UpdateFeatures (KIP-584, KIP-1022): levels that the cluster works at, all of a request's or none.
+//! UpdateFeatures (KIP-584, KIP-1022): changes the cluster's feature levels atomically.
 
 use kafka_protocol::messages::{
     UpdateFeaturesRequest, UpdateFeaturesResponse, update_features_request::FeatureUpdateKey,
@@ -26,7 +26,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
             Kind::Array(&[
                 field("feature", Kind::String),
                 field("max_version_level", Kind::Int16),
-                // Kafka does not look at it any more
+                // Kafka ignores this field.
                 field("allow_downgrade", Kind::Bool).until(0),
                 field("upgrade_type", Kind::Int8).since(1),
             ]),
@@ -53,7 +53,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
         }
         match outcome {
             Err(error) => answer.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
-            // since version 2 the whole request has one answer
+            // From version 2, the response has one result for the whole request.
             Ok(()) if version >= 2 => answer.with_error_code(NONE).with_error_message(None),
             Ok(()) => {
                 let results = request.feature_updates.into_iter().map(|update| {
@@ -71,7 +71,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
 fn update(asked: &FeatureUpdateKey) -> FeatureUpdate {
     let upgrade_type = match asked.upgrade_type {
         1 => Some(UpgradeType::Upgrade),
-        // safe and unsafe: there is no level yet whose loss would lose anything
+        // Safe and unsafe downgrades are the same, because no downgrade loses data.
         2 | 3 => Some(UpgradeType::Downgrade),
         _ => None,
     };

@@ -1,6 +1,8 @@
-//! WriteTxnMarkers (Kafka `WriteTxnMarkersRequest`; KIP-98): coordinators, and `kafka-transactions abort`, end transactions in
-//! the partitions led here. Each partition is answered when its marker is committed; one of `__consumer_offsets` when the
-//! transaction's offsets count, too. Not here: deciding how one ends.
+//! WriteTxnMarkers (KIP-98): ends transactions in the partitions that this broker leads. Transaction coordinators and
+//! `kafka-transactions abort` send it.
+//!
+//! A partition succeeds when its marker is committed. In `__consumer_offsets`, the transaction's offsets must also have
+//! taken effect.
 
 use std::{
     collections::{HashMap, HashSet, hash_map::Entry},
@@ -38,7 +40,6 @@ use crate::{
     txn::TransactionVersion,
 };
 
-/// The request.
 pub(in crate::api) static REQUEST: Shape = Shape {
     flexible_since: 1,
     fields: &[field(
@@ -56,11 +57,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     )],
 };
 
-/// The tag in a marker that says which `transaction.version` its producer speaks; version 2 of the request has a field for it, which
-/// the decoder does not know yet.
+/// The tagged field with the producer's `transaction.version`. Version 2 of the request has a regular field for it,
+/// which kafka-protocol does not support.
 const VERSION_TAG: i32 = 10_002;
 
-/// Says which version a marker's producer speaks.
+/// Adds the producer's transaction version to a marker.
 pub(in crate::api) fn with_version(marker: WritableTxnMarker, version: TransactionVersion) -> WritableTxnMarker {
     marker.with_unknown_tagged_field(VERSION_TAG, Bytes::copy_from_slice(&version.0.to_be_bytes()))
 }
@@ -73,7 +74,7 @@ fn version_of(marker: &WritableTxnMarker) -> TransactionVersion {
 /// Kafka's `request.timeout.ms` between brokers.
 const COMMIT_WAIT: Duration = Duration::from_secs(30);
 
-/// Appends at once; answers when all markers are committed, or are not in time.
+/// Appends immediately, and responds when all markers are committed or have timed out.
 pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> Handling {
     let nobodys = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
     let image = context.broker.controller.image();
@@ -91,13 +92,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersR
     Handling::Exclusive(Box::pin(answered(context.version, response, waits)))
 }
 
-/// A marker on its way, by its place in the answer: marker, topic, partition.
+/// An uncommitted marker, with the indexes of its marker, topic and partition in the response.
 struct Wait {
     place: (usize, usize, usize),
     written: Written,
 }
 
-/// Ends when a marker is committed.
+/// Resolves when a marker is committed.
 type Written = Pin<Box<dyn Future<Output = Result<(), ResponseError>> + Send>>;
 
 async fn answered(version: i16, mut response: WriteTxnMarkersResponse, waits: Vec<Wait>) -> Result<Reply, String> {
@@ -120,7 +121,7 @@ async fn answered(version: i16, mut response: WriteTxnMarkersResponse, waits: Ve
 struct Work<'a> {
     context: &'a RequestContext,
     image: &'a Image,
-    /// Nothing of the request is done: as Kafka fails where a marker is nobody's.
+    /// The error for all partitions, if the request is denied or a marker has no valid producer.
     refusal: Option<ResponseError>,
     answers: Vec<WritableTxnMarkerResult>,
     waits: Vec<Wait>,
@@ -139,7 +140,7 @@ impl Work<'_> {
         };
         let mut topics: Vec<WritableTxnMarkerTopicResult> = Vec::new();
         let (mut places, mut written) = (HashMap::new(), HashSet::new());
-        // what names no partition is not answered
+        // The response omits topics without partitions.
         for topic in marker.topics.into_iter().filter(|topic| !topic.partition_indexes.is_empty()) {
             let place = match places.entry(topic.name) {
                 Entry::Occupied(known) => *known.get(),
@@ -193,7 +194,7 @@ impl Work<'_> {
     }
 }
 
-/// A coordinator of transactions knows no errors of groups: it looks for the partition's leader, and writes the marker again.
+/// Maps the group coordinator's errors to one that makes the transaction coordinator look up the leader and retry.
 fn of_groups(error: GroupError) -> ResponseError {
     match error {
         GroupError::NotCoordinator | GroupError::CoordinatorLoadInProgress | GroupError::CoordinatorNotAvailable => {
@@ -203,7 +204,7 @@ fn of_groups(error: GroupError) -> ResponseError {
     }
 }
 
-/// A slice would hold the whole frame until the answer leaves.
+/// Copies a name, because a slice would keep the whole frame until the response is sent.
 fn copied(name: &TopicName) -> TopicName {
     TopicName(StrBytes::from_string(name.to_string()))
 }

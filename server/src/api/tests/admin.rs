@@ -1,4 +1,4 @@
-//! Administrative requests through the dispatcher: what clients see, version by version where it differs.
+//! Tests of administrative requests, in each version that behaves differently.
 
 use kafka_protocol::{
     error::ResponseError::{self, *},
@@ -277,7 +277,7 @@ async fn brokers_show_every_key_and_refuse_others_ids() {
     for (kind, name, error) in cases {
         let answer = client.ask(4, ask(kind, name)).await.results.remove(0);
         assert_eq!((answer.error_code, answer.configs.len()), (error.code(), 0), "{kind} {name}");
-        // Kafka says no more of an unknown topic than its code
+        // Kafka sends no message for an unknown topic.
         assert_eq!(answer.error_message.is_some_and(|message| message.is_empty()), name == "no");
     }
 }

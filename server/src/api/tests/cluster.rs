@@ -1,4 +1,4 @@
-//! Several brokers over one metadata log: what each answers, and what it lets the controller answer.
+//! Tests of forwarding and of cluster APIs, with several brokers that share one metadata log.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Forward for Reach {
     }
 }
 
-/// Leaders that hand over whenever they are told to.
+/// Partition leaders that accept every leadership transfer.
 struct Obedient;
 
 impl Peers for Obedient {
@@ -103,7 +103,7 @@ impl Pair {
         assert_eq!(self.say(&Said::Heartbeat(beat)).await, Answer::Heard { fenced: wants_fence, may_stop: false });
     }
 
-    /// Lets broker 2 take in what broker 1 decided.
+    /// Applies the records of broker 1 on broker 2.
     fn follow(&self) {
         let log = self.log.0.lock().unwrap();
         let controller = &self.brokers[1].controller;

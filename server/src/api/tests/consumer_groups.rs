@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: what is refused before any group is asked, with Kafka's numbers.
+//! Tests of the validation of ConsumerGroupHeartbeat, with Kafka's error codes.
 
 use kafka_protocol::{
     error::ResponseError::*,
@@ -11,7 +11,7 @@ fn text(text: &'static str) -> StrBytes {
     StrBytes::from_static_str(text)
 }
 
-/// A join with nothing wrong.
+/// A valid request to join.
 fn good() -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest::default()
         .with_group_id(GroupId(text("g")))
@@ -26,7 +26,7 @@ async fn heartbeats_that_cannot_be_meant_are_refused() {
     let client = Client::new(ApiConfig::default()).await;
     let owned = vec![TopicPartitions::default().with_partitions(vec![0])];
     let lives = good().with_member_epoch(3).with_topic_partitions(None);
-    // nobody coordinates the group here: whoever is told so was let through
+    // No coordinator runs, so NOT_COORDINATOR shows that a request passed validation.
     let (let_through, refused) = (NotCoordinator.code(), InvalidRequest.code());
     let cases = [
         ("good", good(), let_through),

@@ -32,7 +32,7 @@ fn by_id(id: Uuid, partitions: Vec<FetchPartition>) -> FetchTopic {
     FetchTopic::default().with_topic_id(id).with_partitions(partitions)
 }
 
-/// Waits for nothing.
+/// A request that does not wait.
 fn request(topics: Vec<FetchTopic>) -> FetchRequest {
     FetchRequest::default().with_max_wait_ms(0).with_min_bytes(1).with_max_bytes(MIB).with_topics(topics)
 }
@@ -66,7 +66,7 @@ async fn every_version_gives_the_bytes_that_were_sent() {
             assert_eq!(data.log_start_offset, if version >= 5 { 0 } else { -1 });
             assert_eq!(data.aborted_transactions, (level == 1).then(Vec::new));
             let records = data.records.as_ref().unwrap();
-            // base offset and leader epoch are the broker's
+            // The broker sets the base offset and the leader epoch.
             assert_eq!(records[16..], sent[16..], "version {version}");
             assert_eq!(records[..8], [0; 8]);
         }
@@ -100,18 +100,18 @@ async fn limits_hold_except_for_the_first_batch() {
         create(&client, topic, &[]).await;
         produce(&client, topic, batch(1)).await;
     }
-    // once there is something, others get what is left
+    // After the first records, the other partitions get the remaining bytes.
     let several = vec![from("t", vec![partition(1, 0), small(1)]), from("u", vec![partition(0, 0)])];
     let answer = client.ask(11, request(several.clone()).with_max_bytes(0)).await;
     assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, 0]);
     let answer = client.ask(11, request(several).with_max_bytes(2 * one as i32)).await;
     assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, one]);
-    // the first may be too large, another's is not cut to a useless piece
+    // Only the first batch may exceed the limit, and later ones are not truncated.
     let cut =
         vec![from("t", vec![small(1)]), from("u", vec![small(one as i32 - 1)]), from("v", vec![small(one as i32)])];
     let answer = client.ask(11, request(cut)).await;
     assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [one, 0, one]);
-    // as Kafka answers a negative limit
+    // Negative limits get the same response as in Kafka.
     for (of_partition, of_request) in [(-1, MIB), (MIB, -1), (i32::MIN, i32::MIN)] {
         let request = request(vec![from("t", vec![small(of_partition)])]).with_max_bytes(of_request);
         assert_eq!(only(&client.ask(11, request).await).error_code, UnknownServerError.code());
@@ -159,15 +159,15 @@ async fn errors_have_kafkas_numbers_and_no_offsets() {
     let mixed = vec![from("none", vec![partition(0, 0)]), from("t", vec![partition(0, 0)])];
     let answer = client.ask(11, request(mixed)).await;
     assert_eq!(answer.responses.iter().map(|topic| topic.topic.as_str()).collect::<Vec<_>>(), ["t", "none"]);
-    // any other negative epoch is no claim
+    // Any other negative epoch also disables the check.
     let unclaimed = partition(0, 0).with_current_leader_epoch(-7);
     assert_eq!(only(&client.ask(11, request(vec![from("t", vec![unclaimed])])).await).error_code, 0);
     let unknown = request(vec![by_id(Uuid::from_u128(5), vec![partition(0, 0)])]);
     assert_eq!(only(&client.ask(13, unknown).await).error_code, UnknownTopicId.code());
-    // a level that does not exist
+    // This isolation level does not exist.
     let answer = client.ask(11, request(vec![from("t", vec![partition(0, 0)])]).with_isolation_level(7)).await;
     assert_eq!((answer.error_code, only(&answer).error_code), (UnknownServerError.code(), UnknownServerError.code()));
-    // nobody is a follower
+    // A client cannot fetch as a follower.
     let follower = request(vec![from("t", vec![partition(0, 0)])]).with_replica_id(BrokerId(5));
     assert_eq!(only(&client.ask(11, follower).await).error_code, NotLeaderOrFollower.code());
 }
@@ -204,7 +204,7 @@ async fn a_log_that_parted_is_told_where() {
     assert_eq!((data.error_code, data.high_watermark, len(data)), (0, 3, 0));
     assert_eq!((data.diverging_epoch.epoch, data.diverging_epoch.end_offset), (1, 3));
     assert_eq!(only(&ask(1, 7).await).error_code, OffsetOutOfRange.code());
-    // older than all there is: its end is the log's start
+    // An epoch older than all records ends at the log start offset.
     let older = ask(0, 0).await;
     assert_eq!((only(&older).error_code, only(&older).diverging_epoch.epoch), (0, -1));
     assert_eq!(only(&ask(1, 0).await).diverging_epoch.end_offset, 0);
@@ -230,7 +230,7 @@ async fn a_read_goes_on_into_the_next_segments() {
     }
 }
 
-/// A long poll, and how long it may take at most in a test.
+/// The wait of a long poll.
 const LONG: Duration = Duration::from_secs(60);
 
 fn waiting(client: &Client, version: i16, request: FetchRequest) -> Waiting {
@@ -284,7 +284,7 @@ async fn what_cannot_get_better_does_not_wait() {
     at_once(4, patient(vec![from("t", vec![partition(1, 0)])]).with_max_bytes(0));
     at_once(4, patient(vec![from("t", vec![partition(1, 0)])]).with_max_wait_ms(-1));
     at_once(4, patient(vec![from("t", vec![partition(0, 0)])]).with_max_bytes(1));
-    // the metadata's errors do not end a wait for the rest, unless there are so many that a wait holds much memory
+    // Unknown partitions do not end the wait, unless there are so many that waiting would hold much memory.
     let mixed = |unknown| {
         let unknown = (0..unknown).map(|index| partition(index, 0)).collect();
         patient(vec![from("none", unknown), from("t", vec![partition(1, 0)])])

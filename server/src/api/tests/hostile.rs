@@ -1,5 +1,4 @@
-//! Frames that must not be handled: each gets its own reason, and none a panic. And frames that are sound, and made to
-//! cost as much as they can.
+//! Tests that invalid frames are refused with the right reason, and that expensive valid ones take bounded work.
 
 use std::time::Duration;
 
@@ -44,7 +43,7 @@ async fn frames_that_get_no_answer_say_why() {
     }
 }
 
-/// librdkafka 2.12 leaves three bytes behind its question for all topics, and Kafka answers.
+/// librdkafka 2.12 sends three trailing bytes in its request for all topics, and Kafka accepts them.
 #[tokio::test]
 async fn bytes_behind_a_request_are_let_go() {
     let client = Client::new(ApiConfig::default()).await;
@@ -65,7 +64,7 @@ async fn api_versions_beyond_ours_is_answered_in_version_0_without_reading_the_b
     }
 }
 
-/// Far more than each takes where its work grows with its size, and far less than where it grows with the square.
+/// Far more time than linear work needs, and far less than quadratic work.
 const NOT_LONG: Duration = Duration::from_secs(20);
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Copies of another cluster's topics through the dispatcher: who may write to one, and where.
+//! Tests of which clients may write to a mirrored topic, and at which offsets.
 
 use kafka_protocol::{
     error::ResponseError::{self, *},

@@ -65,7 +65,7 @@ async fn a_lookup_by_time_gets_past_what_a_producer_compressed_wrongly() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
-    // records that say zstd and are not
+    // The header claims zstd, but the records are not compressed.
     let nonsense = edited(&batch(2), |header| header.attributes.0 = 4);
     assert_eq!(produce(&client, "t", nonsense).await, 3);
     let mut later = tidemark_record::BatchBuilder::new();

@@ -1,4 +1,4 @@
-//! Produce through the dispatcher: what each version answers, and what an answer waits for.
+//! Tests of Produce responses in each version, and of when they are sent.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ fn only(mut response: ProduceResponse) -> PartitionProduceResponse {
     topic.partition_responses.remove(0)
 }
 
-/// To partition 0 with acks=all; gives the base offset.
+/// Produces to partition 0 with acks=all and returns the base offset.
 pub(super) async fn produce(client: &Client, topic: &'static str, batch: Bytes) -> i64 {
     produce_to(client, topic, 0, batch).await
 }
@@ -197,7 +197,7 @@ async fn each_partition_has_its_own_answer() {
         .map(|answer| (answer.index, answer.error_code, answer.base_offset))
         .collect();
     let unknown = UnknownTopicOrPartition.code();
-    // of t's partition 1, which stands twice, only what was said last counts
+    // Partition 1 of t is repeated, so only its last entry applies.
     assert_eq!(seen, [(5, unknown, -1), (0, InvalidRecord.code(), -1), (0, unknown, -1), (1, 0, 0)]);
     assert_eq!(produce_to(&client, "t", 1, batch(1)).await, 1);
 }
@@ -280,7 +280,7 @@ async fn an_answer_is_not_there_before_the_disk_has_the_batch() {
     }
 }
 
-/// librdkafka takes the acknowledgement of a batch for one of all that its producer sent before.
+/// librdkafka treats the acknowledgement of a batch as covering all earlier batches of the producer.
 #[tokio::test]
 async fn what_was_sent_behind_a_refused_batch_waits_for_it() {
     let client = Client::new(ApiConfig::default()).await;

@@ -1,4 +1,4 @@
-//! Transactions through the dispatcher: producers of both protocols, what older versions are told, and who is refused.
+//! Tests of transactions under both protocols, including the errors for older versions.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ use super::{
 const PATIENCE: Duration = Duration::from_secs(60);
 const ID: &str = "t";
 
-/// A client of a broker that coordinates transactions; it ends with the sender.
+/// A client of a broker whose transaction coordinator runs until the sender is dropped.
 async fn client(mut config: ApiConfig) -> (Client, Arc<BrokerServices>, watch::Sender<bool>) {
-    // of the two that vote here, one is not a broker
+    // The test's quorum has two voters, but only one broker exists.
     config.transactions_topic.replication_factor = Some(1);
     let (broker, stop) = (Arc::new(broker(config).await), watch::Sender::new(false));
     broker.transactions.start(TxnOutside::new(&broker), stop.subscribe());
@@ -50,7 +50,7 @@ async fn describe(client: &Client) -> (i16, String) {
     (found.error_code, found.transaction_state.to_string())
 }
 
-/// Error, producer id, epoch.
+/// Returns the error code, the producer id and the epoch.
 async fn init(client: &Client, version: i16, former: (i64, i16)) -> (i16, i64, i16) {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(TransactionalId(ID.into())))
@@ -82,7 +82,7 @@ async fn add(client: &Client, version: i16, producer: (i64, i16), topic: &'stati
     answer.results_by_topic_v3_and_below.remove(0).results_by_partition[0].partition_error_code
 }
 
-/// Writes a record in a transaction: error, offset.
+/// Writes a record in a transaction, and returns the error code and the offset.
 async fn write(client: &Client, version: i16, producer: (i64, i16), sequence: i32) -> (i16, i64) {
     let mut builder = BatchBuilder::new().producer(producer.0, producer.1, sequence).transactional();
     builder.append_plain(NOW_MS, None, Some(b"value"));
@@ -161,7 +161,7 @@ async fn a_producer_of_version_2_just_writes_and_gets_another_epoch() {
     create(&client, "a", &[]).await;
     let mut producer = take(&client).await;
     for (number, offset) in [(0, 0), (1, 3), (2, 6)] {
-        // the transaction before may be ending: the answer waits for it, for a while
+        // The previous transaction may still be ending, and the broker waits only briefly for it.
         let first = loop {
             match write(&client, 12, producer, 0).await {
                 (error, _) if error == ConcurrentTransactions.code() => {}

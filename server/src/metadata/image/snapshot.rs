@@ -1,4 +1,4 @@
-//! The image as records: what the metadata log's snapshot holds. Not here: where it is stored.
+//! Converts an image into the records of a snapshot. `controller` writes them to the metadata log.
 
 use uuid::Uuid;
 
@@ -10,7 +10,7 @@ use crate::metadata::{
 };
 
 impl Image {
-    /// Records that add up to this image when they are applied to an empty one.
+    /// Returns records that rebuild this image when they are applied to an empty one.
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         if !self.cluster_id.is_empty() {
@@ -65,7 +65,7 @@ impl Image {
             }));
         }
         if self.feature_level(GROUP_VERSION) == 0 {
-            // a cluster that does not say so has it
+            // This feature is enabled unless a record disables it.
             records.push(MetadataRecord::FeatureLevel { name: GROUP_VERSION.to_owned(), level: 0 });
         }
         let features = self.feature_levels.iter();
@@ -113,12 +113,12 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
     }
 }
 
-/// What was wanted, as far as it still matters: other logs in place of those that are lost, members that were dropped since, then what
-/// is wanted now.
+/// The sequence of targets that rebuilds a partition's state: replacements for its lost replicas, its dropped replicas,
+/// and finally its current target.
 fn targets(info: &PartitionInfo) -> Vec<Option<Vec<Replica>>> {
     let mut targets = Vec::new();
     if !info.lost.is_empty() {
-        // no number is nobody's: only that it is another one counts
+        // Any incarnation other than the lost one will do.
         let other = |lost: &Replica| Replica::new(lost.broker_id, u32::from(lost.incarnation == 0));
         targets.extend([Some(info.lost.iter().map(other).collect()), None]);
     }

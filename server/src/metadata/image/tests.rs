@@ -1,4 +1,4 @@
-//! What records add up to.
+//! Tests of applying records to an image.
 
 use proptest::prelude::*;
 
@@ -155,7 +155,7 @@ proptest! {
             again.apply(&MetadataRecord::decode(&bytes).unwrap());
         }
         prop_assert_eq!(&again, &image);
-        // in the log, behind what it stands for
+        // In the log, a snapshot follows the records that it replaces.
         std::iter::once(MetadataRecord::Snapshot).chain(image.to_records()).for_each(|record| again.apply(&record));
         prop_assert_eq!(again, image);
     }

@@ -1,5 +1,5 @@
-//! A record's bytes: a kind byte, a version byte, then fields. Each kind is written in its newest version and read in every one
-//! there was; a newer kind or version is an error: skipping it would make two brokers' images differ.
+//! Encodes a record as a kind byte, a version byte and its fields. All earlier versions stay readable. An unknown kind
+//! or version is an error, because skipping it would make the images of two brokers differ.
 
 use uuid::Uuid;
 
@@ -14,10 +14,10 @@ use crate::metadata::{
     topic_mirror::{MirrorState, TopicMirror},
 };
 
-/// Why bytes are no metadata record.
+/// The reason why a record cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Written by a newer version.
+    /// A newer release wrote the record.
     #[error("metadata record kind {kind} version {version} is not known here; start the version that wrote it")]
     Unknown {
         /// Kind byte.
@@ -54,11 +54,11 @@ const fn version_of(kind: u8) -> u8 {
     }
 }
 
-/// Bytes that a replica takes.
+/// The encoded size of a replica.
 const REPLICA_LEN: usize = 8;
-/// Bytes that a broker id takes.
+/// The encoded size of a broker id.
 const BROKER_ID_LEN: usize = 4;
-/// Bytes that a part of an entity takes at least.
+/// The smallest encoded size of one part of a quota entity.
 const ENTITY_LEN_MIN: usize = 3;
 
 impl MetadataRecord {
@@ -96,7 +96,7 @@ impl MetadataRecord {
         }
     }
 
-    /// The record's bytes.
+    /// Encodes the record.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(self.kind());
@@ -181,7 +181,7 @@ impl MetadataRecord {
         out.finish()
     }
 
-    /// Records about one partition.
+    /// Encodes the records that concern one partition.
     fn encode_partition(&self, out: &mut FieldWriter) {
         let mut head = |topic_id: &Uuid, partition: i32| {
             out.uuid(topic_id);
@@ -214,10 +214,10 @@ impl MetadataRecord {
         }
     }
 
-    /// Reads what [`Self::encode`] wrote, in this version or an older one.
+    /// Decodes a record of the current or an earlier version.
     ///
     /// # Errors
-    /// A newer kind or version, or bytes that do not fit it.
+    /// The kind or version is unknown, or the bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (&[kind, version], body) = bytes.split_first_chunk::<2>().ok_or(RecordError::Malformed { kind: 0 })?;
         if !KINDS.contains(&kind) || version > version_of(kind) {
@@ -311,7 +311,7 @@ fn partition_record(body: &mut FieldReader, kind: u8, version: u8) -> Option<Met
     })
 }
 
-/// Each kind of part once.
+/// Reads an entity, in which each type may occur once.
 fn quota_entity(body: &mut FieldReader) -> Option<QuotaEntity> {
     let parts =
         body.list(ENTITY_LEN_MIN, |body| Some((EntityType::from_byte(body.byte()?)?, body.optional_text()?)))?;
@@ -320,7 +320,7 @@ fn quota_entity(body: &mut FieldReader) -> Option<QuotaEntity> {
     (entity.len() == count).then_some(entity)
 }
 
-/// A port of 0 goes with no host, and only with it.
+/// Reads an optional address. Without a host, the port must be 0.
 fn raft_endpoint(body: &mut FieldReader) -> Option<Option<Endpoint>> {
     match (body.optional_text()?, body.short()?) {
         (None, 0) => Some(None),

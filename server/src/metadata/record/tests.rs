@@ -1,4 +1,4 @@
-//! Records as bytes, and the records that image tests are made of.
+//! Tests of the record encoding, and the generator of records that the image tests also use.
 
 use proptest::{prelude::*, sample::select};
 use tidemark_wire::scram::{Credential, Mechanism};
@@ -9,7 +9,7 @@ use crate::metadata::{
     topic_mirror::MirrorState,
 };
 
-/// Few brokers, topics and partitions, so that records meet.
+/// Uses few brokers, topics and partitions, so that records often refer to the same ones.
 pub(crate) fn any_record() -> impl Strategy<Value = MetadataRecord> {
     prop_oneof![
         of_brokers(),
@@ -106,7 +106,7 @@ fn text() -> impl Strategy<Value = String> + Clone {
 }
 
 fn replicas() -> impl Strategy<Value = Vec<Replica>> + Clone {
-    // no broker twice
+    // The map keeps the brokers distinct.
     let replicas = proptest::collection::btree_map(0..5, 0..3_u32, 0..5).prop_map(|replicas| {
         replicas.into_iter().map(|(id, incarnation)| Replica::new(id, incarnation)).collect::<Vec<_>>()
     });

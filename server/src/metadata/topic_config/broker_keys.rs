@@ -1,16 +1,16 @@
-//! Every broker setting that Kafka 4.3 shows, with its type and default, and whether Kafka lets it change at run time.
+//! Every broker setting that Kafka 4.3 shows, with its type, its default and whether it is dynamic.
 //!
-//! Source: what an Apache Kafka 4.3.1 broker answers to DescribeConfigs. Most do not act here; they are shown so that tools
-//! that read them find them. Not here: the values of this broker.
+//! The source is the DescribeConfigs response of Apache Kafka 4.3.1. Most settings have no effect here, and are listed
+//! for the tools that read them. `config` reads this broker's values.
 
 use crate::metadata::topic_config::ConfigKind::{
     self, Boolean, Class, Double, Int, List, Long, Password, Short, String,
 };
 
-/// Name, type, default (none: null), changeable while running.
+/// A setting's name, type, optional default, and whether it is dynamic.
 pub type BrokerKey = (&'static str, ConfigKind, Option<&'static str>, bool);
 
-/// All keys, by name.
+/// All keys, sorted by name.
 pub static BROKER_KEYS: &[BrokerKey] = &[
     ("add.partitions.to.txn.retry.backoff.max.ms", Int, Some("100"), false),
     ("add.partitions.to.txn.retry.backoff.ms", Int, Some("20"), false),

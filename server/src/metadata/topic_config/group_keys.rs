@@ -1,6 +1,6 @@
-//! Settings of groups and of subscriptions to clients' metrics, as Kafka 4.3 has them: name, type, default, what is allowed.
+//! The settings of consumer groups and metrics subscriptions in Kafka 4.3, with types, defaults and valid values.
 //!
-//! Source: what an Apache Kafka 4.3.1 broker answers to DescribeConfigs, and what it refuses. Not here: what a setting does.
+//! The source is the DescribeConfigs response of Apache Kafka 4.3.1, and the values that it refuses.
 
 use super::{
     BrokerDefaults,
@@ -8,7 +8,7 @@ use super::{
     TopicKey, Valid,
 };
 
-/// A number that a broker gives unless a group has its own; the bounds are those of a broker that says nothing else.
+/// A numeric setting that a group inherits from the broker. The bounds are the broker's default bounds.
 const fn number(
     name: &'static str,
     broker_key: &'static str,
@@ -31,7 +31,7 @@ const HEARTBEAT_INTERVALS: Valid = Valid::Range(5_000, 15_000);
 const SESSION_TIMEOUTS: Valid = Valid::Range(45_000, 60_000);
 
 impl TopicKey {
-    /// What a broker allows a group: `group.consumer.min.…` and `group.consumer.max.…` of its file bound `consumer.…`.
+    /// The valid values on this broker, whose `group.consumer.min.*` and `group.consumer.max.*` limit `consumer.*`.
     pub fn valid_at(&self, broker: &BrokerDefaults) -> Valid {
         let of_group = self.broker_key.and_then(|key| key.strip_prefix("group.")?.split_once('.'));
         let (Valid::Range(min, max), Some((kind, name))) = (self.valid, of_group) else { return self.valid };
@@ -40,7 +40,7 @@ impl TopicKey {
     }
 }
 
-/// Keys of groups, by name.
+/// The keys of consumer groups, sorted by name.
 #[rustfmt::skip]
 pub static GROUP_KEYS: &[TopicKey] = &[
     acting(number("consumer.assignment.interval.ms", "group.consumer.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL)),
@@ -86,7 +86,7 @@ pub static GROUP_KEYS: &[TopicKey] = &[
     number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
 ];
 
-/// Keys of subscriptions to clients' metrics, by name.
+/// The keys of metrics subscriptions, sorted by name.
 pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
     TopicKey {
         name: "interval.ms",

@@ -1,4 +1,4 @@
-//! What a setting is: its type and what values it takes.
+//! The definition of a setting, and the validation of its values.
 
 use super::{broker_keys::BrokerKey, keys::TOPIC_KEYS};
 
@@ -10,30 +10,30 @@ pub enum ConfigKind {
     Boolean = 1,
     /// Any text.
     String = 2,
-    /// 32 bits.
+    /// A 32-bit integer.
     Int = 3,
-    /// 16 bits.
+    /// A 16-bit integer.
     Short = 4,
-    /// 64 bits.
+    /// A 64-bit integer.
     Long = 5,
-    /// A fraction.
+    /// A floating-point number.
     Double = 6,
-    /// Texts separated by commas.
+    /// A comma-separated list.
     List = 7,
-    /// A Java class; only ever shown.
+    /// The name of a Java class, which is never loaded.
     Class = 8,
     /// A secret; never shown.
     Password = 9,
 }
 
-/// Values that are allowed beyond what the type says.
+/// A restriction on the values of a type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Valid {
-    /// All.
+    /// Any value.
     Any,
-    /// This and above.
+    /// At least this number.
     Min(i64),
-    /// Both ends included.
+    /// An inclusive range.
     Range(i64, i64),
     /// From 0 to 1.
     Share,
@@ -56,17 +56,17 @@ pub struct TopicKey {
     pub kind: ConfigKind,
     /// Kafka's default.
     pub default: &'static str,
-    /// The broker setting that gives the default, if one does.
+    /// The broker setting that provides the default, if any.
     pub broker_key: Option<&'static str>,
-    /// What is allowed.
+    /// The valid values.
     pub valid: Valid,
-    /// Whether Tidemark follows it today.
+    /// Whether the setting has an effect in Tidemark.
     pub acts: bool,
-    /// One line for people.
+    /// A one-line description.
     pub doc: &'static str,
 }
 
-/// The key of this name.
+/// Finds a topic setting by its name.
 pub fn topic_key(name: &str) -> Option<&'static TopicKey> {
     TOPIC_KEYS.binary_search_by(|key| key.name.cmp(name)).ok().map(|place| &TOPIC_KEYS[place])
 }
@@ -122,8 +122,8 @@ pub fn check_value(name: &str, kind: ConfigKind, valid: Valid, value: &str) -> R
     }
 }
 
-/// A value as Kafka shows it once it was read: without blanks, booleans and numbers in their usual form, each item of a list once.
-/// Lists of replicas keep their repeats.
+/// Normalizes a value as Kafka does: it trims spaces, writes booleans and numbers in their usual form, and removes
+/// duplicates from lists other than lists of replicas.
 pub fn parsed_text(name: &str, kind: ConfigKind, value: &str) -> String {
     let value = value.trim();
     let whole = || value.parse::<i64>().ok().map(|number| number.to_string());
@@ -151,7 +151,7 @@ pub fn check_broker_value((name, kind, ..): &BrokerKey, value: &str) -> Result<(
     check_value(name, *kind, broker_valid(name), value)
 }
 
-/// What is allowed of a broker's setting beyond its type: of topics' defaults, what topics may have.
+/// The valid values of a broker setting. A default for topics has the same restriction as the topic setting.
 pub fn broker_valid(name: &str) -> Valid {
     match name {
         "max.connections.per.ip.overrides" => Valid::PerHost,
@@ -160,7 +160,7 @@ pub fn broker_valid(name: &str) -> Valid {
     }
 }
 
-/// The values that [`check_value`] lets pass, for people.
+/// Describes the values that [`check_value`] accepts, for an error message.
 pub fn allowed_values(kind: ConfigKind, valid: Valid) -> String {
     let (min, max) = match kind {
         ConfigKind::Short => (i16::MIN.into(), i16::MAX.into()),
@@ -184,7 +184,7 @@ pub fn allowed_values(kind: ConfigKind, valid: Valid) -> String {
     }
 }
 
-/// Each item of a list is one of these names; one may stand twice.
+/// Checks that each item is one of these names. Duplicates are allowed.
 fn check_list(value: &str, names: &[&str]) -> Result<(), String> {
     match value.split(',').map(str::trim).find(|item| !names.contains(item)) {
         Some("") => Err("Values must not be empty".to_owned()),

@@ -1,17 +1,17 @@
-//! Every topic setting of Kafka 4.3, and three of our own: name, type, default, what is allowed, whether it acts here.
+//! The topic settings of Kafka 4.3 and Tidemark's own, with their types, defaults and valid values.
 //!
-//! Source: what an Apache Kafka 4.3.1 broker answers to DescribeConfigs. Not here: resolving a topic's values.
+//! The source is the DescribeConfigs response of Apache Kafka 4.3.1. `settings` resolves a topic's values.
 
 use super::{
     ConfigKind::{Boolean, Double, Int, List, Long, String},
     TopicKey, Valid,
 };
 
-/// The largest batch that any setting allows. A batch is one append to the other replicas and one record of the journal, and neither is
-/// ever cut.
+/// The largest batch that any setting allows. A batch is replicated in one message and journaled in one record, and
+/// neither can be split.
 pub const BATCH_BYTES_MAX: usize = 64 << 20;
 
-/// All keys, by name.
+/// All keys, sorted by name.
 pub static TOPIC_KEYS: &[TopicKey] = &[
     TopicKey {
         name: "cleanup.policy",

@@ -1,5 +1,4 @@
-//! Settings of topics, brokers and groups: the tables of keys, checking a value, and resolving a topic's settings from its own values and the
-//! broker's. Not here: which room uses a setting.
+//! The settings of topics, brokers and consumer groups: tables of keys, validation, and inheritance from the broker.
 
 mod broker_docs;
 mod broker_keys;

@@ -1,15 +1,15 @@
-//! A topic's settings, resolved: its own value, else the broker's, else Kafka's default.
+//! Resolves a topic's settings. The topic's value takes precedence over the broker's, and that over Kafka's default.
 
 use std::collections::BTreeMap;
 
 use super::{GROUP_KEYS, key::TopicKey, topic_key};
 
-/// The broker's values: dynamic ones for all brokers, then its file and flags.
+/// The static settings of a broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerDefaults {
-    /// From the file and flags.
+    /// The values from the file and the flags.
     pub fixed: BTreeMap<String, String>,
-    /// What holds where nothing is said, if it is not Kafka's default; and all defaults of settings that Kafka does not have.
+    /// The defaults that differ from Kafka's, and the defaults of Tidemark's own settings.
     pub in_force: BTreeMap<String, String>,
 }
 
@@ -17,25 +17,25 @@ pub struct BrokerDefaults {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
 pub enum ValueSource {
-    /// The topic's own.
+    /// The topic's own value.
     Topic = 1,
-    /// A dynamic one of this broker.
+    /// A dynamic value for this broker.
     Broker = 2,
-    /// A dynamic one of all brokers.
+    /// A dynamic value for all brokers.
     BrokerDefault = 3,
     /// The broker's file or flags.
     Fixed = 4,
-    /// Kafka's.
+    /// The built-in default.
     Default = 5,
     /// A logger's level.
     Logger = 6,
-    /// The subscription's own.
+    /// The metrics subscription's own value.
     ClientMetrics = 7,
-    /// The group's own.
+    /// The consumer group's own value.
     Group = 8,
 }
 
-/// A value in force and where it comes from.
+/// An effective value and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
     /// The text.
@@ -44,7 +44,7 @@ pub struct Value {
     pub source: ValueSource,
 }
 
-/// The value of a key for a topic with these own values.
+/// The effective value of a key for a topic with the given overrides.
 pub fn effective(
     key: &TopicKey,
     own: &BTreeMap<String, String>,
@@ -66,10 +66,10 @@ pub fn effective(
     Value { text: key.default.to_owned(), source: ValueSource::Default }
 }
 
-/// Whether a topic's own values, each of which is allowed, go together (Kafka `LogConfig.validateValues`).
+/// Checks that a topic's values are consistent with each other, like Kafka's `LogConfig.validateValues`.
 ///
 /// # Errors
-/// Which do not.
+/// The message names the conflicting settings.
 pub fn check_together(own: &BTreeMap<String, String>) -> Result<(), String> {
     let ms = |name: &str| {
         let text = own.get(name).map(String::as_str).or_else(|| topic_key(name).map(|key| key.default));
@@ -84,11 +84,11 @@ pub fn check_together(own: &BTreeMap<String, String>) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a group's own values, each of which is allowed, go together with each other and with the broker's (Kafka
-/// `GroupConfig.validateValues`).
+/// Checks that a group's values are consistent with each other and with the broker's, like Kafka's
+/// `GroupConfig.validateValues`.
 ///
 /// # Errors
-/// Which do not.
+/// The message names the conflicting settings.
 pub fn check_group_together(own: &BTreeMap<String, String>, broker: &BrokerDefaults) -> Result<(), String> {
     let ms = |name: &str| {
         let key = GROUP_KEYS.iter().find(|key| key.name == name)?;
@@ -103,7 +103,7 @@ pub fn check_group_together(own: &BTreeMap<String, String>, broker: &BrokerDefau
     Ok(())
 }
 
-/// The settings that act, typed.
+/// The typed values of the topic settings that have an effect.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicSettings {
     /// `cleanup.policy` has `delete`.
@@ -163,7 +163,7 @@ pub struct TopicSettings {
 }
 
 impl TopicSettings {
-    /// Resolves what acts. Values were checked when they were set.
+    /// Resolves the settings. The values were validated when they were set.
     pub fn resolve(
         own: &BTreeMap<String, String>,
         dynamic: Option<&BTreeMap<String, String>>,

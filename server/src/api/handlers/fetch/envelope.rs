@@ -1,5 +1,5 @@
-//! The bytes of a fetch answer around its records, written by hand: kafka-protocol would copy the records, here they
-//! stay ranges of their segments. Not here: what is answered. A test holds every version against kafka-protocol.
+//! Encodes a fetch response around its records, which stay ranges of their segments. kafka-protocol would copy them. A
+//! test compares every version with kafka-protocol's output.
 
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::error::ResponseError;
@@ -13,7 +13,7 @@ use crate::{
     partition::{FetchedRecords, RecordSlice},
 };
 
-/// First version whose clients know KAFKA_STORAGE_ERROR, and look for another leader then.
+/// The first version whose clients understand KAFKA_STORAGE_ERROR and then look for another leader.
 const STORAGE_ERROR_SINCE: i16 = 6;
 /// First version with a request-wide error and a session.
 const SESSION_SINCE: i16 = 7;
@@ -25,9 +25,9 @@ const PREFERRED_REPLICA_SINCE: i16 = 11;
 pub(super) const FLEXIBLE_SINCE: i16 = 12;
 /// First version whose topics are ids.
 pub(super) const TOPIC_IDS_SINCE: i16 = 13;
-/// First version that says where a leader is.
+/// The first version with the addresses of leaders.
 pub(super) const NODE_ENDPOINTS_SINCE: i16 = 16;
-/// "No replica is to be preferred."
+/// The value for no preferred read replica.
 const NO_REPLICA: i32 = -1;
 
 /// One partition's answer.
@@ -39,12 +39,12 @@ pub(super) struct PartitionAnswer {
     pub(super) high_watermark: i64,
     pub(super) last_stable_offset: i64,
     pub(super) log_start_offset: i64,
-    /// Producer id and first offset of each; `None` for read_uncommitted.
+    /// The producer id and first offset of each aborted transaction, or `None` for read_uncommitted.
     pub(super) aborted: Option<Vec<(i64, i64)>>,
-    /// The epoch at which the asker's log parted from ours, and where it ends.
+    /// The epoch in which the client's log diverged from this one, and its end offset.
     pub(super) diverging_epoch: Option<(i32, i64)>,
     pub(super) leader: Option<Leader>,
-    /// The broker that the asker shall read from.
+    /// The broker from which the client should read.
     pub(super) preferred_replica: Option<i32>,
     pub(super) records: FetchedRecords,
 }
@@ -58,7 +58,7 @@ pub(super) struct Envelope<'a> {
 }
 
 impl Envelope<'_> {
-    /// The answer as pieces of memory and of files.
+    /// Encodes the response as a sequence of buffers and file ranges.
     pub(super) fn encode(&self, version: i16) -> Reply {
         let mut out =
             Writer { version, bytes: BytesMut::with_capacity(64 + 96 * self.partitions.len()), parts: Vec::new() };
@@ -123,7 +123,7 @@ impl Writer {
         }
     }
 
-    /// An error in words that the version knows.
+    /// Maps an error to one that this version supports.
     fn told(&self, error: ResponseError) -> ResponseError {
         match error {
             ResponseError::KafkaStorageError if self.version < STORAGE_ERROR_SINCE => {
@@ -181,12 +181,12 @@ impl Writer {
         self.bytes.extend_from_slice(&nested.bytes);
     }
 
-    /// Of an array, or of bytes; `None` is null.
+    /// Writes the length of an array or of bytes. `None` is null.
     fn count(&mut self, count: Option<usize>) {
         if self.is_flexible() {
             self.varint(count.map_or(0, |count| count + 1));
         } else {
-            // no answer comes near 2 GiB: the broker's own limit is 55 MiB
+            // The cast is safe, because a response is limited to 55 MiB.
             self.bytes.put_i32(count.map_or(-1, |count| count as i32));
         }
     }
@@ -214,7 +214,7 @@ impl Writer {
         self.bytes.put_u8(value as u8);
     }
 
-    /// What was written so far becomes a part.
+    /// Turns the bytes written so far into a part.
     fn cut(&mut self) {
         if !self.bytes.is_empty() {
             self.parts.push(Part::Bytes(self.bytes.split().freeze()));

@@ -1,5 +1,5 @@
-//! Which replica a consumer shall read from instead of the leader (KIP-392; Kafka `ReplicaManager.findPreferredReadReplica` with
-//! `RackAwareReplicaSelector`): one in the consumer's rack that is in sync and has the offset. Not here: serving it there.
+//! Selects a consumer's preferred read replica (KIP-392) like Kafka's `RackAwareReplicaSelector`: an in-sync replica in
+//! the consumer's rack that has the offset.
 
 use crate::{
     api::context::BrokerServices,
@@ -7,7 +7,7 @@ use crate::{
     partition::{Follower, Partition},
 };
 
-/// The broker to read from; `None`: this one, which leads, or knows of no better one.
+/// Returns the broker to read from, or `None` if the consumer should stay with this one.
 pub(super) fn preferred(
     (broker, image): (&BrokerServices, &Image),
     info: &PartitionInfo,
@@ -26,7 +26,7 @@ pub(super) fn preferred(
     }
     let has_it = |one: &Follower| one.in_sync && one.log_end_offset >= Some(fetch_offset);
     let there = partition.followers().into_iter().filter(|one| near.contains(&one.broker_id) && has_it(one));
-    // the one that is furthest, then the one that was there last
+    // Prefer the longest log, and then the replica that caught up most recently.
     let best = there.max_by_key(|one| (one.log_end_offset, one.caught_up_ms.map(std::cmp::Reverse), one.broker_id));
     best.map(|one| one.broker_id)
 }

@@ -1,4 +1,4 @@
-//! One pass over a fetch's partitions, under the request's limits (KIP-74). Not here: waiting for more.
+//! Reads a fetch's partitions once, within the request's limits (KIP-74). The parent module waits for more.
 
 use std::sync::Arc;
 
@@ -19,21 +19,21 @@ use crate::{
     partition::{FetchParams, FetchedRecords, Partition},
 };
 
-/// First version in which consumers may read from a replica that follows (KIP-392).
+/// The first version in which consumers may read from a follower (KIP-392).
 pub(super) const FOLLOWERS_SINCE: i16 = 11;
-/// Kafka's `fetch.max.bytes` of a broker: 55 MiB in one answer, whatever is asked for.
+/// The size limit of a response, 55 MiB, which is the default of Kafka's broker setting `fetch.max.bytes`.
 const ANSWER_BYTES_MAX: i32 = 57_671_680;
-/// What an answer with an error says instead of an offset.
+/// The offset in a response with an error.
 const NO_OFFSET: i64 = -1;
 
-/// What a whole request may get.
+/// The limits of a whole request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Limits {
-    /// Fewer are worth a wait.
+    /// The fetch waits while it has fewer bytes.
     pub(super) min_bytes: usize,
-    /// Negative: nothing can be read, as in Kafka.
+    /// As in Kafka, nothing can be read if this is negative.
     max_bytes: i32,
-    /// Only records of committed transactions, and of none.
+    /// Whether reading stops at the last stable offset.
     pub(super) read_committed: bool,
     follower_may_serve: bool,
 }
@@ -47,16 +47,16 @@ impl Limits {
     }
 }
 
-/// Where a wanted partition is.
+/// The result of looking up a requested partition.
 #[derive(Debug)]
 pub(super) enum Source {
-    /// Not in the metadata.
+    /// The partition does not exist, or the client may not read it.
     Unknown(ResponseError),
-    /// In the metadata, but not to be read here.
+    /// The partition exists, but cannot be read from this broker.
     Refused(ResponseError),
-    /// Here.
+    /// This broker serves the partition.
     Here(Arc<Partition>),
-    /// Here, and better read from this broker.
+    /// This broker has the partition, but the client should read from the given broker.
     Nearer(Arc<Partition>, i32),
 }
 
@@ -84,7 +84,7 @@ impl Source {
         }
         let broker = &*context.broker;
         if topic.is_none() && matches!(wanted.topic, TopicKey::Id(_)) {
-            // an id that meant something when the session began is not unknown, but out of date
+            // An id that was valid when the session began is stale rather than unknown.
             return match wanted.known_name.as_deref().map(|name| image.topic(name)) {
                 None => Self::Unknown(ResponseError::UnknownTopicId),
                 Some(None) => Self::Unknown(ResponseError::UnknownTopicOrPartition),
@@ -92,7 +92,7 @@ impl Source {
             };
         }
         match partition_of(broker, topic, wanted.partition) {
-            // followers are served by their group: whoever says that it is one here is not
+            // Followers replicate through Raft, so a client that claims to be one is refused.
             Ok(_) if replica_id >= 0 => Self::Refused(ResponseError::NotLeaderOrFollower),
             Ok(partition) => {
                 let info = topic.and_then(|topic| topic.partition(wanted.partition));
@@ -110,18 +110,18 @@ impl Source {
     }
 }
 
-/// What one pass found.
+/// The result of one pass.
 #[derive(Debug)]
 pub(super) struct Read {
     /// One for each wanted partition.
     pub(super) answers: Vec<PartitionAnswer>,
-    /// Of records.
+    /// The total size of the records.
     pub(super) bytes: usize,
-    /// Something that the asker must hear now.
+    /// Whether the result has an error or redirection that the client must get without delay.
     pub(super) ends_wait: bool,
 }
 
-/// Reads the partitions in turn. The first that has records gives a whole batch even above both limits.
+/// Reads the partitions in order. The first one with records returns a whole batch even if it exceeds both limits.
 pub(super) fn read(context: &RequestContext, limits: &Limits, wanted: &[Wanted], sources: &[Source]) -> Read {
     let mut found = Read { answers: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
     let mut room = limits.max_bytes;
@@ -138,14 +138,14 @@ pub(super) fn read(context: &RequestContext, limits: &Limits, wanted: &[Wanted],
         });
         found.ends_wait |= answer.diverging_epoch.is_some() || answer.preferred_replica.is_some();
         found.bytes += answer.records.bytes;
-        // a negative limit refuses the first partition only, as Kafka's does
+        // As in Kafka, a negative limit fails only the first partition.
         room = room.saturating_sub(i32::try_from(answer.records.bytes).unwrap_or(i32::MAX)).max(0);
         found.answers.push(answer);
     }
     found
 }
 
-/// Tells where to read, and no records.
+/// Builds a result with a preferred read replica and no records.
 fn send_to(nearer: i32, partition: &Partition, wanted: &Wanted) -> Result<PartitionAnswer, ResponseError> {
     let found = partition.fetch_nothing(wanted.current_leader_epoch.max(-1)).map_err(|error| error.response_error())?;
     Ok(PartitionAnswer {
@@ -166,7 +166,7 @@ fn read_partition(
 ) -> Result<PartitionAnswer, ResponseError> {
     let max_bytes =
         usize::try_from(wanted.max_bytes.min(room)).map_err(|_negative| ResponseError::UnknownServerError)?;
-    // as Kafka reads the wire: any negative epoch means "no check"
+    // As in Kafka, any negative epoch disables the check.
     let current_leader_epoch = wanted.current_leader_epoch.max(-1);
     if let Some(diverging_epoch) = diverging_epoch(partition, wanted, current_leader_epoch)? {
         return Ok(PartitionAnswer {
@@ -192,7 +192,7 @@ fn read_partition(
     })
 }
 
-/// Where the asker's log parted from ours (KIP-595), if it says what it has and it did.
+/// Finds where the client's log diverged from this one (KIP-595), if the request has a last fetched epoch.
 fn diverging_epoch(
     partition: &Partition,
     wanted: &Wanted,
@@ -223,7 +223,7 @@ fn empty(wanted: &Wanted) -> PartitionAnswer {
     }
 }
 
-/// An error, without any offset: Kafka 4.3 tells none even for OFFSET_OUT_OF_RANGE.
+/// Builds an error without offsets. Kafka 4.3 reports none even for OFFSET_OUT_OF_RANGE.
 pub(super) fn refused(wanted: &Wanted, error: ResponseError, aborted: Option<Vec<(i64, i64)>>) -> PartitionAnswer {
     PartitionAnswer { error: Some(error), aborted, ..empty(wanted) }
 }

@@ -1,5 +1,5 @@
-//! Batches that would begin a transaction in their partition: its coordinator must know that the partition belongs to it, or the
-//! transaction would stay open there for ever (KIP-890). Not here: asking (`txn_partitions`), the last check (`log`).
+//! Verifies a transaction's first batch in a partition (KIP-890). If the coordinator did not know the partition, the
+//! transaction would stay open there for ever. `txn_partitions` calls the coordinator, and `log` makes the final check.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -21,18 +21,18 @@ use crate::{
 
 /// First version that knows TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 11;
-/// First version whose partitions are added by the broker, and whose transactions have an epoch each.
+/// The first version in which the broker adds partitions and each transaction has its own epoch.
 pub(super) const ADDING_SINCE: i16 = 12;
 
-/// An error, and its words if there are some.
+/// An error and its optional message.
 type Refusal = (ResponseError, Option<String>);
 
-/// Where the partitions of a request stand that it writes to in a transaction.
+/// The verification result for each partition that a request writes to in a transaction.
 #[derive(Debug, Default)]
 pub(super) struct Verified(HashMap<(Uuid, i32), Result<VerifiedAt, Refusal>>);
 
 impl Verified {
-    /// For a partition's batch; `None`: it needs no word.
+    /// The result for one partition, or `None` if its batch needs no verification.
     pub fn of(&self, topic: Option<&Arc<Topic>>, partition: i32) -> Result<Option<VerifiedAt>, Failure> {
         match topic.and_then(|topic| self.0.get(&(topic.id, partition))) {
             None => Ok(None),
@@ -49,10 +49,10 @@ pub(super) struct InTransaction {
 }
 
 impl InTransaction {
-    /// What has to be verified of a request; `None`: nothing.
+    /// Collects the partitions to verify. Returns `None` if the request needs no verification.
     ///
     /// # Errors
-    /// Its batches are of several producers.
+    /// The batches belong to different producers.
     pub fn of(
         context: &RequestContext,
         image: &Image,
@@ -85,22 +85,22 @@ impl InTransaction {
         Ok(writes_as.map(writer).map(|writer| Self { writer, partitions }))
     }
 
-    /// Whether every partition has this transaction open: no word is needed then.
+    /// Whether the transaction is already open in every partition, so that the coordinator need not be called.
     pub fn is_open(&self) -> bool {
         !self.partitions.iter().any(|(_, partition)| matches!(self.at(partition), Ok(Some(_))))
     }
 
-    /// `None`: it is open there, and nobody need be asked.
+    /// Returns `None` if the transaction is already open in the partition.
     ///
     /// # Errors
-    /// An old epoch, whatever the coordinator would say.
+    /// The producer's epoch is stale.
     fn at(&self, partition: &Partition) -> Result<Option<VerifiedAt>, Refusal> {
         let ProducerIdentity { id, epoch } = self.writer.producer;
         let at = partition.verify_transaction(id, epoch);
         at.map_err(|error| (error.response_error(), Some(error.to_string())))
     }
 
-    /// Where all are open: a batch that finds its transaction ended is refused.
+    /// The results for partitions in which the transaction is open. A batch is refused if the transaction ends first.
     pub fn open(&self) -> Verified {
         let open = |(topic, partition): &(Arc<Topic>, Arc<Partition>)| {
             ((topic.id, partition.partition_index()), self.at(partition).map(|_| VerifiedAt::WHILE_OPEN))
@@ -108,7 +108,7 @@ impl InTransaction {
         Verified(self.partitions.iter().map(open).collect())
     }
 
-    /// Asks about those that are not open.
+    /// Calls the coordinator for the partitions in which the transaction is not open yet.
     pub async fn verify(&self, broker: &Arc<BrokerServices>) -> Verified {
         let mut verified = self.open();
         let mut asked = Vec::new();
@@ -117,7 +117,8 @@ impl InTransaction {
                 asked.push((topic, partition, at));
             }
         }
-        // the end of the transaction before may arrive while the coordinator is asked: its word is for what comes behind
+        // A marker can arrive during the call. The result may then be about the ended transaction, so the call is
+        // repeated.
         while !asked.is_empty() {
             let mut partitions = TopicPartitions::new();
             for (topic, partition, _) in &asked {
@@ -146,7 +147,7 @@ impl InTransaction {
     }
 }
 
-/// As Kafka tells producers: what only takes time is an error that every version tries again.
+/// As in Kafka, maps temporary failures to an error that producers of every version retry.
 fn explained(error: ResponseError, spoken: Spoken) -> Refusal {
     let unable = || {
         let message = "Unable to verify the partition has been added to the transaction. Underlying error: ";
@@ -163,7 +164,7 @@ fn explained(error: ResponseError, spoken: Spoken) -> Refusal {
     }
 }
 
-/// An error by the name that Kafka's code has for it.
+/// The name of an error in Kafka's spelling, such as `NOT_COORDINATOR`.
 fn constant_case(error: ResponseError) -> String {
     let mut name = String::new();
     for letter in format!("{error:?}").chars() {

@@ -1,4 +1,4 @@
-//! The envelope against kafka-protocol's encoder, version by version.
+//! Compares the envelope with kafka-protocol's encoder in every version.
 
 use std::{path::Path, sync::Arc};
 
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::*;
 use crate::os::disk::{Disk, MemoryDisk, OpenMode, SharedFile};
 
-/// What both encoders are told.
+/// The input of both encoders.
 #[derive(Debug, Clone)]
 struct Told {
     topic: u8,
@@ -61,7 +61,7 @@ fn id(topic: u8) -> Uuid {
     Uuid::from_u128(u128::from(topic) << 100 | 7)
 }
 
-/// The first piece stands in a file behind other bytes, the others in memory.
+/// Puts the first piece into a file at a nonzero position, and the others into memory.
 fn records_of(told: &Told, disk: &MemoryDisk) -> FetchedRecords {
     let file = |bytes: &[u8]| -> SharedFile {
         let file = disk.open(Path::new("segment"), OpenMode::Create).unwrap();
@@ -179,7 +179,7 @@ proptest! {
         for version in 4..=18 {
             let mut told = drawn.clone();
             if version < FLEXIBLE_SINCE {
-                // no handler sets them there, and kafka-protocol drops them
+                // No handler sets these fields in such versions, and kafka-protocol drops them.
                 told.iter_mut().for_each(|told| (told.diverging, told.leader) = (None, None));
             }
             let endpoint = |(place, rack): (i32, &Option<String>)| Endpoint {
