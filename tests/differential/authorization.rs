@@ -93,7 +93,7 @@ fn credentials(peer: &mut Peer) {
             let user = add(&mut request.deletions);
             (user.name, user.mechanism) = (text(name), mechanism);
         }
-        let invalid = [("", 1, 4096), ("few", 1, 4095), ("many", 2, 16385), ("unknown", 3, 4096)];
+        let invalid = [("few", 1, 4095), ("many", 2, 16385), ("unknown", 3, 4096)];
         let repeated = [("twice", 1, 4096), ("twice", 2, 4096), ("both", 2, 4096)];
         for (name, mechanism, iterations) in [("carol", 2, 8192)].into_iter().chain(invalid).chain(repeated) {
             let user = add(&mut request.upsertions);
@@ -102,6 +102,12 @@ fn credentials(peer: &mut Peer) {
         }
     });
     peer.ask("AlterUserScramCredentials, valid and invalid", &alter, 0);
+    let unnamed = vec![alter.upsertions[0].clone().with_name(text(""))];
+    peer.ask(
+        "AlterUserScramCredentials, empty name",
+        &AlterUserScramCredentialsRequest::default().with_upsertions(unnamed),
+        0,
+    );
     let all = DescribeUserScramCredentialsRequest::default().with_users(None);
     eventually("the user is listed", PATIENCE, || {
         peer.prepare(&all, 0).results.into_iter().find(|user| &*user.user == "carol")

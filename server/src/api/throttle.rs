@@ -3,7 +3,7 @@
 //! A throttled request gets its response without delay. `net` then stops reading from the connection for the throttle
 //! time, because not every client pauses by itself.
 
-use std::future::poll_fn;
+use std::{collections::HashSet, future::poll_fn};
 
 use bytes::BytesMut;
 use kafka_protocol::{error::ResponseError, messages::ApiKey, protocol::Request};
@@ -157,7 +157,8 @@ impl<'a> MutationCharge<'a> {
 
     /// Refunds the topics that are not among the `changed` ones, and returns the throttle time for the response.
     pub(super) fn settle(self, changed: &[&str]) -> i32 {
-        let unchanged = self.charges.iter().filter(|(topic, _)| !changed.contains(&topic.as_str()));
+        let changed: HashSet<&str> = changed.iter().copied().collect();
+        let unchanged = self.charges.iter().filter(|(topic, _)| !changed.contains(topic.as_str()));
         let throttle_ms = self.context.charge(QuotaKind::Mutations, -unchanged.map(|(_, amount)| amount).sum::<f64>());
         if self.has_rejected || (!self.may_reject && !self.charges.is_empty()) { throttle_ms } else { 0 }
     }

@@ -20,6 +20,8 @@ pub fn cases(topic_id: Uuid) -> Vec<Case> {
         }),
         case::<SaslHandshakeRequest>(|request, _| request.mechanism = text("PLAIN")),
         case::<SaslAuthenticateRequest>(|_, _| {}),
+        // These versions have no error code.
+        case::<DescribeLogDirsRequest>(|_, _| {}).until(2).needs_or(DESCRIBE, CLUSTER, Denial::Hidden("log_dir")),
         describe_cluster(),
         // Alter implies Describe, so bits 7 and 8 are set.
         describe_cluster().needs_or(ALTER, CLUSTER, Denial::Hidden("authorized_operations: 384")),
@@ -116,7 +118,7 @@ fn alter_incrementally((kind, name, protected_by): ConfigResource) -> Case {
 fn cluster_descriptions() -> [Case; 5] {
     [
         case(|request, _| *request = any_acl().with_resource_type_filter(2).with_host_filter(Some(text("127.0.0.1")))),
-        case::<DescribeLogDirsRequest>(|_, _| {}),
+        case::<DescribeLogDirsRequest>(|_, _| {}).since(3),
         case::<DescribeUserScramCredentialsRequest>(|request, _| {
             add(request.users.get_or_insert_default()).name = text("bob")
         }),

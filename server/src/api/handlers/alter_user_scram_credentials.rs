@@ -24,7 +24,7 @@ use crate::{
         resource::{ResourceError, code_and_message},
     },
     controller::CredentialChange,
-    metadata::Operation,
+    metadata::{Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -53,7 +53,7 @@ type Changes = BTreeMap<StrBytes, Result<CredentialChange, ResourceError>>;
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterUserScramCredentialsRequest) -> Handling {
     let context = context.clone();
     Handling::decided(context.version, async move {
-        let mut changes = parse(&request);
+        let mut changes = parse(&context.broker.controller.image(), &request);
         let outcome = alter(&context, &mut changes).await;
         let results = changes.into_iter().map(|(user, change)| {
             let (code, message) = code_and_message(&outcome.clone().and(change));
@@ -81,8 +81,7 @@ async fn alter(context: &RequestContext, changes: &mut Changes) -> Result<(), Re
             let event = if credential.is_some() { "credential set" } else { "credential deleted" };
             context.audit(event, format_args!("{} of User:{user}", mechanism.name()));
         } else {
-            *result =
-                Err(ResourceError::new(ResourceNotFound, format!("The user has no {} credential.", mechanism.name())));
+            *result = Err(not_found(*mechanism));
         }
     }
     propagation::await_all_brokers(&context.broker).await;
@@ -90,8 +89,8 @@ async fn alter(context: &RequestContext, changes: &mut Changes) -> Result<(), Re
 }
 
 /// As in Kafka, a request may name each user once, even for different mechanisms. A user's first error is reported.
-fn parse(request: &AlterUserScramCredentialsRequest) -> Changes {
-    let deletions = request.deletions.iter().map(|entry| (&entry.name, deletion(&entry.name, entry.mechanism)));
+fn parse(image: &Image, request: &AlterUserScramCredentialsRequest) -> Changes {
+    let deletions = request.deletions.iter().map(|entry| (&entry.name, deletion(image, &entry.name, entry.mechanism)));
     let upsertions = request.upsertions.iter().map(|entry| (&entry.name, upsertion(entry)));
     let mut changes = Changes::new();
     for (user, change) in deletions.chain(upsertions) {
@@ -108,7 +107,18 @@ fn parse(request: &AlterUserScramCredentialsRequest) -> Changes {
     changes
 }
 
-fn deletion(user: &str, mechanism: i8) -> Result<CredentialChange, ResourceError> {
+fn deletion(image: &Image, user: &str, mechanism: i8) -> Result<CredentialChange, ResourceError> {
+    let change = target(user, mechanism)?;
+    image.scram_credential(user, change.mechanism).ok_or_else(|| not_found(change.mechanism))?;
+    Ok(change)
+}
+
+fn not_found(mechanism: Mechanism) -> ResourceError {
+    ResourceError::new(ResourceNotFound, format!("The user has no {} credential.", mechanism.name()))
+}
+
+/// Validates the user name and the mechanism.
+fn target(user: &str, mechanism: i8) -> Result<CredentialChange, ResourceError> {
     check_len("user name", user.len())?;
     let mechanism = Mechanism::from_code(mechanism).ok_or_else(|| {
         ResourceError::new(
@@ -120,7 +130,7 @@ fn deletion(user: &str, mechanism: i8) -> Result<CredentialChange, ResourceError
 }
 
 fn upsertion(entry: &ScramCredentialUpsertion) -> Result<CredentialChange, ResourceError> {
-    let change = deletion(&entry.name, entry.mechanism)?;
+    let change = target(&entry.name, entry.mechanism)?;
     let Some(iterations) = u32::try_from(entry.iterations).ok().filter(|count| ITERATIONS.contains(count)) else {
         let message = format!("The iteration count must be from {} to {}.", ITERATIONS.start(), ITERATIONS.end());
         return Err(ResourceError::new(UnacceptableCredential, message));
