@@ -1,28 +1,28 @@
-//! What a mirror keeps of one partition besides its records: in which leader epochs the source wrote them, and what was lost before it was
-//! copied. From the epochs it sees whether the source still has what was copied. Pure; where this is kept is in `store`.
+//! The leader epochs in which the source wrote a partition's copied records, and the partition's gaps. The epochs show
+//! whether the source still has the log that was copied. `store` persists the history.
 
 use serde_json::{Value, json};
 
-/// Epochs that are remembered. A source that starts every hour has as many in four days; older ones tell nothing that newer do not.
+/// The number of epochs that are kept. Older ones reveal nothing that the newer ones do not.
 const EPOCHS_MAX: usize = 100;
-/// Gaps that are remembered one by one; above that, the two oldest are told as one.
+/// The number of gaps that are kept separately. Beyond that, the two oldest are merged.
 const GAPS_MAX: usize = 100;
 
-/// Offsets that the source did not have any more when they were due.
+/// A range of offsets that the source deleted before they were copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
-    /// The first.
+    /// The first missing offset.
     pub from: i64,
-    /// The offset behind the last.
+    /// The offset after the last missing one.
     pub to: i64,
     /// When it was found, in milliseconds since 1970.
     pub found_ms: i64,
 }
 
-/// What is known of one partition's past.
+/// The leader epochs and gaps of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct History {
-    /// Epochs of the source's leaders, and the offset of the first batch that was copied of each; both rise.
+    /// The source's leader epochs with the offset of their first copied batch, in ascending order.
     epochs: Vec<(i32, i64)>,
     gaps: Vec<Gap>,
 }
@@ -33,13 +33,13 @@ pub struct History {
 pub struct Diverged(pub String);
 
 impl History {
-    /// Takes note of a batch that is copied next. True if it begins an epoch.
+    /// Records the epoch of the next batch to copy, and returns whether the epoch is new.
     ///
     /// # Errors
-    /// Its epoch is older than that of the batch before: another log has taken the source's place.
+    /// The epoch is older than that of the previous batch, so the source's log was replaced.
     pub fn note_epoch(&mut self, epoch: i32, offset: i64) -> Result<bool, Diverged> {
         match self.epochs.last() {
-            // brokers before epochs say -1
+            // Brokers without leader epochs write -1.
             _ if epoch < 0 => Ok(false),
             Some((last, _)) if *last == epoch => Ok(false),
             Some((last, _)) if *last > epoch => Err(Diverged(format!(
@@ -55,39 +55,39 @@ impl History {
         }
     }
 
-    /// Forgets epochs of which the copy has nothing: they were noted and never copied.
+    /// Removes epochs that were recorded but whose batches never reached the copy.
     pub fn cut_to(&mut self, copied: i64) {
         self.epochs.retain(|(_, first)| *first < copied);
     }
 
-    /// The newest epoch of which the copy has something, and where that begins.
+    /// Returns the last copied epoch and its first offset.
     pub fn last_epoch(&self) -> Option<(i32, i64)> {
         self.epochs.last().copied()
     }
 
-    /// Holds what the source says of the newest copied epoch against the copy: the largest epoch that it has at or below that one, and
-    /// where it ends. `None`: it has not come so far.
+    /// Checks the source's OffsetForLeaderEpoch response for the last copied epoch: its largest epoch up to that one
+    /// with its end offset, or `None` if the source has not reached the epoch.
     ///
     /// # Errors
-    /// The source has lost a part of what was copied, or another log has taken its place.
-    pub fn check(&self, copied: i64, answered: Option<(i32, i64)>) -> Result<(), Diverged> {
+    /// The source has lost records that were copied, or its log was replaced.
+    pub fn check(&self, copied: i64, epoch_end: Option<(i32, i64)>) -> Result<(), Diverged> {
         let Some((epoch, _)) = self.last_epoch() else { return Ok(()) };
-        let at = match answered {
+        let at = match epoch_end {
             Some((found, end)) if found == epoch && end >= copied => return Ok(()),
             Some((_, end)) => end.min(copied),
             None => {
                 return Err(Diverged(format!(
-                    "the source does not know leader epoch {epoch}, in which it wrote what was copied: another log has taken its place"
+                    "the source does not know leader epoch {epoch} of the copied records, so its log was replaced"
                 )));
             }
         };
         Err(Diverged(format!(
-            "the source has lost the end of its log: what it wrote in leader epoch {epoch} ends at offset {at}, and was copied up to \
+            "the source has lost the end of its log: leader epoch {epoch} ends at offset {at}, and was copied up to \
              offset {copied}"
         )))
     }
 
-    /// Takes note of a gap. False if it is the last one, which has not grown since. Nothing can be copied between two that meet.
+    /// Records a gap, and merges it with the last one if they overlap. Returns false if it was already known.
     pub fn note_gap(&mut self, gap: Gap) -> bool {
         if let Some(last) = self.gaps.last_mut().filter(|last| last.to > gap.from) {
             let grows = gap.to > last.to;
@@ -109,14 +109,14 @@ impl History {
         &self.gaps
     }
 
-    /// As it is kept.
+    /// Returns the stored form.
     pub fn to_json(&self) -> Value {
         let gaps: Vec<Value> = self.gaps.iter().map(|gap| json!([gap.from, gap.to, gap.found_ms])).collect();
         let epochs: Vec<Value> = self.epochs.iter().map(|(epoch, offset)| json!([epoch, offset])).collect();
         json!({ "epochs": epochs, "gaps": gaps })
     }
 
-    /// Reads it back; None for anything else.
+    /// Parses the stored form. Returns `None` if it is malformed.
     pub fn from_json(value: &Value) -> Option<Self> {
         let list = |name: &str| value.get(name)?.as_array();
         let number = |entry: &Value, at: usize| entry.get(at)?.as_i64();
@@ -147,10 +147,10 @@ mod tests {
         assert_eq!(history.check(50, Some((5, 90))), Ok(()));
         assert!(history.check(50, None).is_err());
         assert_eq!(History::default().check(50, None), Ok(()), "nothing is known");
-        // its last records are gone, and others may stand in their place
+        // The source has lost its last records and may have replaced them.
         let lost = history.check(50, Some((5, 45))).unwrap_err();
         assert!(lost.to_string().contains("ends at offset 45"), "{lost}");
-        // it has nothing of that epoch
+        // The source has no record of that epoch.
         assert!(history.check(50, Some((2, 40))).is_err());
         assert!(history.check(50, Some((2, 60))).is_err());
     }

@@ -1,26 +1,27 @@
-//! What a mirror tells the target of each topic from time to time, so that `status` has it while the source cannot be reached.
+//! The report that a mirror stores at the target for each topic, so that `status` works while the source is
+//! unreachable.
 
 use serde_json::{Value, json};
 
-/// How far the copy of a topic is.
+/// The progress of a topic's copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Report {
-    /// When this was so, in milliseconds since 1970.
+    /// The time of the report in milliseconds since 1970.
     pub at_ms: i64,
-    /// Records that the source had and the copy had not, over all partitions.
+    /// The offsets that remain to be copied, summed over all partitions.
     pub lag_records: i64,
-    /// About how many bytes they have.
+    /// An estimate of their size.
     pub lag_bytes: i64,
-    /// How long ago the last copied record was written, of the partition that is furthest behind; 0 if none is.
+    /// How far the slowest partition is behind in time, or 0 without lag.
     pub lag_ms: i64,
-    /// Records that the source lost before they were copied, as offsets.
+    /// The number of offsets that the source deleted before they were copied.
     pub gap_offsets: i64,
-    /// What keeps a partition from going on.
+    /// The error that the mirror currently has with this topic.
     pub trouble: Option<String>,
 }
 
 impl Report {
-    /// Whether it says the same of the copy as another, whenever that was.
+    /// Returns whether two reports are equal except for their times.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         Self { at_ms: other.at_ms, lag_ms: other.lag_ms, ..self.clone() } == *other
     }

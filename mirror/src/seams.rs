@@ -1,22 +1,22 @@
-//! The only place of this crate that reads the wall clock or makes up numbers. Waits come from tokio's clock.
+//! This crate's access to the wall clock and to randomness. Timers use tokio's clock.
 
 use std::{
     hash::{BuildHasher, Hasher, RandomState},
     time::{Duration, SystemTime},
 };
 
-/// Milliseconds since 1970, 0 before. May jump either way.
+/// Returns the milliseconds since 1970, or 0 before that. The value can jump in either direction.
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub(crate) fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since.map_or(0, |since| i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// Before the first new attempt, and the longest pause.
+/// The initial and the maximum backoff.
 const PAUSE_MS: (u64, u64) = (250, 30_000);
 
-/// How long to wait after so many failures in a row, 1 or more: up to twice as long each time, anywhere between half of that and all of it,
-/// so that a thousand edges do not come back to their core at once.
+/// Returns the backoff after one or more consecutive failures. It doubles each time and is randomly shortened by up to
+/// half, so that many edges do not reconnect to their core at the same moment.
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub(crate) fn pause(failures: u32) -> Duration {
     let doubled = PAUSE_MS.0.saturating_mul(1_u64.checked_shl(failures.saturating_sub(1)).unwrap_or(u64::MAX));

@@ -49,6 +49,8 @@ pub(super) struct Discovery {
     pub refused: BTreeMap<String, Refusal>,
     /// The topics that were deleted at the source or are no longer selected.
     pub removed: Vec<String>,
+    /// One of the addresses now belongs to a cluster with another id, so the mirror must start over.
+    pub is_cluster_replaced: bool,
 }
 
 /// Why a selected topic is not copied.
@@ -79,6 +81,11 @@ pub(super) async fn discover(
     selected.retain(|topic| known.has_changed(topic));
     if selected.is_empty() {
         return Ok(found);
+    }
+    for (client, id) in [(&clusters.source, &clusters.source_id), (&clusters.target, &clusters.target_id)] {
+        if client.admin().describe_cluster().await?.cluster_id != *id {
+            return Ok(Discovery { is_cluster_replaced: true, ..found });
+        }
     }
     let names = CopyNames::read(&clusters.target).await?;
     let names: Vec<String> = selected.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();

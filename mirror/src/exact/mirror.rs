@@ -120,15 +120,19 @@ impl Mirror {
         }
     }
 
-    /// Copies forever.
+    /// Copies until one of the clusters is replaced by another.
     pub async fn run(&mut self) {
         loop {
             let due = self.start_due_requests(Instant::now());
             tokio::select! {
-                Some(event) = self.requests.next(), if !self.requests.is_empty() => self.handle(event),
+                Some(event) = self.requests.next(), if !self.requests.is_empty() => match event {
+                    Event::Discovered(Ok(found)) if found.is_cluster_replaced => break,
+                    event => self.handle(event),
+                },
                 () = tokio::time::sleep_until(due) => {}
             }
         }
+        self.topics.values().for_each(|topic| self.metrics.remove_topic(&topic.copy.name));
     }
 
     /// Starts the requests that are due, and returns when the next one will be.

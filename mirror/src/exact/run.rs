@@ -37,13 +37,18 @@ pub async fn run(
     config: MirrorConfig,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), MirrorError> {
+    let (source, target, limit) = (with_short_retries(source), with_short_retries(target), config.bandwidth.get());
     let mirroring = async {
-        let clusters = Arc::new(connect(&with_short_retries(source), &with_short_retries(target)).await?);
-        tracing::info!(source = clusters.source_id, target = clusters.target_id, "mirror has begun");
-        let bandwidth = config.bandwidth.clone();
-        let mut mirror = Mirror::new(clusters.clone(), config);
-        tokio::join!(follow_limit(&clusters.target, &clusters.source_id, &bandwidth), mirror.run());
-        Ok(())
+        loop {
+            let clusters = Arc::new(connect(&source, &target).await?);
+            tracing::info!(source = clusters.source_id, target = clusters.target_id, "mirror has begun");
+            let mut mirror = Mirror::new(clusters.clone(), config.clone());
+            tokio::select! {
+                () = follow_limit(&clusters.target, &clusters.source_id, &config.bandwidth) => {}
+                () = mirror.run() => tracing::warn!("a cluster has a new id; the mirror starts over"),
+            }
+            config.bandwidth.set(limit);
+        }
     };
     tokio::select! {
         () = shutdown => Ok(()),

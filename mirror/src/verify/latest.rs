@@ -1,5 +1,5 @@
-//! Compares compacted logs, whose sides have removed different records: of each key, the latest committed record must be the same. A source that
-//! has moved on may have replaced it since, and a deleted key may be a tombstone on one side and nothing on the other.
+//! Compares compacted logs by the latest committed record of each key. The source may already have a newer record that
+//! is not copied yet, and a deleted key may be a tombstone on one side and absent on the other.
 
 use std::{
     collections::HashMap,
@@ -9,11 +9,10 @@ use std::{
 
 use tidemark_client::{Client, FetchLimits, Isolation, ReadError};
 
-/// What one fetch brings, about.
 const FETCH_BYTES: i32 = 4 << 20;
 
-/// Offset of a key's latest record, and a sum of its value, headers and time; None for a tombstone. Keys are kept as sums, too: memory goes
-/// with their number, not with their length.
+/// Maps the hash of a key to the offset of its latest record and a hash of value, headers and timestamp (`None` for a
+/// tombstone). Memory therefore depends on the number of keys, not on their length.
 type Latest = HashMap<u64, (i64, Option<u64>)>;
 
 /// The first offset in `from..to` where a key's latest record differs.
@@ -23,27 +22,28 @@ pub(crate) async fn compare(
     partition: i32,
     (from, to): (i64, i64),
 ) -> Result<Option<(i64, String)>, ReadError> {
-    // the copy first: what the source replaces meanwhile is newer than that
-    let here = read(target, target_topic, partition, from, Some(to)).await?;
-    let there = read(source, source_topic, partition, from, None).await?;
+    // Read the copy first, so that anything the source compacts in the meantime is replaced by a newer record.
+    let in_copy = read(target, target_topic, partition, from, Some(to)).await?;
+    let in_source = read(source, source_topic, partition, from, None).await?;
     let mut differences = Vec::new();
-    for (key, &(offset, sum)) in &here {
-        match there.get(key) {
+    for (key, &(offset, hash)) in &in_copy {
+        match in_source.get(key) {
             Some((newer, _)) if *newer >= to => {}
-            Some((same, other)) if *same == offset && *other == sum => {}
-            None if sum.is_none() => {}
+            Some((same, other)) if *same == offset && *other == hash => {}
+            None if hash.is_none() => {}
             Some((other, _)) if *other > offset => {
-                differences.push((*other, "the copy lacks the latest record of a key there"));
+                differences.push((*other, "the latest record of a key is missing in the copy"));
             }
-            _ => differences.push((offset, "the copy has a latest record of a key there that its source has not")),
+            _ => differences.push((offset, "the latest record of a key differs from the source")),
         }
     }
-    let missing = there.iter().filter(|(key, (offset, sum))| *offset < to && sum.is_some() && !here.contains_key(key));
-    differences.extend(missing.map(|(_, (offset, _))| (*offset, "the copy lacks the latest record of a key there")));
+    let missing =
+        in_source.iter().filter(|(key, (offset, hash))| *offset < to && hash.is_some() && !in_copy.contains_key(key));
+    differences.extend(missing.map(|(_, (offset, _))| (*offset, "the latest record of a key is missing in the copy")));
     Ok(differences.into_iter().min().map(|(offset, what)| (offset, what.to_owned())))
 }
 
-/// Reads up to an offset, or up to the end that there is now.
+/// Reads up to `to`, or up to the current end.
 async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Option<i64>) -> Result<Latest, ReadError> {
     let limits = FetchLimits {
         bytes_max: FETCH_BYTES,
@@ -59,11 +59,11 @@ async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Optio
             if to.is_some_and(|to| record.offset >= to) {
                 return Ok(latest);
             }
-            let sum_of_all = record.value.as_ref().map(|value| {
+            let content = record.value.as_ref().map(|value| {
                 let headers: Vec<_> = record.headers.iter().map(|header| (&header.name, &header.value)).collect();
-                sum(&(value, headers, record.timestamp_ms))
+                hash(&(value, headers, record.timestamp_ms))
             });
-            latest.insert(sum(&record.key), (record.offset, sum_of_all));
+            latest.insert(hash(&record.key), (record.offset, content));
         }
         if fetched.is_empty() || to.is_some_and(|to| fetched.next_offset >= to) {
             return Ok(latest);
@@ -72,7 +72,7 @@ async fn read(client: &Client, topic: &str, partition: i32, from: i64, to: Optio
     }
 }
 
-fn sum(what: &impl Hash) -> u64 {
+fn hash(what: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     what.hash(&mut hasher);
     hasher.finish()
