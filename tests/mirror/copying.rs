@@ -4,7 +4,7 @@ use harness::{Process, eventually, wait::PATIENCE};
 
 use crate::{
     brokers::{Three, command},
-    pair::{Pair, await_equal, mirror, numbers, run, write},
+    pair::{Pair, await_equal, cli, metric, mirror, numbers, run, write},
 };
 
 #[test]
@@ -21,11 +21,20 @@ fn copies_have_their_sources_records_settings_and_partitions() {
     assert_eq!(settings, "segment.bytes=2000000  (topic)\n", "retention stays the core's own");
 
     run(&pair.edge, &["topic", "alter", "a", "-p", "5"]).fine();
+    cli(&pair.core, "topic config set copy.a retention.bytes=900000000").fine();
+    cli(&pair.edge, "topic config unset a segment.bytes").fine();
+    cli(&pair.edge, "topic config set a max.message.bytes=3000000 write.caching=true").fine();
     write(&pair.edge, &["a"], numbers(5000..9000)).fine();
     write(&pair.edge, &["b"], numbers(0..10)).fine();
     let compared = pair.await_equal("a|b");
     assert_eq!((compared["topics"].as_i64(), compared["partitions"].as_i64()), (Some(2), Some(6)), "{compared}");
     assert!(!run(&pair.core, &["topic", "list"]).fine().contains("other"));
+
+    eventually("the changed settings follow", PATIENCE, || {
+        let settings = cli(&pair.core, "topic config get copy.a").fine();
+        let settings = settings.split_whitespace().filter(|word| word.contains('='));
+        settings.eq(["max.message.bytes=3000000", "retention.bytes=900000000"]).then_some(())
+    });
 
     let refused = write(&pair.core, &["copy.a"], numbers(0..1)).failed();
     assert!(refused.contains("copy of topic a of cluster") && refused.contains("mirror promote copy.a"), "{refused}");
@@ -77,9 +86,9 @@ fn a_broker_mirrors_itself_without_an_open_port_at_the_edge() {
     write(&edge, &["a1"], numbers(0..1000)).fine();
     write(&edge, &["b"], numbers(0..10)).fine();
     await_equal(&edge.kafka().to_string(), &to, "a.*");
-    let counted = edge.metrics();
-    assert!(counted.contains("\ntidemark_mirror_records_total 1000\n"), "{counted}");
-    assert!(counted.contains("\ntidemark_mirror_gap_offsets_total 0\n"), "{counted}");
+    let value = |name| metric(&edge.metrics(), name, "copy.a1");
+    eventually("the records are counted", PATIENCE, || (value("record_count_total") == Some(1000.0)).then_some(()));
+    assert_eq!(value("gap_offsets_total"), Some(0.0));
     let edge = edge.restart();
     write(&edge, &["a1"], numbers(1000..2000)).fine();
     await_equal(&edge.kafka().to_string(), &to, "a.*");

@@ -1,5 +1,4 @@
-//! Two clusters and a mirror between them, as real processes: what the copies hold, through kills and restarts, and what happens when a source is not
-//! what it was.
+//! Tests of the mirror, with two clusters as real processes.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
@@ -12,7 +11,11 @@
 #[path = "../replication/brokers.rs"]
 mod brokers;
 mod copying;
+mod differences;
+mod failback;
+mod faults;
 mod kills;
+mod outages;
 mod pair;
 mod promotion;
 mod sources;

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::brokers::{BINARY, Said, command, free_ports};
 
-/// Two brokers, each a cluster of its own, on ports that they keep.
+/// Two single-broker clusters.
 pub struct Pair {
     pub edge: Broker,
     pub core: Broker,
@@ -21,7 +21,7 @@ impl Pair {
     pub fn start() -> Self {
         let start = |port: u16| {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-            // some records here are years old
+            // Some test records have timestamps that are years old.
             BrokerOptions::new(BINARY).listen(address).set("log.retention.ms", "-1").start()
         };
         let ports = free_ports(2);
@@ -34,10 +34,20 @@ impl Pair {
         mirror(&from, &to, topics)
     }
 
-    /// `tidemark mirror verify`, once nothing is to come.
+    /// Waits until everything is copied and equal, and returns the output of `tidemark mirror verify`.
     pub fn await_equal(&self, topics: &str) -> Value {
         let (from, to) = (self.edge.kafka().to_string(), self.core.kafka().to_string());
         await_equal(&from, &to, topics)
+    }
+
+    /// Returns the options for a command from the edge to the core.
+    pub fn forward(&self) -> String {
+        format!("--from {} --to {}", self.edge.kafka(), self.core.kafka())
+    }
+
+    /// Returns the options for a command from the core to the edge.
+    pub fn backward(&self) -> String {
+        format!("--from {} --to {}", self.core.kafka(), self.edge.kafka())
     }
 
     pub fn status(&self, topic: &str) -> Value {
@@ -63,7 +73,7 @@ pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
     let mut last = None;
     eventually("the copies have all", PATIENCE, || {
         let said = verify(from, to, topics);
-        // a topic may have no copy yet
+        // A topic may have no copy yet.
         let found: Value = serde_json::from_str(&said.out).ok()?;
         let done = found["equal"] == true && found["to_come"] == 0 && found["offsets"].as_i64() > Some(0);
         last = Some(found);
@@ -76,6 +86,27 @@ pub fn run(broker: &Broker, arguments: &[&str]) -> Said {
     Said::of(command(arguments).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).output().unwrap())
 }
 
+/// Like [`run`], for a command line that is split at spaces.
+pub fn cli(broker: &Broker, line: &str) -> Said {
+    run(broker, &line.split_whitespace().collect::<Vec<_>>())
+}
+
+/// Runs a command with `--json` and parses its output.
+pub fn json(broker: &Broker, line: &str) -> Value {
+    serde_json::from_str(&cli(broker, &format!("{line} --json")).fine()).unwrap()
+}
+
+/// Returns all values of a topic, which must be numbers.
+pub fn values(broker: &Broker, topic: &str) -> Vec<usize> {
+    run(broker, &["consume", topic]).fine().lines().map(|line| line.parse().expect(line)).collect()
+}
+
+/// Returns the value of a mirror metric for partition 0 of a copy.
+pub fn metric(page: &str, name: &str, copy: &str) -> Option<f64> {
+    let (start, end) = (format!("tidemark_mirror_{name}{{source="), format!(",topic=\"{copy}\",partition=\"0\"}} "));
+    page.lines().find_map(|line| line.strip_prefix(&start)?.split_once(&end)?.1.parse().ok())
+}
+
 /// Writes lines; a line `key=value` has a key with `--key-separator =`.
 pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item = String>) -> Said {
     let mut command = command(&[&["produce"], arguments].concat());
@@ -83,7 +114,7 @@ pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item 
     let mut child = command.spawn().unwrap();
     let mut pipe = child.stdin.take().unwrap();
     for line in lines {
-        // one that refuses closes its pipe
+        // A producer that fails closes its pipe.
         if writeln!(pipe, "{line}").is_err() {
             break;
         }

@@ -1,4 +1,4 @@
-//! A copy becomes a topic like any other, and nothing that its source's producers left behind is in the way.
+//! A promotion makes a copy writable and clears the state of the source's producers.
 
 use harness::{
     eventually,
@@ -29,14 +29,14 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
     let mut core = pair.core.connect();
     let end = latest(&mut core, "copy.t", false);
     assert_eq!(end, latest(&mut core, "copy.t", true), "nothing is open");
-    // each of these was copied: a log that remembers them would take the first for a repeat, and refuse the others
+    // These producer ids were copied. A log that remembered them would drop or refuse the new batches.
     for (place, producer) in [1, 2, 3].into_iter().enumerate() {
         let first = batch(producer, 0, 0, &format!("new {producer}")).build().unwrap();
         assert_eq!(produce(&mut core, "copy.t", first), (0, end + place as i64));
     }
     let read: Vec<_> = committed(&pair.core, "copy.t", "new 3").into_iter().map(|(_, value)| value).collect();
     assert_eq!(read, ["committed", "plain", "committed later", "last", "new 1", "new 2", "new 3"]);
-    // the source goes its own way, and is not copied any more
+    // New records of the source are no longer copied.
     write(&pair.edge, &["t"], numbers(0..5)).fine();
     mirror.await_line(PATIENCE, |line| line.contains("it was promoted").then_some(())).unwrap();
     let (from, to) = (pair.edge.kafka().to_string(), pair.core.kafka().to_string());
@@ -62,14 +62,14 @@ fn a_promotion_waits_for_the_last_record_or_does_without() {
     assert!(write(&pair.core, &["copy.a"], numbers(0..1)).failed().contains("copy of topic a"));
     promote(&pair, &["copy.a", "--now"]).fine();
     write(&pair.core, &["copy.a"], numbers(0..1)).fine();
-    assert!(promote(&pair, &["nope"]).failed().contains("topic nope is no copy"));
+    assert!(promote(&pair, &["nope"]).failed().contains("topic nope is not a copy"));
 }
 
 #[test]
 fn a_comparison_that_cannot_be_made_has_its_own_exit_code() {
     let pair = Pair::start();
     let (edge, core) = (pair.edge.kafka().to_string(), pair.core.kafka().to_string());
-    // nobody listens on port 1
+    // Nothing listens on port 1.
     for (from, topics) in [("127.0.0.1:1", "a"), (edge.as_str(), "a"), (edge.as_str(), "a(")] {
         let said = verify(from, &core, topics);
         assert_eq!(said.code, Some(2), "{said:?}");

@@ -1,4 +1,4 @@
-//! Sources that are not what they were: records deleted before they were copied, topics made anew, logs that lost their end, other clusters.
+//! Sources that have changed: deleted records, recreated topics, truncated logs and replaced clusters.
 
 use harness::{
     BrokerOptions, Process, copy_dir, eventually,
@@ -8,7 +8,7 @@ use harness::{
 
 use crate::{
     brokers::BINARY,
-    pair::{Pair, numbers, run, write},
+    pair::{Pair, cli, numbers, run, values, write},
     transactions::unverified,
 };
 
@@ -27,7 +27,7 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     let mirror = pair.mirror("t");
     pair.await_equal("t");
     drop(mirror);
-    // the end of the transaction is among what is lost
+    // The transaction's marker is among the deleted records.
     assert_eq!(harness::transactions::end(&mut edge, "t", (5, 0), true, 0), 0);
     write(&pair.edge, &["t"], numbers(0..20)).fine();
     delete_below(&pair, 12);
@@ -40,14 +40,14 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     let mut core = pair.core.connect();
     assert_eq!(latest(&mut core, "copy.t", true), 22, "readers of committed records do not wait for a lost end");
     drop(mirror);
-    // it is declared once
+    // The gap is declared only once.
     let mirror = pair.mirror("t");
     write(&pair.edge, &["t"], numbers(0..5)).fine();
     assert_eq!(pair.await_equal("t")["gaps"].as_array().unwrap().len(), 1);
     assert!(!mirror.printed().contains("offsets are missing"));
 }
 
-fn delete_below(pair: &Pair, offset: i64) {
+pub fn delete_below(pair: &Pair, offset: i64) {
     use kafka_protocol::{
         messages::{
             DeleteRecordsRequest, TopicName,
@@ -63,17 +63,60 @@ fn delete_below(pair: &Pair, offset: i64) {
 }
 
 #[test]
-fn a_topic_that_was_made_anew_stops_its_copy() {
+fn a_recreated_topic_stops_its_copy_until_it_is_overwritten() {
     let pair = Pair::start();
     write(&pair.edge, &["a"], numbers(0..100)).fine();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
+    assert!(cli(&pair.core, "mirror resume copy.a --overwrite").failed().contains("is not stopped"));
+    cli(&pair.core, "topic config set copy.a retention.ms=90000000").fine();
     run(&pair.edge, &["topic", "delete", "a"]).fine();
-    run(&pair.edge, &["topic", "create", "a"]).fine();
-    says(&mirror, "another one made under its name");
+    run(&pair.edge, &["topic", "create", "a", "-p", "2"]).fine();
+    says(&mirror, "created again");
     let status = pair.status("copy.a");
     assert_eq!(status["state"], "stopped", "{status}");
     assert!(status["reason"].as_str().unwrap().contains("was deleted at its source"), "{status}");
+    write(&pair.edge, &["a"], numbers(500..501)).fine();
+    cli(&pair.core, "mirror resume copy.a --overwrite").fine();
+    assert_eq!(pair.await_equal("a")["partitions"], 2);
+    assert_eq!(values(&pair.core, "copy.a"), [500]);
+    assert!(cli(&pair.core, "topic config get copy.a").fine().contains("retention.ms=90000000"));
+}
+
+#[test]
+fn a_replaced_disk_stops_the_copy_until_it_is_resumed_under_a_new_name() {
+    let mut pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    let mirror = pair.mirror("a");
+    pair.await_equal("a");
+    pair.edge.kill();
+    pair.edge = BrokerOptions::new(BINARY).listen(pair.edge.kafka()).start();
+    write(&pair.edge, &["a"], numbers(500..510)).fine();
+    says(&mirror, "tidemark mirror resume copy.a");
+    let status = pair.status("copy.a");
+    assert!(status["state"] == "stopped" && status["reason"].to_string().contains("disk was replaced"), "{status}");
+    assert!(cli(&pair.core, "mirror resume copy.a --new-name copy.a").failed().contains("already exists"));
+    cli(&pair.core, "mirror resume copy.a --new-name second").fine();
+    assert!(cli(&pair.core, "mirror resume copy.a --overwrite").failed().contains("already resumed as second"));
+    pair.await_equal("a");
+    assert!(values(&pair.core, "second").into_iter().eq(500..510));
+    assert!(values(&pair.core, "copy.a").into_iter().eq(0..100));
+}
+
+#[test]
+fn a_restored_source_that_has_reused_its_offsets_and_epochs_stops_its_copy() {
+    let (mut pair, backup) = (Pair::start(), tempfile::tempdir().unwrap());
+    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    assert!(pair.edge.terminate().success());
+    copy_dir(pair.edge.data(), &backup.path().join("data"));
+    pair.edge = pair.edge.restart();
+    write(&pair.edge, &["a"], numbers(100..101)).fine();
+    let mirror = pair.mirror("a");
+    pair.await_equal("a");
+    drop(mirror);
+    pair.edge = BrokerOptions::new(BINARY).data(backup.path().join("data")).start();
+    write(&pair.edge, &["a"], numbers(900..901)).fine();
+    says(&pair.mirror("a"), "other records at offset 100");
 }
 
 #[test]
@@ -111,7 +154,7 @@ fn another_cluster_under_the_same_names_does_not_get_the_copy() {
     says(&stranger, "topic copy.a is the copy of topic a of cluster");
     write(&pair.edge, &["a"], numbers(100..200)).fine();
     pair.await_equal("a");
-    // a second mirror of the same source takes over, and the first one leaves it alone
+    // A second mirror of the same source takes over, and the first one does not claim the copy again.
     let second = pair.mirror("a");
     write(&pair.edge, &["a"], numbers(200..300)).fine();
     says(&first, "another mirror process has taken it over");

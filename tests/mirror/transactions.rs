@@ -1,4 +1,4 @@
-//! Transactions keep their meaning in a copy: readers of committed records see there what they see at the source.
+//! `read_committed` consumers see the same records in a copy as at its source.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     pair::{Pair, run},
 };
 
-/// What librdkafka gives a reader of committed records, up to this value.
+/// Reads with librdkafka and `read_committed` up to the value `last`.
 pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", broker.kafka().to_string())
@@ -40,13 +40,13 @@ pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)>
     read
 }
 
-/// A pair whose edge takes transactions by hand.
+/// Starts a pair whose edge accepts transactional batches without a coordinator.
 pub fn unverified() -> Pair {
     let edge = harness::BrokerOptions::new(BINARY).set(UNVERIFIED.0, UNVERIFIED.1).start();
     Pair { edge, ..Pair::start() }
 }
 
-/// Committed, aborted and open ones, and plain records between; the next offset is 10.
+/// Writes committed, aborted and open transactions and plain records, at offsets 0 to 9.
 pub fn write(pair: &Pair) {
     run(&pair.edge, &["topic", "create", "t", "-p", "1"]).fine();
     let mut edge = pair.edge.connect();

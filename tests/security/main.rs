@@ -13,5 +13,6 @@ mod client;
 mod commands;
 mod fixture;
 mod listeners;
+mod mirror;
 mod permissions;
 mod quotas;

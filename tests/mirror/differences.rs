@@ -1,0 +1,61 @@
+//! `mirror verify` finds the first batch that differs, and transfers only digests.
+
+use bytes::Bytes;
+use harness::{
+    BrokerOptions,
+    rig::Network,
+    transactions::{batch, produce},
+};
+use serde_json::{Value, json};
+use tidemark_client::wire::mirror::{AlterMirror, AlterMirrorsRequest, MirrorAppendPartition, MirrorAppendRequest};
+
+use crate::{
+    brokers::BINARY,
+    faults::core_behind,
+    pair::{Pair, cli, verify},
+};
+
+fn record(offset: i64, number: i64) -> Bytes {
+    batch(-1, -1, -1, &format!("record {number:03} {}", "x".repeat(20_000))).base_offset(offset).build().unwrap()
+}
+
+/// Writes records 0 to 39 to the edge, and a copy in which each offset has the record that `number_at` chooses.
+fn forge(pair: &Pair, topic: &str, number_at: fn(i64) -> Option<i64>) {
+    cli(&pair.edge, &format!("topic create {topic} -p 1")).fine();
+    let (mut edge, mut core) = (pair.edge.connect(), pair.core.connect());
+    (0..40).for_each(|number| assert_eq!(produce(&mut edge, topic, record(0, number)), (0, number)));
+    let claim = AlterMirror { topic: format!("copy.{topic}"), partitions: 1, ..AlterMirror::default() };
+    let topic_id = core.ask(&AlterMirrorsRequest { topics: vec![claim], timeout_ms: 30_000 }, 0).topics[0].topic_id;
+    let records = (0..40).filter_map(|offset| Some(record(offset, number_at(offset)?))).collect::<Vec<_>>().concat();
+    let append = MirrorAppendPartition { topic_id, mirror_epoch: 1, records: records.into(), ..Default::default() };
+    assert_eq!(core.ask(&MirrorAppendRequest { partitions: vec![append] }, 0).partitions[0].error_code, 0);
+}
+
+/// Changes one byte of a record in a segment file, without updating the batch's checksum.
+fn damage(pair: &Pair, directory: &str, text: &[u8]) {
+    use std::os::unix::fs::FileExt;
+    let path = pair.core.data().join(directory).join("00000000000000000000.log");
+    let position = std::fs::read(&path).unwrap().windows(text.len()).position(|window| window == text).unwrap();
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"R", position as u64).unwrap();
+}
+
+#[test]
+fn a_changed_byte_and_a_missing_or_swapped_batch_are_found_without_transferring_records() {
+    let network = Network::start();
+    let (core, front) = core_behind(&network);
+    let pair = Pair { edge: BrokerOptions::new(BINARY).set("log.retention.ms", "-1").start(), core };
+    forge(&pair, "changed", |offset| Some(if offset == 39 { 139 } else { offset }));
+    forge(&pair, "damaged", Some);
+    damage(&pair, "copy.damaged-0", b"record 017");
+    forge(&pair, "equal", Some);
+    forge(&pair, "missing", |offset| (offset != 23).then_some(offset));
+    forge(&pair, "swapped", |offset| Some(if offset / 2 == 3 { offset ^ 1 } else { offset }));
+    let output = verify(&pair.edge.kafka().to_string(), &front.address().to_string(), ".*");
+    assert_eq!(output.code, Some(1), "{output:?}");
+    let result: Value = serde_json::from_str(&output.out).unwrap();
+    let found: Value =
+        result["differences"].as_array().unwrap().iter().map(|one| json!([one["topic"], one["offset"]])).collect();
+    assert_eq!(found, json!([["copy.changed", 39], ["copy.damaged", 17], ["copy.missing", 23], ["copy.swapped", 6]]));
+    let carried = network.carried_bytes();
+    assert!((1..100_000).contains(&carried), "{carried} bytes were transferred to compare 4 MB");
+}

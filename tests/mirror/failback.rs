@@ -1,0 +1,111 @@
+//! Failover with consumer groups, and the way back with `mirror reverse`.
+
+use harness::{Broker, Process, eventually, wait::PATIENCE};
+use serde_json::json;
+
+use crate::{
+    brokers::command,
+    pair::{Pair, cli, json, numbers, values, write},
+};
+
+fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
+    cli(broker, &format!("group reset {group} --to {offset} --topic {topic} --yes")).fine();
+}
+
+fn committed(broker: &Broker, group: &str) -> i64 {
+    json(broker, &format!("group describe {group}"))["partitions"][0]["offset"].as_i64().unwrap()
+}
+
+fn start(line: &str) -> Process {
+    Process::start(command(&line.split(' ').collect::<Vec<_>>()))
+}
+
+/// Mirrors `copy.a` back until the edge has everything, and promotes the edge's topic. Returns the command's output.
+fn fail_back(pair: &Pair) -> String {
+    let mut reverse = start(&format!("mirror reverse copy.a {}", pair.backward()));
+    reverse.await_line(PATIENCE, |line| line.contains("topic is mirrored").then_some(())).unwrap();
+    assert!(write(&pair.edge, &["a"], numbers(0..1)).failed().contains("copy of topic copy.a"));
+    cli(&pair.edge, &format!("mirror promote a {}", pair.backward())).fine();
+    assert!(reverse.wait(PATIENCE).success());
+    reverse.printed()
+}
+
+#[test]
+fn group_offsets_are_committed_at_promotion_and_never_beyond_the_copied_end() {
+    let mut pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    let mirror = pair.mirror("a");
+    pair.await_equal("a");
+    drop(mirror);
+    write(&pair.edge, &["a"], ["x".repeat(10_000)]).fine();
+    write(&pair.edge, &["a"], numbers(101..200)).fine();
+    commit(&pair.edge, "behind", "a", 40);
+    commit(&pair.edge, "ahead", "a", 150);
+    commit(&pair.core, "behind", "copy.a", 7);
+    // This limit lets only the next batch pass.
+    let _mirror = start(&format!("mirror run {} --topics a --prefix copy. --bandwidth 1", pair.forward()));
+    eventually("the offsets are stored", PATIENCE, || (pair.status("copy.a")["lag_records"] == 99).then_some(()));
+    pair.edge.kill();
+    assert_eq!(committed(&pair.core, "behind"), 7, "the core's group is not touched before the promotion");
+    let promoted = json(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka()));
+    let ahead = json!({ "group": "ahead", "committed": true, "offsets": [{ "partition": 0, "offset": 101 }] });
+    assert_eq!(promoted["groups"][0], ahead);
+    assert_eq!((committed(&pair.core, "behind"), committed(&pair.core, "ahead")), (40, 101));
+}
+
+#[test]
+fn a_group_with_active_members_at_the_target_is_named_and_left_alone() {
+    let pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(0..10)).fine();
+    commit(&pair.edge, "busy", "a", 4);
+    let _mirror = pair.mirror("a");
+    pair.await_equal("a");
+    let consumer = start(&format!("consume copy.a --group busy --from earliest --follow -b {}", pair.core.kafka()));
+    consumer.await_line(PATIENCE, |line| (line == "9").then_some(())).unwrap();
+    let output = cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).fine();
+    assert!(output.contains("is writable") && output.contains("\"busy\" has active members"), "{output}");
+}
+
+#[test]
+fn a_planned_switchover_goes_to_the_core_and_back_and_the_mirror_then_continues() {
+    let pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    let id = json(&pair.edge, "topic describe a")["id"].take();
+    let _mirror = pair.mirror("a");
+    pair.await_equal("a");
+    let reverse = || cli(&pair.edge, &format!("mirror reverse copy.a {} --prepare-only", pair.backward()));
+    assert!(reverse().failed().contains("is not promoted"));
+    cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).fine();
+    write(&pair.core, &["copy.a"], numbers(100..200)).fine();
+    commit(&pair.core, "g", "copy.a", 150);
+    reverse().fine();
+    assert!(!fail_back(&pair).contains("never mirrored"));
+    assert_eq!(json(&pair.edge, "topic describe a")["id"], id, "the edge's log continues in place");
+    assert_eq!(committed(&pair.edge, "g"), 150);
+    write(&pair.edge, &["a"], numbers(200..300)).fine();
+    assert!(reverse().failed().contains("already done"));
+    let prepared = json(&pair.edge, &format!("mirror reverse a {} --prepare-only", pair.forward()));
+    assert_eq!(prepared, json!({ "topic": "a", "copy": "copy.a", "unmirrored": null }));
+    pair.await_equal("a");
+    assert!(values(&pair.core, "copy.a").into_iter().eq(0..300));
+}
+
+#[test]
+fn a_failback_moves_the_records_that_only_the_edge_has_to_another_topic() {
+    let mut pair = Pair::start();
+    cli(&pair.edge, "topic create a -p 1 --config retention.ms=90000000").fine();
+    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    let mirror = pair.mirror("a");
+    pair.await_equal("a");
+    drop(mirror);
+    write(&pair.edge, &["a"], numbers(1000..1050)).fine();
+    cli(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka())).fine();
+    write(&pair.core, &["copy.a"], numbers(100..200)).fine();
+    let prepared = json(&pair.edge, &format!("mirror reverse copy.a {} --prepare-only", pair.backward()));
+    pair.edge = pair.edge.restart();
+    assert!(values(&pair.edge, "a").into_iter().eq(0..100), "the common records do not cross the link again");
+    assert!(values(&pair.edge, prepared["unmirrored"].as_str().unwrap()).into_iter().eq(1000..1050));
+    fail_back(&pair);
+    assert!(values(&pair.edge, "a").into_iter().eq(0..200));
+    assert!(cli(&pair.edge, "topic config get a").fine().contains("retention.ms=90000000"));
+}
