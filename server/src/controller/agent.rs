@@ -1,6 +1,7 @@
-//! A broker's side of the talk with the controller: a pure state machine that says what to send next. It registers, sends
-//! heartbeats, reports what it leads and the metadata does not know, and asks for new logs in the place of damaged ones. Not here:
-//! sending, and timers.
+//! The broker's side of the controller protocol, as a pure state machine that returns the next request.
+//!
+//! It registers the broker, sends heartbeats, reports leaderships that the metadata lacks, and asks for replacements of
+//! damaged replicas. The caller sends the requests and runs the timers.
 
 use std::collections::VecDeque;
 
@@ -13,65 +14,65 @@ use super::{
 };
 use crate::metadata::{Image, Replica};
 
-/// Between two heartbeats (Kafka `broker.heartbeat.interval.ms`).
+/// The heartbeat interval (Kafka `broker.heartbeat.interval.ms`).
 const HEARTBEAT_MS: i64 = 2000;
-/// After an answer that did not help. Elections of the controller end within a few of these.
+/// The pause after a failed request. A controller election takes a few such pauses.
 const RETRY_MS: i64 = 200;
-/// How long the image may take to bring what the controller took in, before it is said again.
-const TOLD_MS: i64 = 500;
-/// Partitions in one report; more follow in the next.
+/// An accepted report is repeated if the image does not reflect it within this time.
+const REPORT_REPEAT_MS: i64 = 500;
+/// The largest number of partitions in one report. The rest go into the next one.
 const REPORTED_MAX: usize = 500;
 
-/// What the broker looks like at the moment.
+/// The current state of the broker.
 #[derive(Debug, Clone, Copy)]
 pub struct View<'a> {
-    /// Milliseconds of a clock that only grows.
+    /// The monotonic time in milliseconds.
     pub now_ms: i64,
     /// The broker's image.
     pub image: &'a Image,
     /// Offset that the image has reached.
     pub metadata_offset: i64,
-    /// Partitions that it leads, those with one replica too.
+    /// The partitions that the broker leads, including those with one replica.
     pub led: &'a [Leadership],
 }
 
-/// What to do next.
+/// The caller's next action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Send this to the controller, and hand the answer to [`Agent::answered`].
+    /// Send this request to the controller, and pass the response to [`Agent::answered`].
     Send(Request),
-    /// Nothing before this, unless something changes: leaderships, the image, the controller.
+    /// Wait until this time, or until the leaderships, the image or the controller change.
     WaitUntil(i64),
 }
 
-/// A log that cannot be trusted any more, by topic and partition.
+/// The topic id, partition and replica of a damaged log.
 pub type Damaged = (Uuid, i32, Replica);
 
-/// The broker's side.
+/// The state of one broker process in the controller protocol.
 #[derive(Debug)]
 pub struct Agent {
     registration: Registration,
-    /// The controller knows this incarnation.
+    /// Whether the controller knows this incarnation.
     registered: bool,
     fenced: bool,
     wants_shutdown: bool,
     may_stop: bool,
-    /// Last heartbeat that was heard; the next is due by it.
+    /// The time of the next heartbeat, counted from the last successful one.
     heartbeat_due_ms: i64,
-    /// Nothing is sent before this: the last answer did not help.
+    /// The end of the pause after a failed request.
     pause_until_ms: i64,
     waiting: bool,
-    /// What the controller took in and the image does not have yet, and when it is to be said again.
+    /// Accepted reports that the image does not reflect yet, each with the time at which it is repeated.
     told: Vec<(Leadership, i64)>,
-    /// Logs here that others shall take the places of.
+    /// The local replicas that need a replacement.
     damaged: VecDeque<Damaged>,
-    /// Why, and since when.
+    /// The reason and the time of a rejected registration.
     refused: Option<(Refused, i64)>,
     controller: Option<i32>,
 }
 
 impl Agent {
-    /// For a process of a broker, which is not registered yet.
+    /// Creates the agent of a broker process that has not registered yet.
     pub fn new(registration: Registration) -> Self {
         Self {
             registration,
@@ -89,45 +90,46 @@ impl Agent {
         }
     }
 
-    /// Which incarnation of the process this is.
+    /// Returns the id of this process's incarnation.
     pub fn incarnation(&self) -> Uuid {
         self.registration.incarnation
     }
 
-    /// Clients are not sent here.
+    /// Returns whether the broker is fenced, which means that clients are not directed to it.
     pub fn is_fenced(&self) -> bool {
         self.fenced
     }
 
-    /// Why the broker cannot take part and since when, by [`View::now_ms`], if the controller said so and has not changed its
-    /// mind: it is of another cluster, or another broker has its id. The latter may last for a session's time after this
-    /// broker's own process ended and came back under another address.
+    /// Returns why the controller currently rejects this broker, and since when by [`View::now_ms`]. Either the broker
+    /// belongs to another cluster, or another broker has its id. The latter can last for one session timeout after this
+    /// broker restarts with another address.
     pub fn refused(&self) -> Option<(&Refused, i64)> {
         self.refused.as_ref().map(|(why, since_ms)| (why, *since_ms))
     }
 
-    /// The controller, as the last that was not it said: for brokers that have not heard from the log's leader yet.
+    /// Returns the controller that the last NOT_CONTROLLER response named. It helps a broker that the leader of the
+    /// metadata log has not contacted yet.
     pub fn controller_hint(&self) -> Option<i32> {
         self.controller
     }
 
-    /// The broker wants to stop: heartbeats say so from now on.
+    /// Requests a controlled shutdown in all further heartbeats.
     pub fn stop(&mut self) {
         self.wants_shutdown = true;
         self.heartbeat_due_ms = i64::MIN;
     }
 
-    /// Other logs shall take the places of these: they are asked for one by one, when there is nothing else to say.
+    /// Sets the replicas to replace. They are requested one at a time, when no other request is due.
     pub fn replace(&mut self, damaged: impl IntoIterator<Item = Damaged>) {
         self.damaged = damaged.into_iter().collect();
     }
 
-    /// Others lead all that can be led elsewhere.
+    /// Returns whether all leaderships that can move have moved to other brokers.
     pub fn may_stop(&self) -> bool {
         self.may_stop
     }
 
-    /// What to do next. One message is on its way at a time.
+    /// Returns the next action. At most one request is in flight.
     pub fn next(&mut self, view: &View) -> Step {
         if self.waiting {
             return Step::WaitUntil(i64::MAX);
@@ -166,11 +168,12 @@ impl Agent {
     fn news(&self, view: &View) -> Option<Vec<Leadership>> {
         let me = self.registration.broker_id;
         let told = |led: &Leadership| self.told.iter().any(|(told, _)| told == led);
-        let news = view.led.iter().filter(|led| reports::is_news(view.image, me, led) && !told(led)).take(REPORTED_MAX);
+        let news =
+            view.led.iter().filter(|led| reports::needs_report(view.image, me, led) && !told(led)).take(REPORTED_MAX);
         Some(news.cloned().collect::<Vec<_>>()).filter(|news| !news.is_empty())
     }
 
-    /// Takes in the answer to what was sent, or that there was none.
+    /// Processes the response to `request`, or `None` if there was no response.
     pub fn answered(&mut self, request: &Request, answer: Option<Answer>, now_ms: i64) {
         self.waiting = false;
         self.pause_until_ms = i64::MIN;
@@ -181,7 +184,7 @@ impl Agent {
             }
             Some(Answer::Done) => {
                 if let Request::Report { leaderships, .. } = request {
-                    let told = leaderships.iter().cloned().map(|led| (led, now_ms + TOLD_MS));
+                    let told = leaderships.iter().cloned().map(|led| (led, now_ms + REPORT_REPEAT_MS));
                     self.told.extend(told);
                 }
             }
@@ -203,7 +206,7 @@ impl Agent {
                 self.controller = leader;
                 self.pause_until_ms = now_ms + RETRY_MS;
             }
-            // another may be replaced all the same
+            // There is no pause, because the replacement of the next replica may succeed.
             Some(Answer::Refused(Refused::Failed(_))) if matches!(request, Request::ReplaceReplica { .. }) => {}
             Some(Answer::Refused(_) | Answer::ProducerIds { .. }) | None => self.pause_until_ms = now_ms + RETRY_MS,
         }

@@ -1,5 +1,5 @@
-//! Which leaders should move: back to the preferred replica, or away from a broker that stops. Pure; few at a time is the
-//! caller's business.
+//! Pure functions that choose leadership transfers: back to the preferred replica, or away from a broker that is
+//! shutting down. `transfers` executes them, a few at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,27 +10,27 @@ use super::error::ControllerError::{
 };
 use crate::metadata::{Image, PartitionInfo, Replica};
 
-/// A leadership that shall move.
+/// A planned leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Transfer {
     pub(super) topic_id: Uuid,
     pub(super) partition: i32,
-    /// Broker that leads.
+    /// The broker of the current leader.
     pub(super) from: i32,
-    /// Who shall.
+    /// The new leader.
     pub(super) to: Replica,
 }
 
-/// What kind of election a client asked for (Kafka `ElectionType`).
+/// The type of election that a client requests (Kafka `ElectionType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ElectionKind {
-    /// The preferred leader shall lead.
+    /// Elects the preferred replica.
     Preferred,
-    /// Somebody shall lead, even if records are lost. Never done here.
+    /// Elects any replica, even if records are lost. Tidemark never does this.
     Unclean,
 }
 
-/// The replica that should lead, if it can: in sync, on a broker that stays.
+/// Returns the preferred replica if it is in sync and its broker is not shutting down.
 fn preferred(image: &Image, info: &PartitionInfo, leaving: &BTreeSet<i32>) -> Option<Replica> {
     info.wanted().first().copied().filter(|replica| can_lead(image, info, *replica, leaving))
 }
@@ -44,7 +44,7 @@ fn partitions(image: &Image) -> impl Iterator<Item = (Uuid, i32, &PartitionInfo)
     image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, info)| (topic.id, index, info)))
 }
 
-/// Leaderships that are not where they should be, though they could.
+/// Returns a transfer for each partition whose preferred replica could lead but does not.
 pub(super) fn misplaced(image: &Image, leaving: &BTreeSet<i32>) -> Vec<Transfer> {
     let transfer = |(topic_id, partition, info): (Uuid, i32, &PartitionInfo)| {
         let from = image.leader_of(info)?;
@@ -54,7 +54,8 @@ pub(super) fn misplaced(image: &Image, leaving: &BTreeSet<i32>) -> Vec<Transfer>
     partitions(image).filter_map(transfer).collect()
 }
 
-/// Leaderships that a broker which stops must give away, where anybody can take them. The one with the fewest gets the next.
+/// Returns the possible transfers away from a broker that is shutting down. Each goes to the candidate with the fewest
+/// leaderships.
 pub(super) fn to_drain(image: &Image, broker_id: i32, leaving: &BTreeSet<i32>) -> Vec<Transfer> {
     let mut leads: BTreeMap<i32, usize> = BTreeMap::new();
     for leader in partitions(image).filter_map(|(.., info)| image.leader_of(info)) {
@@ -75,8 +76,8 @@ pub(super) fn to_drain(image: &Image, broker_id: i32, leaving: &BTreeSet<i32>) -
     transfers
 }
 
-/// Judges an election that a client asked for; the transfer that it takes.
-pub(super) fn judge_election(
+/// Validates an election that a client requests, and returns the transfer that it needs.
+pub(super) fn plan_election(
     image: &Image,
     leaving: &BTreeSet<i32>,
     kind: ElectionKind,
@@ -94,7 +95,7 @@ pub(super) fn judge_election(
         }
         (ElectionKind::Preferred, None) => Err(PreferredLeaderNotAvailable),
         (ElectionKind::Unclean, Some(_)) => Err(ElectionNotNeeded),
-        // without a majority there is no way to know what was acknowledged: that is for `cluster recover`
+        // Without a majority, it is unknown which records were acknowledged. `cluster recover` handles that case.
         (ElectionKind::Unclean, None) => Err(EligibleLeadersNotAvailable),
     }
 }
@@ -106,7 +107,7 @@ mod tests {
 
     const TOPIC: Uuid = Uuid::from_u128(1);
 
-    /// Partitions of topic `t`, each with its leader and brokers in sync, over brokers 1, 2 and 3.
+    /// Builds an image with topic `t` on brokers 1, 2 and 3, from the leader and the ISR of each partition.
     fn image(states: &[(i32, &[i32])]) -> Image {
         let mut image = Image::default();
         for broker_id in 1..=3 {
@@ -153,7 +154,7 @@ mod tests {
     fn elections_are_judged_as_kafka_does() {
         let mut image = image(&[(1, &[1, 2]), (2, &[1, 2]), (3, &[2, 3]), (-1, &[1])]);
         let judge = |image: &Image, kind, partition| {
-            judge_election(image, &BTreeSet::new(), kind, ("t", partition)).map(|transfer| moves(&[transfer]))
+            plan_election(image, &BTreeSet::new(), kind, ("t", partition)).map(|transfer| moves(&[transfer]))
         };
         use ElectionKind::{Preferred, Unclean};
         assert_eq!(judge(&image, Preferred, 0), Err(ElectionNotNeeded));

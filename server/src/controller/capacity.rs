@@ -1,26 +1,28 @@
-//! How much a cluster takes. A partition with several replicas is a Raft group of its own, which costs each of its brokers memory and
-//! heartbeats also when nobody uses it. Not here: who takes which replica (`placement`).
+//! Limits the number of partitions and replicas. `placement` chooses their brokers.
+//!
+//! Each replicated partition is a Raft group, which costs its brokers memory and heartbeats even when it is idle.
 
 use std::collections::BTreeMap;
 
 use super::error::ControllerError::{self, InvalidPartitions};
 use crate::metadata::Image;
 
-/// Whether so many more partitions fit.
+/// Checks that the cluster may have `more` additional partitions.
 pub(super) fn check_partitions(image: &Image, more: usize, partitions_max: usize) -> Result<(), ControllerError> {
     if image.partition_count().saturating_add(more) > partitions_max {
-        let what = format!("{more} more partitions would exceed the {partitions_max} that this cluster takes");
+        let what =
+            format!("{more} more partitions would exceed the limit of {partitions_max} (tidemark.partitions.max)");
         return Err(InvalidPartitions(what));
     }
     Ok(())
 }
 
-/// The brokers that get a replica of a group, one for each, if partitions are made with these.
+/// Returns the broker of every replica in those assignments that form a Raft group.
 pub(super) fn of_groups(assignments: &[Vec<i32>]) -> impl Iterator<Item = i32> {
     assignments.iter().filter(|replicas| replicas.len() > 1).flatten().copied()
 }
 
-/// Whether each of these brokers may get one more replica of a group; one that is named twice gets two.
+/// Checks that each broker in `new` may host one more Raft group member for each time that it is listed.
 pub(super) fn check_replicas(
     image: &Image,
     new: impl Iterator<Item = i32>,
@@ -38,7 +40,7 @@ pub(super) fn check_replicas(
     match more.into_iter().find(|(_, count)| *count > replicas_max) {
         None => Ok(()),
         Some((broker, count)) => Err(InvalidPartitions(format!(
-            "broker {broker} would hold {count} replicas of replicated partitions, and takes {replicas_max} \
+            "broker {broker} would hold {count} replicas of replicated partitions, but the limit is {replicas_max} \
             (tidemark.replicas.per.broker.max): add brokers, or use fewer partitions or replicas"
         ))),
     }

@@ -1,4 +1,4 @@
-//! Client quotas: which may be set for whom, and setting them (Kafka `ClientQuotaControlManager`). Not here: holding clients to them.
+//! Validates and stores client quotas (Kafka `ClientQuotaControlManager`). The `quota` module enforces them.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -11,17 +11,17 @@ use super::{
 };
 use crate::metadata::{EntityType, Image, MetadataRecord, QuotaEntity, QuotaValue};
 
-/// A client's wish for one entity.
+/// The requested changes for one entity.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QuotaChange {
-    /// Types as the wire names them, with a name each, or the default.
+    /// The entity types as the protocol names them, each with a name or `None` for the default.
     pub entity: Vec<(String, Option<String>)>,
-    /// Keys, and their values; `None` takes one away.
+    /// The keys with their new values. `None` removes a quota.
     pub ops: Vec<(String, Option<f64>)>,
 }
 
 impl QuotaChange {
-    /// The entity, whatever comes first.
+    /// Returns the parts of the entity in sorted order, for comparisons.
     pub fn whom(&self) -> Vec<(String, Option<String>)> {
         let mut parts = self.entity.clone();
         parts.sort_unstable();
@@ -29,37 +29,35 @@ impl QuotaChange {
     }
 }
 
-/// What a value must be.
+/// The type of a quota's value.
 #[derive(Debug, Clone, Copy)]
 enum Number {
     Whole { max: f64, name: &'static str },
     Any,
 }
 
-/// A whole number of 64 bits.
 const LONG: Number = Number::Whole { max: i64::MAX as f64, name: "LONG" };
-/// A whole number of 32 bits.
 const INT: Number = Number::Whole { max: i32::MAX as f64, name: "INT" };
 
-/// Keys for users and clients (Kafka `QuotaConfig`).
+/// The quota keys of users and client ids (Kafka `QuotaConfig`).
 const CLIENT_KEYS: [(&str, Number); 4] = [
     ("producer_byte_rate", LONG),
     ("consumer_byte_rate", LONG),
     ("request_percentage", Number::Any),
     ("controller_mutation_rate", Number::Any),
 ];
-/// Keys for addresses.
+/// The quota keys of IP addresses.
 const IP_KEYS: [(&str, Number); 1] = [("connection_creation_rate", INT)];
 
 impl Controller {
-    /// Sets and takes away quotas. Each entity is judged by itself; what passed is committed together.
+    /// Sets and removes quotas. Each entity is validated separately, and the valid changes are committed together.
     pub async fn alter_client_quotas(
         &self,
         changes: &[QuotaChange],
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return changes.iter().map(|_| Err(error.clone())).collect(),
         };
         let planned = plan(&self.image.load(), changes);
@@ -121,7 +119,7 @@ fn keys_of(entity: &QuotaEntity) -> Result<&'static [(&'static str, Number)], Co
     match (entity.get(&EntityType::Ip), entity.len()) {
         (_, 0) => Err(InvalidRequest("Invalid empty client quota entity".into())),
         (None, _) => Ok(&CLIENT_KEYS),
-        // Kafka looks host names up; a name server must not hold up whoever decides
+        // Kafka also resolves host names. Here, a slow name server would block all metadata changes.
         (Some(Some(ip)), 1) if ip.parse::<IpAddr>().is_err() => {
             Err(InvalidRequest(format!("{ip} is not a valid IP address.")))
         }

@@ -1,4 +1,4 @@
-//! Settings of topics and brokers: replacing them all (AlterConfigs) or changing single keys (IncrementalAlterConfigs).
+//! Changes the settings of topics and brokers: all at once (AlterConfigs) or by key (IncrementalAlterConfigs).
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -15,41 +15,41 @@ use crate::metadata::{
     },
 };
 
-/// What has settings.
+/// A resource that has settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Resource {
     /// A topic.
     Topic(String),
-    /// A broker; `None` is the default of all.
+    /// A broker, or the defaults of all brokers if it is `None`.
     Broker(Option<i32>),
-    /// A group, or what else has a name and settings.
+    /// A consumer group or a client metrics subscription.
     Owner(ConfigOwner),
 }
 
-/// Keys and values that replace all there were; a null value is refused.
+/// The complete new settings of a resource. A null value is rejected.
 pub type NewConfigs = Vec<(String, Option<String>)>;
 
-/// What to do to one key.
+/// An operation on one setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigOp {
-    /// Set it.
+    /// Sets the value.
     Set,
-    /// Take it back to its default.
+    /// Restores the default.
     Delete,
-    /// Add items to a list.
+    /// Adds items to a list.
     Append,
-    /// Take items out of a list.
+    /// Removes items from a list.
     Subtract,
 }
 
-/// One change.
+/// A change of one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     /// The key.
     pub key: String,
-    /// What to do.
+    /// The operation.
     pub op: ConfigOp,
-    /// The value; needed except for a delete.
+    /// The value, which every operation except a deletion needs.
     pub value: Option<String>,
 }
 
@@ -77,7 +77,7 @@ fn check_topic_config(key: &str, value: &str) -> Result<(), ControllerError> {
 fn check_broker_config(key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), ControllerError> {
     match BROKER_KEYS.iter().find(|(name, ..)| *name == key) {
         Some(known @ (.., true)) => check_broker_value(known, value).map_err(InvalidRequest),
-        // Kafka keeps keys that it does not know: they may be a plugin's
+        // Kafka stores unknown keys, because they may belong to a plugin.
         None if !broker.in_force.contains_key(key) => Ok(()),
         _ => Err(InvalidRequest(format!("Cannot update these configs dynamically: [{key}]"))),
     }
@@ -109,7 +109,7 @@ fn check_owner_config(
     }
 }
 
-/// What clients may be told apart by (Kafka `ClientMetricsConfigs`).
+/// The client attributes that a subscription can match (Kafka `ClientMetricsConfigs`).
 const SELECTORS: [&str; 6] = [
     "client_instance_id",
     "client_id",
@@ -119,7 +119,7 @@ const SELECTORS: [&str; 6] = [
     "client_source_port",
 ];
 
-/// Every setting that such an owner can have.
+/// Returns all settings that this type of owner can have.
 pub fn owner_keys(owner: &ConfigOwner) -> &'static [TopicKey] {
     match owner {
         ConfigOwner::Group(_) => GROUP_KEYS,
@@ -128,7 +128,7 @@ pub fn owner_keys(owner: &ConfigOwner) -> &'static [TopicKey] {
 }
 
 impl Resource {
-    /// Its own settings, if it is there.
+    /// Returns the settings that are set on the resource itself, or an error if it does not exist.
     fn own(&self, image: &Image, received_by: i32) -> Result<BTreeMap<String, String>, ControllerError> {
         match self {
             Self::Topic(name) if name.is_empty() => {
@@ -180,7 +180,7 @@ impl Resource {
         match self {
             Self::Topic(_) => topic_key(key).is_some_and(|known| known.kind == ConfigKind::List),
             Self::Broker(_) => BROKER_KEYS.iter().any(|(name, kind, ..)| *name == key && *kind == ConfigKind::List),
-            // Kafka lets nobody add to theirs
+            // Kafka does not allow list operations on these resources.
             Self::Owner(_) => false,
         }
     }
@@ -199,21 +199,21 @@ impl Resource {
 }
 
 impl Controller {
-    /// Changes single keys. Each resource is judged and committed by itself: all of its changes, or none. A broker's own settings
-    /// are changed only where the client asked that broker.
+    /// Changes single settings. The changes of each resource are validated and committed atomically. The settings of a
+    /// particular broker can only be changed by a request that this broker received.
     pub async fn incremental_alter_configs(
         &self,
         resources: &[(Resource, Vec<ConfigChange>)],
         received_by: i32,
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        match self.decide().await {
-            Ok(_deciding) => self.change(resources, received_by, validate_only).await,
+        match self.lock_changes().await {
+            Ok(_guard) => self.change(resources, received_by, validate_only).await,
             Err(error) => resources.iter().map(|_| Err(error.clone())).collect(),
         }
     }
 
-    /// The caller holds the right to decide.
+    /// The caller must hold the change lock.
     async fn change(
         &self,
         resources: &[(Resource, Vec<ConfigChange>)],
@@ -244,7 +244,7 @@ impl Controller {
         received_by: i32,
     ) -> Result<Vec<MetadataRecord>, ControllerError> {
         let image = self.image.load();
-        // as in Kafka, a value that no topic may have is refused as such before the topic is looked for
+        // As in Kafka, an invalid value is reported in preference to a missing topic.
         let (own, missing) = match resource.own(&image, received_by) {
             Err(error @ ControllerError::NoSuchTopic(_)) => (BTreeMap::new(), Some(error)),
             own => (own?, None),
@@ -269,7 +269,7 @@ impl Controller {
                     Some(edit_list(&now, value, op == ConfigOp::Append))
                 }
             };
-            // a key that is not known may be taken back, as in Kafka: a newer version may have set it
+            // As in Kafka, an unknown key can be deleted, because a newer version may have set it.
             if let Some(value) = &value {
                 resource.check(key, value, &self.config.broker_defaults)?;
                 resource.warn(&image, key, value);
@@ -292,16 +292,16 @@ impl Controller {
         missing.map_or(Ok(records), Err)
     }
 
-    /// Replaces all settings of each resource: what is not named goes back to its default.
+    /// Replaces all settings of each resource. Omitted settings return to their defaults.
     pub async fn alter_configs(
         &self,
         resources: &[(Resource, NewConfigs)],
         received_by: i32,
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        // what is to be dropped is what there is when nobody else decides
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        // The lock is taken before the current settings are read, so that a concurrent change is not missed.
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return resources.iter().map(|_| Err(error.clone())).collect(),
         };
         let image = self.image.load();

@@ -1,4 +1,4 @@
-//! The controller's state, and the one way records become an image.
+//! The controller's state, and the commit path from metadata records to a new image.
 
 use std::{
     collections::BTreeSet,
@@ -27,22 +27,22 @@ use crate::{
     os::random::Random,
 };
 
-/// What the controller is told at start.
+/// The settings of the controller.
 #[derive(Debug, Clone)]
 pub struct ControllerConfig {
-    /// This broker.
+    /// The id of this broker.
     pub node_id: i32,
     /// `num.partitions`.
     pub default_partitions: i32,
     /// `default.replication.factor`.
     pub default_replication_factor: i16,
-    /// Partitions that all topics together may have.
+    /// The largest total number of partitions.
     pub partitions_max: usize,
-    /// Replicas of partitions with more than one that a broker may hold.
+    /// The largest number of replicas on one broker, not counting partitions with a single replica.
     pub replicas_per_broker_max: usize,
     /// The broker's own settings, which topics inherit.
     pub broker_defaults: BrokerDefaults,
-    /// `broker.session.timeout.ms`: a broker that was silent so long is fenced.
+    /// `broker.session.timeout.ms`: a broker that sends no request for this long is fenced.
     pub session_timeout_ms: i64,
     /// `leader.imbalance.check.interval.seconds`, in milliseconds; `auto.leader.rebalance.enable=false` is `None`.
     pub balance_interval_ms: Option<i64>,
@@ -57,7 +57,7 @@ pub const SNAPSHOT_BYTES: u64 = 20 << 20;
 /// Kafka's default of `leader.imbalance.check.interval.seconds`, in milliseconds.
 pub const BALANCE_INTERVAL_MS: i64 = 300_000;
 
-/// Decides changes of the metadata.
+/// Validates and commits changes of the metadata.
 pub struct Controller {
     pub(super) config: ControllerConfig,
     pub(super) image: ImageHandle,
@@ -66,11 +66,11 @@ pub struct Controller {
     pub(super) log: Box<dyn MetadataLog>,
     pub(super) peers: Box<dyn Peers>,
     pub(super) tenure: watch::Sender<Tenure>,
-    /// Held from a check to the commit of what it allowed.
-    pub(super) deciding: Mutex<()>,
+    /// The change lock, which is held from the validation of a change to its commit.
+    pub(super) change_lock: Mutex<()>,
     pub(super) in_flight: Arc<InFlight>,
     pub(super) publisher: Publisher,
-    /// Bytes committed since the last snapshot; of a log that others wrote, all that it has.
+    /// The bytes committed since the last snapshot. If other controllers wrote the log, it starts as the log's size.
     pub(super) since_snapshot: AtomicU64,
     sessions: StdMutex<Sessions>,
     started: Instant,
@@ -83,7 +83,8 @@ impl fmt::Debug for Controller {
 }
 
 impl Controller {
-    /// A controller over the image that the log's records made; of a broker that is alone until [`Self::in_cluster`].
+    /// Creates a controller for the image that was replayed from the log. It acts for a single broker until
+    /// [`Self::in_cluster`] is called.
     pub fn new(
         config: ControllerConfig,
         image: ImageHandle,
@@ -97,7 +98,7 @@ impl Controller {
             producer_ids: Mutex::new(ProducerIdBlock::default()),
             peers: Box::new(NoPeers),
             tenure: watch::Sender::new(Tenure::ALONE),
-            deciding: Mutex::new(()),
+            change_lock: Mutex::new(()),
             in_flight: Arc::default(),
             since_snapshot: AtomicU64::new(log.size_bytes()),
             started: Instant::now(),
@@ -108,7 +109,7 @@ impl Controller {
         }
     }
 
-    /// One of several brokers, which decides nothing until [`Self::set_role`] says so.
+    /// Makes the controller part of a cluster. It makes no changes until [`Self::set_role`] activates it.
     #[must_use]
     pub fn in_cluster(mut self, peers: Box<dyn Peers>) -> Self {
         self.peers = peers;
@@ -116,39 +117,39 @@ impl Controller {
         self
     }
 
-    /// The newest image.
+    /// Returns the latest image.
     pub fn image(&self) -> Arc<Image> {
         self.image.load()
     }
 
-    /// The newest image and how far it has come, to be awaited and followed.
+    /// Returns the handle for reading the latest image and waiting for an offset.
     pub fn image_handle(&self) -> &ImageHandle {
         &self.image
     }
 
-    /// This broker.
+    /// Returns the id of this broker.
     pub fn node_id(&self) -> i32 {
         self.config.node_id
     }
 
-    /// Settings that topics inherit.
+    /// Returns the settings that topics inherit.
     pub fn broker_defaults(&self) -> &BrokerDefaults {
         &self.config.broker_defaults
     }
 
-    /// How the replicas of the metadata's log stand.
+    /// Returns the state of the metadata log's replicas.
     pub fn quorum(&self) -> Quorum {
         self.log.quorum()
     }
 
-    /// Commits records and publishes the image they make. The caller holds the right to decide.
+    /// Commits records and publishes the resulting image. The caller must hold the change lock.
     pub(super) async fn commit(&self, records: &[MetadataRecord]) -> Result<(), ControllerError> {
         if records.is_empty() {
             return Ok(());
         }
         let committed = self.log.propose(records).await?;
         if !self.publisher.apply(committed.base_offset, records, committed.next_offset) {
-            // whoever follows the log has yet to bring what lies before
+            // The task that follows the log has not applied all earlier batches yet.
             self.image.reached(committed.next_offset).await;
         }
         self.count_towards_snapshot(records);
@@ -156,15 +157,15 @@ impl Controller {
         Ok(())
     }
 
-    /// Takes in a committed batch of the log that somebody else proposed, in the order of the log. A batch that the image holds
-    /// already changes nothing.
+    /// Applies a committed batch that another controller proposed. Batches must arrive in log order, and repeating one
+    /// has no effect.
     ///
-    /// Returns whether the image holds the batch now: false means that batches before it are missing.
+    /// Returns false if the batch was not applied because earlier batches are missing.
     pub fn apply_committed(&self, base_offset: i64, records: &[MetadataRecord], next_offset: i64) -> bool {
         self.publisher.apply(base_offset, records, next_offset)
     }
 
-    /// Milliseconds since this controller was made: for sessions, which the wall clock must not move.
+    /// Returns the milliseconds since the controller was created. Sessions must not depend on the wall clock.
     pub(super) fn now_ms(&self) -> i64 {
         i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
@@ -177,7 +178,7 @@ impl Controller {
         self.sessions().restart(&self.image.load(), self.now_ms());
     }
 
-    /// Brokers that are about to stop.
+    /// Returns the brokers that are shutting down.
     pub(super) fn leaving(&self) -> BTreeSet<i32> {
         self.sessions().leaving()
     }

@@ -1,8 +1,8 @@
-//! Why the controller refused, one variant per answer that a Kafka client or another broker can tell apart.
+//! The controller's errors, with one variant for each response that a client or a broker can distinguish.
 
 use super::log::ProposeError;
 
-/// A refusal; the text is for people, in Kafka's words where it has some.
+/// A rejected request. The message is Kafka's where Kafka has one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ControllerError {
     /// INVALID_TOPIC_EXCEPTION (17).
@@ -14,10 +14,10 @@ pub enum ControllerError {
     /// UNKNOWN_TOPIC_OR_PARTITION (3).
     #[error("This server does not host this topic-partition.")]
     UnknownTopic,
-    /// The same, where Kafka names it.
+    /// UNKNOWN_TOPIC_OR_PARTITION (3), for the APIs in which Kafka names the topic.
     #[error("The topic '{0}' does not exist.")]
     NoSuchTopic(String),
-    /// The same, in the words of the API that asked.
+    /// UNKNOWN_TOPIC_OR_PARTITION (3), with a message that is specific to the API.
     #[error("{0}")]
     NoSuchPartition(String),
     /// UNKNOWN_TOPIC_ID (100).
@@ -66,7 +66,7 @@ pub enum ControllerError {
     #[error("{0}")]
     FixedVoters(String),
     /// INCONSISTENT_CLUSTER_ID (104).
-    #[error("The cluster has another id.")]
+    #[error("The cluster id does not match.")]
     InconsistentClusterId,
     /// DUPLICATE_VOTER (126).
     #[error("{0}")]
@@ -74,10 +74,10 @@ pub enum ControllerError {
     /// VOTER_NOT_FOUND (127).
     #[error("{0}")]
     VoterNotFound(String),
-    /// PRODUCER_FENCED (90): another mirror process has the topic, or nobody any more.
+    /// PRODUCER_FENCED (90): another mirror process has claimed the topic, or it is no longer mirrored.
     #[error("{0}")]
     MirrorFenced(String),
-    /// KAFKA_STORAGE_ERROR (56) or NOT_CONTROLLER (41), as the log says.
+    /// KAFKA_STORAGE_ERROR (56) or NOT_CONTROLLER (41), depending on the log's error.
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }

@@ -1,5 +1,5 @@
-//! Features: the levels that a new cluster begins with, and changing them (Kafka `FeatureControlManager`). Not here: what there is
-//! (`metadata`), and what a level means.
+//! Sets the feature levels of a new cluster and changes them (Kafka `FeatureControlManager`). `metadata` defines the
+//! features.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,27 @@ use super::{
 };
 use crate::metadata::{FEATURES, Image, MetadataRecord};
 
-/// Which way a level may go.
+/// The direction in which a level may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UpgradeType {
-    /// Up.
+    /// To a higher level.
     Upgrade,
-    /// Down.
+    /// To a lower level.
     Downgrade,
 }
 
-/// A wish for one feature.
+/// The requested change of one feature.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeatureUpdate {
-    /// Its name.
+    /// The name of the feature.
     pub name: String,
-    /// The level that the cluster shall work at; 0: without it.
+    /// The new level. Level 0 disables the feature.
     pub level: i16,
-    /// `None`: one that is not known here.
+    /// `None` if the request has an unknown upgrade type.
     pub upgrade_type: Option<UpgradeType>,
 }
 
-/// What a new cluster has: the highest level of everything.
+/// Returns the records that give a new cluster the highest level of every feature.
 pub(super) fn newest() -> impl Iterator<Item = MetadataRecord> {
     FEATURES
         .iter()
@@ -37,12 +37,12 @@ pub(super) fn newest() -> impl Iterator<Item = MetadataRecord> {
 }
 
 impl Controller {
-    /// Changes levels: all of them, or none. Of a feature that is named twice the later wish counts.
+    /// Changes feature levels atomically. If a feature is listed twice, the later entry counts.
     ///
     /// # Errors
-    /// INVALID_UPDATE_VERSION, about the first that cannot be.
+    /// INVALID_UPDATE_VERSION for the first invalid update.
     pub async fn update_features(&self, updates: &[FeatureUpdate], validate_only: bool) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let records = plan(&self.image.load(), updates)?;
         if validate_only { Ok(()) } else { self.commit(&records).await }
     }

@@ -1,4 +1,4 @@
-//! The image as everybody reads it: a snapshot that costs one atomic load; and the one place where it changes.
+//! Publishes the metadata image. Readers get an immutable snapshot for the cost of one atomic load.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,52 +7,52 @@ use tokio::sync::watch;
 
 use crate::metadata::{Image, MetadataRecord};
 
-/// The newest image; clones share it.
+/// A shared handle to the latest image.
 #[derive(Debug, Clone)]
 pub struct ImageHandle(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     image: ArcSwap<Image>,
-    /// Offset after the last record in the image. Set after the image.
+    /// The offset after the last record in the image. It is updated after the image.
     applied: watch::Sender<i64>,
 }
 
 impl ImageHandle {
-    /// Starts with this image, which holds all records below `applied`.
+    /// Creates a handle to an image that contains all records below `applied`.
     pub fn new(image: Image, applied: i64) -> Self {
         Self(Arc::new(Shared { image: ArcSwap::from_pointee(image), applied: watch::Sender::new(applied) }))
     }
 
-    /// The image now.
+    /// Returns the current image.
     pub fn load(&self) -> Arc<Image> {
         self.0.image.load_full()
     }
 
-    /// Offset after the last record that the image holds; it may hold more by the time it is loaded.
+    /// Returns the offset after the last applied record. An image that is loaded afterwards may be newer.
     pub fn applied(&self) -> i64 {
         *self.0.applied.borrow()
     }
 
     /// Resolves once the image holds all records below `offset`.
     pub async fn reached(&self, offset: i64) {
-        // the sender lives as long as this handle
+        // This cannot fail, because the handle owns the sender.
         let _ = self.0.applied.subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
-    /// Follows the offset that the image has reached.
+    /// Subscribes to the applied offset.
     pub fn follow(&self) -> watch::Receiver<i64> {
         self.0.applied.subscribe()
     }
 }
 
-/// Follows the image: called in order after each commit, before the change is answered.
+/// Observes the image. It is called after each commit, in order, and before the response is sent.
 pub trait ImageListener: Send + Sync {
-    /// The image changed.
+    /// Reacts to a change of the image.
     fn image_changed(&self, old: &Image, new: &Image);
 }
 
-/// The one that changes the image, in the order of the log.
+/// The only writer of the image. It applies batches in log order.
 pub(super) struct Publisher {
     handle: ImageHandle,
     listener: Box<dyn ImageListener>,
@@ -64,8 +64,8 @@ impl Publisher {
         Self { handle, listener, publishing: Mutex::new(()) }
     }
 
-    /// Takes in a committed batch. One that the image holds already changes nothing; false: batches before it are missing. None is
-    /// missing before a snapshot, which changes nothing where it stands for the image that there is.
+    /// Applies a committed batch, and returns false if earlier batches are missing. A repeated batch has no effect. A
+    /// snapshot needs no earlier batches, and has no effect if it represents the current image.
     pub(super) fn apply(&self, base_offset: i64, records: &[MetadataRecord], next_offset: i64) -> bool {
         let _publishing = self.publishing.lock().unwrap_or_else(PoisonError::into_inner);
         let applied = self.handle.applied();

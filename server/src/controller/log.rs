@@ -1,4 +1,4 @@
-//! Where proposed records go, and who may propose them. Not here: how they are stored and replicated.
+//! The controller's interface to the metadata log. `node` implements its storage and replication.
 
 use std::{future::Future, pin::Pin};
 
@@ -8,22 +8,22 @@ use super::{
 };
 use crate::metadata::MetadataRecord;
 
-/// Why records were not committed.
+/// The reason why a proposal failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// The log failed: KAFKA_STORAGE_ERROR (56).
     #[error("the metadata log failed: {0}")]
     Storage(String),
-    /// Another broker decides, or none does yet: NOT_CONTROLLER (41). Whoever loses the leadership of the log while records wait
-    /// cannot know whether they were committed; they are told this, too, as Kafka does.
+    /// NOT_CONTROLLER (41): another broker is the controller, or there is none yet. As in Kafka, a controller that
+    /// loses its leadership during a proposal also returns this error, although the records may have been committed.
     #[error("This is not the correct controller for this cluster.")]
     NotController {
-        /// The broker that decides, if that is known.
+        /// The active controller, if it is known.
         leader: Option<i32>,
     },
 }
 
-/// Where a batch of records lies.
+/// The offsets of a committed batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed {
     /// Offset of its first record.
@@ -32,37 +32,37 @@ pub struct Committed {
     pub next_offset: i64,
 }
 
-/// The answer of [`MetadataLog::propose`].
+/// The future of [`MetadataLog::propose`].
 pub type Proposing<'a> = Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>>;
 
-/// The answer of [`MetadataLog::change_voters`].
+/// The future of [`MetadataLog::change_voters`].
 pub type Changing<'a> = Pin<Box<dyn Future<Output = Result<(), VoterError>> + Send + 'a>>;
 
-/// The answer of [`MetadataLog::start_at`]; an error says why it starts where it did.
+/// The future of [`MetadataLog::start_at`]. After an error, the start offset is unchanged.
 pub type Starting<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
 
 /// The log of metadata records.
 pub trait MetadataLog: Send + Sync {
-    /// Appends the records as one batch: all of them are committed, or none. Resolves once they survive.
+    /// Appends the records as one atomic batch. Resolves when they are committed and durable.
     fn propose(&self, records: &[MetadataRecord]) -> Proposing<'_>;
 
     /// Offset after the last record, committed or not.
     fn end_offset(&self) -> i64;
 
-    /// How its replicas stand, as this broker sees it.
+    /// Returns this broker's view of the log's replicas.
     fn quorum(&self) -> Quorum;
 
-    /// Bytes that it takes on this broker.
+    /// Returns the size of the log on this broker.
     fn size_bytes(&self) -> u64 {
         0
     }
 
-    /// Lets it start at an offset: what lies below may go. Resolves once that survives.
+    /// Advances the log start offset, so that earlier records can be deleted. Resolves when the change is durable.
     fn start_at(&self, _: i64) -> Starting<'_> {
-        Box::pin(std::future::ready(Err("this log keeps all".to_owned())))
+        Box::pin(std::future::ready(Err("this log cannot delete records".to_owned())))
     }
 
-    /// Changes its replicas. A log that has one, and can have no other, refuses.
+    /// Changes the log's replicas. The log of a single broker rejects this.
     fn change_voters(&self, _: VoterChange) -> Changing<'_> {
         Box::pin(std::future::ready(Err(VoterError::Alone)))
     }

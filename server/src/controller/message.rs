@@ -1,7 +1,6 @@
-//! What brokers say to the controller and the controller to leaders, and the bytes of it.
+//! The messages between brokers and the controller, and their encoding. `serve` handles them.
 //!
-//! A message is a version byte, a kind byte, then fields; every count is held against the bytes that remain. Not here: what is
-//! done about a message, and connections.
+//! A message consists of a version byte, a kind byte and fields. Every count is checked against the remaining bytes.
 
 mod answer;
 mod order;
@@ -14,24 +13,24 @@ pub use order::{Order, OrderAnswer};
 use super::sessions::Heartbeat;
 use crate::metadata::{Endpoint, FieldReader, FieldWriter, ListenerEndpoint, Replica};
 
-/// Version of all messages. Brokers of one cluster speak the same one: a newer broker must not be understood by half.
+/// The version of all messages. It must match exactly, so that a newer broker's message is never partly understood.
 const VERSION: u8 = 0;
 /// The kind of a registration that ends with a list of listeners.
 const REGISTER_WITH_LISTENERS: u8 = 16;
 
-/// The bytes are no message of this version.
+/// The bytes are not a valid message of this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not a controller message that this version knows")]
 pub struct MessageError;
 
-/// A broker introduces itself (Kafka `BrokerRegistrationRequest`).
+/// The registration of a broker (Kafka `BrokerRegistrationRequest`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registration {
-    /// Who.
+    /// The id of the broker.
     pub broker_id: i32,
-    /// Which incarnation of its process.
+    /// The incarnation of the broker's process.
     pub incarnation: Uuid,
-    /// Its data directory.
+    /// The id of the broker's data directory.
     pub directory_id: Uuid,
     /// The cluster that it belongs to.
     pub cluster_id: String,
@@ -45,59 +44,59 @@ pub struct Registration {
     pub rack: Option<String>,
 }
 
-/// What a leader says of one partition that it leads.
+/// A leader's report about one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// Its topic.
+    /// The id of the topic.
     pub topic_id: Uuid,
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
-    /// Its epoch.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// Brokers in sync.
+    /// The brokers of the in-sync replicas.
     pub isr: Vec<i32>,
-    /// The members that the metadata wants instead of others, once it has them; otherwise none.
+    /// The members of the Raft group once they match a reassignment's target. Otherwise empty.
     pub members: Vec<Replica>,
 }
 
 /// A message to the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// I am here.
+    /// Registers a broker.
     Register(Registration),
-    /// I am still here.
+    /// Keeps a broker's session alive.
     Heartbeat(Heartbeat),
-    /// I lead these.
+    /// Reports the partitions that a broker leads.
     Report {
-        /// Who.
+        /// The id of the sender.
         broker_id: i32,
-        /// Which incarnation of its process.
+        /// The incarnation of the sender's process.
         incarnation: Uuid,
-        /// What it leads, as far as the metadata says otherwise.
+        /// The leaderships that differ from the metadata.
         leaderships: Vec<Leadership>,
     },
-    /// I need producer ids.
+    /// Requests a block of producer ids.
     TakeProducerIds {
-        /// Who.
+        /// The id of the sender.
         broker_id: i32,
-        /// Which incarnation of its process.
+        /// The incarnation of the sender's process.
         incarnation: Uuid,
     },
-    /// My log of this partition is gone or bad; let another take its place.
+    /// Requests a replacement for a lost or damaged replica of the sender.
     ReplaceReplica {
-        /// Which incarnation of the broker's process says so.
+        /// The incarnation of the sender's process.
         incarnation: Uuid,
-        /// Its topic.
+        /// The id of the topic.
         topic_id: Uuid,
-        /// Its number.
+        /// The partition number.
         partition: i32,
-        /// The log that is gone.
+        /// The replica to replace.
         replica: Replica,
     },
 }
 
 impl Request {
-    /// The broker that it speaks for.
+    /// Returns the broker that the request claims to come from.
     pub fn broker_id(&self) -> i32 {
         match self {
             Self::Register(registration) => registration.broker_id,
@@ -107,7 +106,7 @@ impl Request {
         }
     }
 
-    /// Which incarnation of its process.
+    /// Returns the incarnation of the sender's process.
     pub fn incarnation(&self) -> Uuid {
         match self {
             Self::Register(registration) => registration.incarnation,
@@ -118,7 +117,7 @@ impl Request {
         }
     }
 
-    /// Its bytes.
+    /// Encodes the request.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(VERSION);
@@ -154,10 +153,10 @@ impl Request {
         out.finish()
     }
 
-    /// Reads what [`Self::encode`] wrote.
+    /// Decodes a request.
     ///
     /// # Errors
-    /// Anything else.
+    /// The bytes are not exactly one request of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let mut body = FieldReader::new(bytes);
         read_request(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)
@@ -221,7 +220,7 @@ fn read_endpoint(body: &mut FieldReader) -> Option<Endpoint> {
     Some(Endpoint { host: body.text()?, port: body.short()? })
 }
 
-/// A leadership without brokers in sync and members.
+/// The encoded size of a leadership with an empty ISR and no members.
 const LEADERSHIP_LEN_MIN: usize = 28;
 
 fn write_leadership(out: &mut FieldWriter, leadership: &Leadership) {

@@ -12,7 +12,7 @@ impl Controller {
     /// # Errors
     /// The topic does not exist, the offsets do not fit it, or the change could not be committed.
     pub async fn set_mirrored_offsets(&self, topic_id: Uuid, offsets: Vec<i64>) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image();
         let topic = image.topic_by_id(topic_id).ok_or(ControllerError::UnknownTopicId)?;
         if offsets.len() > topic.partitions.len() || offsets.iter().any(|offset| *offset < 0) {

@@ -16,32 +16,32 @@ use super::{
 };
 use crate::metadata::{Image, MetadataRecord, MirrorState, Topic, TopicMirror};
 
-/// A wish for one topic.
+/// The requested change of one topic.
 #[derive(Debug, Clone)]
 pub struct MirrorChange {
     /// The topic's name in this cluster.
     pub topic: String,
-    /// What shall become of it.
+    /// The state change.
     pub step: MirrorStep,
 }
 
-/// What shall become of a mirrored topic.
+/// A state change of a mirrored topic.
 #[derive(Debug, Clone)]
 pub enum MirrorStep {
-    /// A mirror process wants to feed it, and has it made if it is not there.
+    /// Makes a mirror process the topic's writer, and creates the topic if necessary.
     Claim(MirrorClaim),
-    /// The process that has it under this epoch says why it cannot go on.
+    /// Records that the current mirror process cannot continue.
     Stop {
-        /// Its epoch.
+        /// The epoch of that process.
         epoch: i32,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// It shall become writable: nobody feeds it from now on.
+    /// Begins to make the topic writable. No mirror process can append from now on.
     Promote,
-    /// What producers of the source had left open is ended: producers may write.
+    /// Lets producers write, after the open transactions of the source's producers have been ended.
     Promoted {
-        /// The epoch that [`Self::Promote`] gave.
+        /// The epoch that [`Self::Promote`] returned.
         epoch: i32,
     },
     /// Makes a writable topic a copy of the given source, for a failback.
@@ -58,15 +58,15 @@ pub enum MirrorStep {
 /// The topic that a mirror process copies.
 #[derive(Debug, Clone, Default)]
 pub struct MirrorClaim {
-    /// The id of its cluster.
+    /// The id of the source cluster.
     pub source_cluster_id: String,
-    /// Its id; nil if its cluster knows none.
+    /// The id of the source topic, or nil if that cluster has no topic ids.
     pub source_topic_id: Uuid,
-    /// Its name.
+    /// The name of the source topic.
     pub source_topic: String,
-    /// Its partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// Settings for the copy, if it has to be made. Those that this version does not take are left out.
+    /// The settings of a newly created copy. Those that this version does not accept are skipped.
     pub configs: Vec<(String, String)>,
     /// The epoch that an existing copy must have. `None` accepts any.
     pub known_epoch: Option<i32>,
@@ -87,21 +87,21 @@ impl MirrorClaim {
 /// A mirrored topic after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirroredTopic {
-    /// Its id.
+    /// The id of the topic.
     pub id: Uuid,
-    /// Its partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// Where its records come from, and how that stands.
+    /// The topic's source and mirror state.
     pub mirror: TopicMirror,
     /// Settings that were left out.
     pub configs_left_out: Vec<String>,
 }
 
 impl Controller {
-    /// Changes who feeds topics. Each is judged by itself; all that are allowed are committed as one change.
+    /// Changes the mirror state of topics. Each is validated separately, and the valid changes are committed together.
     pub async fn alter_mirrors(&self, changes: &[MirrorChange]) -> Vec<Result<MirroredTopic, ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return changes.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut image = Image::clone(&self.image.load());
@@ -155,7 +155,7 @@ impl Controller {
         Ok((MirroredTopic { id: topic.id, partitions, mirror: changed, configs_left_out: Vec::new() }, records))
     }
 
-    /// Makes the copy of a topic, with the source's partitions and settings before any record.
+    /// Plans the creation of a copy, which has the source's partitions and settings before its first record.
     fn plan_copy(
         &self,
         image: &Image,
@@ -213,8 +213,8 @@ impl Controller {
     }
 }
 
-/// What a copy becomes when a process claims it that reads from `claim`. Another cluster gets nothing: it may be another edge under the
-/// same prefix, and must not fence the one that feeds the topic.
+/// Returns the state of an existing copy after a claim. A claim from another source is rejected: it may come from
+/// another edge cluster with the same prefix, which must not fence the current writer.
 fn claimed(topic: &Topic, mirror: &TopicMirror, claim: &MirrorClaim) -> Result<TopicMirror, ControllerError> {
     let TopicMirror { source_cluster_id, source_topic_id, source_topic, epoch, state } = mirror;
     if *source_cluster_id != claim.source_cluster_id || *source_topic != claim.source_topic {

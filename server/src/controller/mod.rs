@@ -1,19 +1,20 @@
-//! Decides changes of the metadata: checks a request against the image, proposes records, publishes the new image.
+//! Changes the metadata: validates a request against the image, proposes records, and publishes the new image.
 //!
-//! One change at a time: a mutex is held from the check to the commit, so two creations of one name cannot both pass. In a
-//! cluster only the broker that leads the metadata's log decides (`role`); the others follow the log, say what they have to say
-//! by messages (`agent`), and forward clients' requests (`api`). Who leads a partition is decided in its own Raft group: its leader
-//! reports it, and the controller writes it down.
+//! Changes run one at a time. The change lock is held from validation to commit, so two requests cannot both create the
+//! same topic. In a cluster, only the leader of the metadata log makes changes (`role`). The other brokers follow the
+//! log, send it requests (`agent`), and forward the requests of clients (`api`). Each partition's Raft group elects its
+//! own leader, which reports to the controller.
 //!
-//! Judged by pure code, each in its file: placement, reassignment, reports, balance, sessions. Tasks: one per order on its way.
-//! Not here: the wire, logs, connections, timers.
+//! The decisions in `placement`, `reassignment`, `reports`, `balance` and `sessions` are pure functions. The module
+//! starts one task for each order in flight. `api` handles the wire format, and `node` provides the log, connections
+//! and timers.
 
 mod agent;
 mod balance;
 mod capacity;
 mod client_quotas;
 mod configs;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod controller;
 mod error;
 mod features;

@@ -1,11 +1,11 @@
-//! The way to other brokers. Not here: connections.
+//! The controller's interface to other brokers. `node` implements it on top of `transport`.
 
 use std::{future::Future, pin::Pin};
 
-/// The answer of [`Peers::call`]; an error says why there is none.
+/// The future of [`Peers::call`]. An error explains why there is no response.
 pub type Calling = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>;
 
-/// What a message is, and so who reads it at the other end.
+/// The type of a message, which selects its handler on the receiving broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MessageKind {
     /// A [`Request`](super::Request), for the controller.
@@ -16,15 +16,16 @@ pub enum MessageKind {
 
 /// Calls other brokers' controllers and leaders.
 pub trait Peers: Send + Sync {
-    /// Sends a message to a broker, which may be this one; resolves with its answer. Bounded in time by whoever implements it.
+    /// Sends a message to a broker, which may be this one, and returns the response. Implementations must have a
+    /// timeout.
     fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> Calling;
 }
 
-/// There is nobody to call.
+/// The peers of a single broker. Every call fails.
 pub(super) struct NoPeers;
 
 impl Peers for NoPeers {
     fn call(&self, _: i32, _: MessageKind, _: Vec<u8>) -> Calling {
-        Box::pin(async { Err("this broker is alone".to_owned()) })
+        Box::pin(async { Err("this broker is not in a cluster".to_owned()) })
     }
 }

@@ -1,15 +1,15 @@
-//! Where new replicas go (Kafka `StripedReplicaPlacer`), and the check of replicas that a client chose. Pure.
+//! Pure functions that place new replicas (Kafka `StripedReplicaPlacer`) and validate manual assignments.
 //!
-//! Partitions are dealt out rack by rack: the leader's rack and, within a rack, the broker change from partition to partition,
-//! and a partition's replicas lie on as many racks as there are. A broker that is fenced or stops takes part only where the
-//! factor cannot be reached without it, never as the preferred leader, and never in the majority.
+//! The leader's rack, and the broker within a rack, rotate from one partition to the next. The replicas of a partition
+//! cover as many racks as possible. A broker that is fenced or shutting down is used only if the replication factor
+//! requires it. Such brokers are never the preferred leader and never a majority.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::error::ControllerError::{self, InvalidAssignment, InvalidReplicationFactor};
 use crate::metadata::Image;
 
-/// Brokers by rack; those without one are a rack together.
+/// Broker ids grouped by rack. All brokers without a rack form one group.
 type Racks = Vec<Vec<i32>>;
 
 /// The brokers that replicas can be placed on.
@@ -31,7 +31,7 @@ impl Placer {
         Self { usable: racks(false), fenced: racks(true) }
     }
 
-    /// Replicas for each of `partitions` partitions. `start` says where in the dealing the first of them comes.
+    /// Returns the replicas of each partition. `start` is the first partition's position in the rotation.
     ///
     /// # Errors
     /// INVALID_REPLICATION_FACTOR: there are not enough brokers.
@@ -52,7 +52,7 @@ impl Placer {
         if usable == 0 {
             return refuse("All brokers are currently fenced.".into());
         }
-        // Kafka would go on with one broker; a Raft group without a majority never takes a record
+        // Kafka needs only one usable broker, but a Raft group without a majority cannot accept records.
         if usable < factor / 2 + 1 {
             return refuse(format!(
                 "only {usable} broker(s) are not fenced, and a majority of the replicas must not be."
@@ -66,12 +66,12 @@ impl Placer {
     }
 }
 
-/// All brokers of the racks in the order for this turn: one of each rack, then the next of each.
+/// Orders all brokers for one turn of the rotation: the first of each rack, then the second of each, and so on.
 fn deal(racks: &Racks, turn: usize) -> Vec<i32> {
     if racks.is_empty() {
         return Vec::new();
     }
-    // who leads changes with each turn; who follows whom changes once all have led
+    // The leader changes with every turn. The order of the followers changes after every broker has been the leader.
     let (first, round) = (turn % racks.len(), turn / racks.len());
     let hands: Vec<Vec<i32>> = (0..racks.len())
         .map(|place| {
@@ -115,7 +115,7 @@ pub(super) fn check_assignment(image: &Image, replicas: &[i32], factor: Option<u
     }
 }
 
-/// Whether any of these brokers could lead a partition now.
+/// Checks that at least one of the brokers could lead the partition now.
 pub(super) fn check_available(
     image: &Image,
     leaving: &BTreeSet<i32>,
@@ -131,7 +131,7 @@ pub(super) fn check_available(
     )))
 }
 
-/// Checks the replicas of all partitions of a new topic: partitions 0, 1, 2, …
+/// Validates the manual assignment of a new topic, whose partitions must be numbered consecutively from 0.
 pub(super) fn manual(
     image: &Image,
     leaving: &BTreeSet<i32>,

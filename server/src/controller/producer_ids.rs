@@ -1,5 +1,6 @@
-//! Producer ids: a broker hands them out from a block in memory; a block is committed before its first id is used, so that no id
-//! comes twice, at the price of a gap after a restart. A broker that is not the controller asks it for blocks.
+//! Allocates producer ids from a block in memory, which a broker requests from the controller.
+//!
+//! A block is committed before its first id is used. No id is therefore used twice, but a restart leaves a gap.
 
 use super::{
     controller::Controller,
@@ -11,10 +12,10 @@ use super::{
 };
 use crate::metadata::MetadataRecord;
 
-/// Ids of one block (Kafka `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+/// The number of ids in a block (Kafka `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const BLOCK_SIZE: i32 = 1000;
 
-/// What is left of the present block.
+/// The unused part of the current block.
 #[derive(Debug, Default)]
 pub(super) struct ProducerIdBlock {
     next: i64,
@@ -22,10 +23,10 @@ pub(super) struct ProducerIdBlock {
 }
 
 impl Controller {
-    /// A producer id that was never given out.
+    /// Returns a producer id that has never been used.
     ///
     /// # Errors
-    /// The log failed, or no controller is at hand.
+    /// The log failed, or no controller is available.
     pub async fn allocate_producer_id(&self) -> Result<i64, ControllerError> {
         let mut block = self.producer_ids.lock().await;
         if block.next == block.end {
@@ -39,9 +40,9 @@ impl Controller {
         Ok(block.next - 1)
     }
 
-    /// A block for a broker: its first id, and how many.
+    /// Commits a new block, and returns its first id and its size.
     pub(super) async fn take_producer_ids(&self) -> Result<(i64, i32), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let first = self.image.load().next_producer_id();
         self.commit(&[MetadataRecord::ProducerIds { next_producer_id: first + i64::from(BLOCK_SIZE) }]).await?;
         Ok((first, BLOCK_SIZE))

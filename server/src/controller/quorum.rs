@@ -1,29 +1,29 @@
-//! The replicas of the metadata's log, as DescribeQuorum tells them. Not here: how they agree.
+//! The state of the metadata log's replicas, as DescribeQuorum reports it. `raft` implements the consensus.
 
-/// One replica.
+/// The state of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumReplica {
-    /// Its broker.
+    /// The id of the replica's broker.
     pub broker_id: i32,
-    /// Offset after its last record, as the leader knows; -1: unknown.
+    /// The log end offset as the leader knows it, or -1.
     pub log_end_offset: i64,
-    /// When the leader last heard from it, milliseconds since 1970; -1: unknown.
+    /// The time of the leader's last contact with the replica in milliseconds since 1970, or -1.
     pub last_fetch_ms: i64,
-    /// When it last had all that was committed, milliseconds since 1970; -1: unknown.
+    /// The last time at which the replica had all committed records in milliseconds since 1970, or -1.
     pub last_caught_up_ms: i64,
 }
 
-/// All of them.
+/// The state of all replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quorum {
-    /// The broker that leads; -1: nobody is known to.
+    /// The leader's broker id, or -1 if it is unknown.
     pub leader_id: i32,
-    /// Since which epoch.
+    /// The leader epoch.
     pub leader_epoch: i32,
     /// Offset after the last committed record.
     pub high_watermark: i64,
-    /// Who votes.
+    /// The replicas that vote.
     pub voters: Vec<QuorumReplica>,
-    /// Who only follows.
+    /// The replicas that follow the log without voting.
     pub observers: Vec<QuorumReplica>,
 }

@@ -1,5 +1,7 @@
-//! Moving partitions from broker to broker (Kafka `ReplicationControlManager.alterPartitionReassignments`): the plan. The leader
-//! carries it out and reports its members; the plan is done when they are those of the target (`reports`).
+//! Plans partition reassignments (Kafka `ReplicationControlManager.alterPartitionReassignments`).
+//!
+//! The partition's leader executes the plan and reports its members. `reports` completes the reassignment when they
+//! match the target.
 
 use super::{
     capacity::check_replicas,
@@ -9,26 +11,26 @@ use super::{
 };
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, PartitionInfo, Replica, Topic};
 
-/// What shall happen to one partition.
+/// The requested reassignment of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reassignment {
-    /// Its topic.
+    /// The name of the topic.
     pub topic: String,
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
-    /// Brokers that shall hold it, the preferred leader first; none takes a move back.
+    /// The target brokers, with the preferred leader first. `None` cancels a reassignment.
     pub brokers: Option<Vec<i32>>,
 }
 
 impl Controller {
-    /// Moves partitions. Each is judged by itself; all that are allowed are committed as one change.
+    /// Starts or cancels reassignments. Each is validated separately, and the valid ones are committed together.
     pub async fn alter_reassignments(
         &self,
         moves: &[Reassignment],
         allow_factor_change: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return moves.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut image = Image::clone(&self.image.load());
@@ -50,30 +52,30 @@ impl Controller {
         answers
     }
 
-    /// Lets a new log take the place of one that a broker lost: same broker, next incarnation.
+    /// Replaces a lost replica with its next incarnation on the same broker.
     ///
     /// # Errors
-    /// The partition has no such replica, or too few others are in sync to go on without it.
+    /// The partition has no such replica, or too few other replicas are in sync.
     pub async fn replace_replica(
         &self,
         topic_id: uuid::Uuid,
         partition: i32,
         replica: Replica,
     ) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let records = plan_replacement(&image, topic_id, partition, replica)?;
-        if !records.is_empty() && !goes_on_without(&image, topic_id, partition, replica) {
-            let what = "too few other replicas are in sync: it may hold the only copy of something".to_owned();
+        if !records.is_empty() && !has_majority_without(&image, topic_id, partition, replica) {
+            let what = "too few other replicas are in sync: this one may have the only copy of some records".to_owned();
             return Err(ControllerError::InvalidRequest(what));
         }
         self.commit(&records).await
     }
 }
 
-/// Whether the members that are in sync, and that nobody takes the place of, are a majority without this one. Of two, each has all that
-/// was committed, and whoever asks has heard from the other that it is whole.
-fn goes_on_without(image: &Image, topic_id: uuid::Uuid, partition: i32, lost: Replica) -> bool {
+/// Returns whether the other in-sync members that are not being replaced form a majority. With two replicas, one is
+/// enough: each has all committed records, and the requesting broker has confirmed that the other one is intact.
+fn has_majority_without(image: &Image, topic_id: uuid::Uuid, partition: i32, lost: Replica) -> bool {
     let found = image.topic_by_id(topic_id).and_then(|topic| topic.partition(partition));
     let Some(info) = found else { return false };
     let stays = |one: &&Replica| info.replica_on(one.broker_id) == Some(**one);
@@ -85,7 +87,7 @@ fn goes_on_without(image: &Image, topic_id: uuid::Uuid, partition: i32, lost: Re
     }
 }
 
-/// The brokers that get a replica of a group by a move: all that get one of a partition that was alone.
+/// Returns the brokers that gain a Raft group member. If the partition had one replica, all target brokers do.
 fn added(image: &Image, wanted: &Reassignment) -> Vec<i32> {
     let info = image.topic(&wanted.topic).and_then(|topic| topic.partition(wanted.partition));
     let (Some(info), Some(brokers)) = (info, &wanted.brokers) else { return Vec::new() };
@@ -119,13 +121,13 @@ fn plan(
     Ok(set_target(known, *partition, info, on_brokers(info, brokers)))
 }
 
-/// These replicas again, but for those that are lost meanwhile: others take their places.
+/// Returns `replicas` with replacements for those that have been lost since.
 fn kept(info: &PartitionInfo, replicas: &[Replica]) -> Vec<Replica> {
     let ids: Vec<i32> = replicas.iter().map(|replica| replica.broker_id).collect();
     on_brokers(info, &ids)
 }
 
-/// Replicas on these brokers: those that are there, or on their way, stay; the others are new.
+/// Returns a replica for each broker. Existing and planned replicas are reused, and the others are new incarnations.
 fn on_brokers(info: &PartitionInfo, ids: &[i32]) -> Vec<Replica> {
     let mut next = info.last_incarnation;
     let replica = |id: &i32| {
@@ -137,8 +139,8 @@ fn on_brokers(info: &PartitionInfo, ids: &[i32]) -> Vec<Replica> {
     ids.iter().map(replica).collect()
 }
 
-/// Lets new logs take the places of all that a broker had. Those that nobody else has are told, and stay as they are: their broker
-/// makes them anew, empty, as Kafka's does.
+/// Plans replacements for all replicas of a broker. Partitions without another replica are only logged. As in Kafka,
+/// the broker creates them again as empty logs.
 pub(super) fn plan_refill(image: &Image, broker_id: i32) -> Vec<MetadataRecord> {
     let (mut records, mut replaced, mut alone) = (Vec::new(), 0, 0);
     for topic in image.topics() {
@@ -156,31 +158,32 @@ pub(super) fn plan_refill(image: &Image, broker_id: i32) -> Vec<MetadataRecord> 
             }
         }
     }
-    tracing::warn!(broker_id, replaced, alone, "broker came with another data directory: its replicas are filled anew");
+    tracing::warn!(broker_id, replaced, alone, "the broker has a new data directory; its replicas are copied again");
     if alone > 0 {
         tracing::error!(broker_id, alone, "partitions had their only replica on a data directory that is gone");
     }
     records
 }
 
-/// A broker is in sync no more, and leads nothing: until the leader says so itself, if there is one.
+/// Returns a record that removes a broker from the ISR and from the leadership, until a leader reports otherwise.
 fn without(topic: &Topic, partition: i32, info: &PartitionInfo, broker_id: i32) -> MetadataRecord {
     let leader = if info.leader == broker_id { NO_BROKER } else { info.leader };
     let isr = info.isr.iter().copied().filter(|id| *id != broker_id).collect();
     MetadataRecord::PartitionState { topic_id: topic.id, partition, leader, leader_epoch: info.leader_epoch, isr }
 }
 
-/// Records that make the leader work towards these members.
+/// Returns the records that make the leader change its members to `target`.
 fn set_target(topic: &Topic, partition: i32, info: &PartitionInfo, target: Vec<Replica>) -> Vec<MetadataRecord> {
     let topic_id = topic.id;
     if info.wanted() == target {
         return Vec::new();
     }
-    // back to the members that there were, too: the leader may be about to change them, and says when they are these again
+    // A return to the old members also needs a target, because the leader may be about to change them. It reports when
+    // they are restored.
     let record = if info.target.is_some() || !same_members(&target, &info.replicas) {
         MetadataRecord::PartitionTarget { topic_id, partition, target: Some(target) }
     } else {
-        // another order: only the preferred leader changes
+        // Only the order differs, so only the preferred leader changes.
         let last_incarnation = info.last_incarnation;
         MetadataRecord::PartitionReplicas { topic_id, partition, replicas: target, last_incarnation }
     };
@@ -200,7 +203,7 @@ fn plan_replacement(
 ) -> Result<Vec<MetadataRecord>, ControllerError> {
     let topic = image.topic_by_id(topic_id).ok_or(ControllerError::UnknownTopicId)?;
     let info = topic.partition(partition).ok_or(ControllerError::UnknownTopic)?;
-    // asked again: another log takes its place already
+    // The request is a repeat, and the replacement is already planned.
     if info.replica_on(lost.broker_id).is_some_and(|now| now.incarnation > lost.incarnation) {
         return Ok(Vec::new());
     }
@@ -208,7 +211,7 @@ fn plan_replacement(
         return Err(ControllerError::UnknownTopic);
     }
     if !info.replicas.iter().any(|replica| replica.broker_id != lost.broker_id) {
-        let what = format!("{}-{partition} has no other replica to be filled from", topic.name);
+        let what = format!("{}-{partition} has no other replica to copy from", topic.name);
         return Err(ControllerError::InvalidRequest(what));
     }
     let next = Replica::new(lost.broker_id, info.last_incarnation + 1);
@@ -216,7 +219,8 @@ fn plan_replacement(
         let instead = info.wanted().iter().map(|replica| if *replica == lost { next } else { *replica });
         return Ok(set_target(topic, partition, info, instead.collect()));
     }
-    // it leaves anyway; that another was wanted in its place says that it is lost, and need not be waited for
+    // The replica is being removed anyway. A temporary target with its successor marks it as lost, so that the leader
+    // does not wait for it.
     let target_record = |target| MetadataRecord::PartitionTarget { topic_id, partition, target };
     Ok(vec![target_record(Some(vec![next])), target_record(info.target.clone())])
 }
@@ -252,7 +256,7 @@ mod tests {
         plan(image, &wanted, true).map(|records| records.iter().for_each(|record| image.apply(record)))
     }
 
-    /// The leader has done what was wanted.
+    /// Simulates the leader's report that the target is reached.
     fn reached(image: &mut Image) {
         let topic = image.topic("t").unwrap();
         let (topic_id, members) = (topic.id, topic.partitions[0].wanted().to_vec());
@@ -325,7 +329,7 @@ mod tests {
         assert!(plan_replacement(&image, id, 0, Replica::new(5, 0)).is_err());
     }
 
-    /// A topic on two brokers, which moves from the second to the third if it `moves`.
+    /// Builds a topic on two brokers. If `moves` is set, it is being reassigned from the second broker to the third.
     fn pair(moves: bool) -> (Image, Uuid) {
         let (mut image, topic_id) = (image(), Uuid::from_u128(2));
         image.apply(&MetadataRecord::CreateTopic { topic_id, name: "pair".into() });
@@ -343,23 +347,23 @@ mod tests {
         for moves in [false, true] {
             let (mut image, id) = pair(moves);
             let (stays, lost) = (Replica::new(1, 0), Replica::new(2, 0));
-            assert!(goes_on_without(&image, id, 0, lost));
+            assert!(has_majority_without(&image, id, 0, lost));
             let wanted = image.topic_by_id(id).unwrap().partitions[0].target.clone();
             plan_replacement(&image, id, 0, lost).unwrap().iter().for_each(|record| image.apply(record));
             let info = &image.topic_by_id(id).unwrap().partitions[0];
             assert!(info.is_gone(lost) && !info.is_gone(stays));
             assert!(!moves || info.target == wanted, "it goes where it went");
-            assert!(!goes_on_without(&image, id, 0, stays), "it is the last");
+            assert!(!has_majority_without(&image, id, 0, stays), "it is the last");
             let incarnation = Uuid::nil();
             let mut silent = image.clone();
             silent.apply(&MetadataRecord::FenceBroker { broker_id: 1, incarnation });
-            assert!(!goes_on_without(&silent, id, 0, lost), "nobody is up");
+            assert!(!has_majority_without(&silent, id, 0, lost), "nobody is up");
         }
     }
 
     proptest! {
-        /// What a replica promised is forgotten with its log: one that is lost, or out, may never be wanted again. And the group may
-        /// have any members that were wanted since its leader was heard: no log of them may go.
+        /// A replica's Raft promises are lost with its log, so a lost or removed replica must never be a target again.
+        /// Every replica that was a target since the leader's last report may be a member, so its log must be kept.
         #[test]
         fn no_replica_comes_back_from_the_dead(
             steps in proptest::collection::vec((0..4, proptest::sample::subsequence(vec![1, 2, 3, 4, 5], 1..4)), 1..30),

@@ -1,4 +1,4 @@
-//! Who is in the cluster: registration, heartbeats, fencing of silent brokers, goodbye (Kafka `ClusterControlManager`).
+//! Tracks the brokers of the cluster: registration, heartbeats, fencing and removal (Kafka `ClusterControlManager`).
 
 use std::iter;
 
@@ -17,7 +17,7 @@ use super::{
 use crate::metadata::{Broker, Endpoint, MetadataRecord};
 
 impl Controller {
-    /// Makes sure that the cluster has an id and that this broker, which is alone, is registered under this address.
+    /// Ensures that the cluster of a single broker has an id, and that the broker is registered with this address.
     ///
     /// # Errors
     /// The log failed.
@@ -28,7 +28,7 @@ impl Controller {
         port: u16,
         rack: Option<&str>,
     ) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let mut records = Vec::new();
         if image.cluster_id().is_empty() {
@@ -41,7 +41,7 @@ impl Controller {
         });
         if !known {
             let (host, rack, incarnation) = (host.to_owned(), rack.map(str::to_owned), self.random.uuid());
-            // without a cluster the metadata goes where its directory goes
+            // A single broker needs no directory id, because its metadata is in the same directory as its logs.
             let (raft, directory_id, fenced) = (None, Uuid::nil(), false);
             let record = MetadataRecord::RegisterBroker {
                 broker_id,
@@ -59,10 +59,11 @@ impl Controller {
         self.commit(&records).await
     }
 
-    /// Takes in a broker's process. It is fenced until its image has caught up and it says so. One that comes with another data
-    /// directory has lost all its logs: new ones take their places, also if it was unregistered meanwhile.
+    /// Registers a broker process. It stays fenced until its heartbeat shows that its image has caught up. A broker
+    /// with a new data directory has lost all its logs, so its replicas are replaced, even if it was unregistered in
+    /// between.
     pub(super) async fn register(&self, registration: &Registration) -> Result<Answer, ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let Registration { broker_id, incarnation, directory_id, cluster_id, client, listeners, raft, rack } =
             registration.clone();
@@ -83,12 +84,16 @@ impl Controller {
             };
             let goes = known.fenced || self.leaving().contains(&broker_id) || is_restart(known, &client, &raft);
             if live && (replaced || !goes) {
-                tracing::warn!(broker_id, host = client.host, "another live broker has this id");
+                tracing::warn!(
+                    broker_id,
+                    host = client.host,
+                    "registration rejected: another running broker has this id"
+                );
                 return Ok(Answer::Refused(Refused::DuplicateBroker));
             }
         }
         if image.directory_of(broker_id).is_some_and(|known| known != directory_id) {
-            // in one batch with the registration: the broker must see both or neither
+            // These records share a batch with the registration, because the broker must see both or neither.
             records.extend(reassignment::plan_refill(&image, broker_id));
         }
         let (host, port, raft, fenced) = (client.host, client.port, Some(raft), true);
@@ -110,7 +115,7 @@ impl Controller {
         Ok(Answer::Done)
     }
 
-    /// Takes in a heartbeat. A broker that wants to stop may do so once nobody can lead what it leads.
+    /// Handles a heartbeat. A broker may shut down once none of its leaderships can move to another broker.
     pub(super) async fn heartbeat(&self, heartbeat: &Heartbeat) -> Result<Answer, ControllerError> {
         self.lead().await?;
         let image = self.image.load();
@@ -118,20 +123,20 @@ impl Controller {
         let Some(broker) = image.broker(broker_id).filter(|known| known.incarnation == incarnation) else {
             return Ok(Answer::Refused(Refused::NotRegistered));
         };
-        // before anything waits: whoever speaks is not silent, however long a decision takes
+        // The session is renewed before any wait, so that a slow change does not make it expire.
         let next = self.sessions().heard(heartbeat, broker, self.now_ms());
         let drain = if wants_shutdown { balance::to_drain(&image, broker_id, &self.leaving()) } else { Vec::new() };
         let may_stop = wants_shutdown && drain.is_empty();
         self.order(drain);
         let fenced = match next {
             Next::Unfence => {
-                self.decide_alone(MetadataRecord::UnfenceBroker { broker_id, incarnation }).await?;
+                self.commit_one(MetadataRecord::UnfenceBroker { broker_id, incarnation }).await?;
                 tracing::info!(broker_id, "broker has caught up and is unfenced");
                 false
             }
             _ if broker.fenced => true,
             _ if may_stop || next == Next::Fence => {
-                self.decide_alone(MetadataRecord::FenceBroker { broker_id, incarnation }).await?;
+                self.commit_one(MetadataRecord::FenceBroker { broker_id, incarnation }).await?;
                 true
             }
             _ => false,
@@ -139,20 +144,20 @@ impl Controller {
         Ok(Answer::Heard { fenced, may_stop })
     }
 
-    /// Commits a record that needs no other check than its own.
-    async fn decide_alone(&self, record: MetadataRecord) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+    /// Commits a record that needs no validation against the image.
+    async fn commit_one(&self, record: MetadataRecord) -> Result<(), ControllerError> {
+        let _guard = self.lock_changes().await?;
         self.commit(&[record]).await
     }
 
-    /// Fences the brokers that fell silent.
-    pub(super) async fn fence_silent(&self) -> Result<(), ControllerError> {
+    /// Fences the brokers whose sessions have expired.
+    pub(super) async fn fence_expired(&self) -> Result<(), ControllerError> {
         let silent = |controller: &Self| controller.sessions().silent(&controller.image.load(), controller.now_ms());
         if silent(self).is_empty() {
             return Ok(());
         }
-        let _deciding = self.decide().await?;
-        // one may have spoken while another change was decided
+        let _guard = self.lock_changes().await?;
+        // A broker may have sent a request while this call waited for the lock.
         let silent = silent(self);
         let records: Vec<_> = silent
             .iter()
@@ -163,18 +168,18 @@ impl Controller {
             .collect();
         self.commit(&records).await?;
         for (broker_id, _) in silent {
-            tracing::warn!(broker_id, "broker was silent for a session's time and is fenced");
+            tracing::warn!(broker_id, "the broker's session has expired; it is fenced");
         }
         Ok(())
     }
 
-    /// Forgets a broker for good (UnregisterBroker). Its replicas stay assigned until they are moved, and good if it comes back with
-    /// them: as in Kafka it may be one that is only off.
+    /// Removes a broker's registration (UnregisterBroker). Its replicas stay assigned until they are moved, and stay
+    /// valid if it returns with them. As in Kafka, the broker may only be switched off.
     ///
     /// # Errors
     /// BROKER_ID_NOT_REGISTERED.
     pub async fn unregister_broker(&self, broker_id: i32) -> Result<(), ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let known = self.image.load().broker(broker_id).cloned();
         if known.is_none() {
             return Err(ControllerError::BrokerNotRegistered(broker_id));
@@ -182,7 +187,7 @@ impl Controller {
         let live = known.is_some_and(|known| !known.fenced && self.sessions().is_live(&known, self.now_ms()));
         self.commit(&[MetadataRecord::UnregisterBroker { broker_id }]).await?;
         self.sessions().end(broker_id);
-        // one that runs registers again, and must hear of it
+        // A running broker registers again, so it must keep receiving the metadata.
         if !live && let Err(error) = self.log.change_voters(VoterChange::Forget { broker_id }).await {
             tracing::warn!(broker_id, %error, "metadata is still sent to a broker that was unregistered");
         }
@@ -190,14 +195,14 @@ impl Controller {
     }
 }
 
-/// What a cluster begins with.
+/// Returns the first records of a cluster.
 fn new_cluster(cluster_id: String) -> impl Iterator<Item = MetadataRecord> {
     iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest())
 }
 
-/// Whether the one that registers took the place of the one that is known. Two processes cannot have one port, so the other is
-/// gone, and need not be waited for. (Kafka waits for the end of its session all the same.) A lone broker, without a port for
-/// others, was the only one that could write here.
+/// Returns whether a registration comes from a restart of the known broker. Two processes cannot share a port, so the
+/// old one has ended, and unlike Kafka the controller does not wait for its session to expire. A registration without a
+/// Raft port came from a single broker, which was the only writer of this log.
 fn is_restart(known: &Broker, client: &Endpoint, raft: &Endpoint) -> bool {
     known.raft.is_none() || known.raft.as_ref() == Some(raft) && known.host == client.host && known.port == client.port
 }

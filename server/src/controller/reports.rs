@@ -1,9 +1,10 @@
-//! What leaders report, as records: who leads since when, who is in sync, and moves that are done. Pure.
+//! Pure functions that turn a leader's report into records: the leader and its epoch, the ISR, and completed
+//! reassignments.
 
 use super::{message::Leadership, reassignment::same_members};
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, PartitionInfo, Replica};
 
-/// Records for what a broker says of a partition that it leads. What is stale, known or about nothing gives none.
+/// Returns the records for one report. There are none if it is stale, already known, or about an unknown partition.
 pub(super) fn plan(image: &Image, broker_id: i32, reported: &Leadership) -> Vec<MetadataRecord> {
     let Leadership { topic_id, partition, leader_epoch, isr, members } = reported;
     let (topic_id, partition) = (*topic_id, *partition);
@@ -33,8 +34,8 @@ fn is_newest(info: &PartitionInfo, broker_id: i32, leader_epoch: i32) -> bool {
         || (leader_epoch == info.leader_epoch && [broker_id, NO_BROKER].contains(&info.leader))
 }
 
-/// Those of these brokers that hold or shall hold a replica, in one order, so that only a change of members is a change. A leader
-/// takes a log that was lost for one that lags a little: its broker is not in sync before another has its place in `members`.
+/// Returns those `brokers` that have a current or planned replica, in a fixed order so that ISRs can be compared. To
+/// its leader, a lost replica looks slightly behind, so its broker is left out until `members` has the replacement.
 fn held(info: &PartitionInfo, members: &[Replica], brokers: &[i32]) -> Vec<i32> {
     let lost = |id: i32| members.iter().any(|member| member.broker_id == id && info.is_gone(*member));
     let known = info.broker_ids();
@@ -44,8 +45,8 @@ fn held(info: &PartitionInfo, members: &[Replica], brokers: &[i32]) -> Vec<i32> 
     held
 }
 
-/// Whether a leader has something to report: the metadata says otherwise than it knows.
-pub(super) fn is_news(image: &Image, broker_id: i32, led: &Leadership) -> bool {
+/// Returns whether the leader's state differs from the metadata, and must be reported.
+pub(super) fn needs_report(image: &Image, broker_id: i32, led: &Leadership) -> bool {
     !plan(image, broker_id, led).is_empty()
 }
 
@@ -65,7 +66,7 @@ mod tests {
     fn report(image: &mut Image, broker_id: i32, led: &Leadership) -> usize {
         let records = plan(image, broker_id, led);
         records.iter().for_each(|record| image.apply(record));
-        assert!(!is_news(image, broker_id, led), "said once is enough");
+        assert!(!needs_report(image, broker_id, led), "said once is enough");
         records.len()
     }
 

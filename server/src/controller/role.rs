@@ -1,4 +1,4 @@
-//! Whether this broker decides, and the wait until it has seen all that was decided before.
+//! Tracks whether this broker is the active controller, and delays its changes until it has applied all earlier ones.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -6,31 +6,31 @@ use tokio::sync::MutexGuard;
 
 use super::{controller::Controller, error::ControllerError, log::ProposeError};
 
-/// How long a decision waits for what was proposed before it. Its proposer has waited already.
+/// How long a change waits for earlier proposals. It is short, because their own callers have already waited.
 const SETTLED_WITHIN: Duration = Duration::from_secs(5);
 
-/// This broker's part in deciding.
+/// This broker's role in changing the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// There is no other broker.
     Alone,
-    /// It leads the metadata's log.
+    /// This broker leads the metadata log.
     Active {
-        /// Since which epoch.
+        /// The leader epoch.
         epoch: i32,
     },
-    /// It follows the log.
+    /// This broker follows the metadata log.
     Observer {
-        /// The broker that leads it, if that is known.
+        /// The leader, if it is known.
         leader: Option<i32>,
     },
 }
 
-/// The role, and where the log ended when it began.
+/// A role, with the log end offset at its beginning.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tenure {
     pub(super) role: Role,
-    /// Records below this were decided by somebody else.
+    /// Earlier controllers proposed the records below this offset.
     from_offset: i64,
 }
 
@@ -38,22 +38,22 @@ impl Tenure {
     pub(super) const ALONE: Self = Self { role: Role::Alone, from_offset: 0 };
 }
 
-/// The right to decide.
-pub(super) type Deciding<'a> = MutexGuard<'a, ()>;
+/// The guard of the change lock.
+pub(super) type ChangeGuard<'a> = MutexGuard<'a, ()>;
 
 impl Controller {
-    /// This broker's part.
+    /// Returns this broker's role.
     pub fn role(&self) -> Role {
         self.tenure.borrow().role
     }
 
     /// Resolves when the role differs from `known`.
     pub async fn role_changed(&self, known: Role) {
-        // the sender is part of this controller
+        // This cannot fail, because the controller owns the sender.
         let _ = self.tenure.subscribe().wait_for(|tenure| tenure.role != known).await;
     }
 
-    /// The broker that decides, if that is known.
+    /// Returns the id of the active controller, if it is known.
     pub fn active_controller(&self) -> Option<i32> {
         match self.role() {
             Role::Alone | Role::Active { .. } => Some(self.config.node_id),
@@ -61,8 +61,8 @@ impl Controller {
         }
     }
 
-    /// The leadership of the metadata's log changed. Every broker starts with a whole session under a new controller, which has
-    /// not heard from any of them.
+    /// Applies a leadership change of the metadata log. A new controller has no heartbeats yet, so it gives every
+    /// broker a full session.
     pub fn set_role(&self, role: Role) {
         let began = role != self.role() && matches!(role, Role::Active { .. });
         if began {
@@ -73,8 +73,7 @@ impl Controller {
         self.tenure.send_replace(Tenure { role, from_offset });
     }
 
-    /// Waits until this broker, if it is the controller, has seen all that was decided before it: its image holds all that its
-    /// log held when it began.
+    /// Waits until the image contains all records that were in the log when this broker became the controller.
     ///
     /// # Errors
     /// [`ProposeError::NotController`].
@@ -83,7 +82,7 @@ impl Controller {
         self.see(tenure.role, tenure.from_offset).await
     }
 
-    /// Waits until the image holds all records below an offset, as long as this broker's part is this one.
+    /// Waits until the image contains all records below `offset`. Fails if the role changes.
     async fn see(&self, role: Role, offset: i64) -> Result<(), ControllerError> {
         match role {
             Role::Alone => return Ok(()),
@@ -100,16 +99,16 @@ impl Controller {
         Err(ProposeError::NotController { leader }.into())
     }
 
-    /// Takes the right to decide; hold it until the records are proposed. What was proposed before may still be committed though
-    /// whoever did it has given up: the image holds all that the log does, or nothing is decided.
+    /// Takes the change lock, which the caller must hold until its records are proposed. An abandoned proposal may
+    /// still be committed, so this also waits until the image contains the whole log.
     ///
     /// # Errors
     /// [`ProposeError::NotController`].
-    pub(super) async fn decide(&self) -> Result<Deciding<'_>, ControllerError> {
-        let deciding = self.deciding.lock().await;
+    pub(super) async fn lock_changes(&self) -> Result<ChangeGuard<'_>, ControllerError> {
+        let guard = self.change_lock.lock().await;
         let role = self.role();
         let settled = tokio::time::timeout(SETTLED_WITHIN, self.see(role, self.log.end_offset())).await;
         settled.unwrap_or_else(|_| Err(ProposeError::NotController { leader: None }.into()))?;
-        Ok(deciding)
+        Ok(guard)
     }
 }

@@ -30,7 +30,7 @@ impl Controller {
     /// A limit is exceeded, or the change was not committed.
     pub async fn create_acls(&self, mut acls: BTreeSet<Acl>) -> Result<BTreeSet<Acl>, ControllerError> {
         check_request_size(acls.len())?;
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         acls.retain(|acl| !image.acls().contains(acl));
         check_total(image.acls().iter().len() + acls.len(), "ACLs")?;
@@ -44,7 +44,7 @@ impl Controller {
     /// The filters match too many ACLs, or the change was not committed.
     pub async fn delete_acls(&self, filters: &[AclFilter]) -> Result<Vec<Vec<Acl>>, ControllerError> {
         check_request_size(filters.len())?;
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let (mut matches, mut count) = (Vec::new(), 0);
         for filter in filters {
@@ -63,7 +63,7 @@ impl Controller {
     /// A limit is exceeded, or the change was not committed.
     pub async fn alter_credentials(&self, changes: Vec<CredentialChange>) -> Result<Vec<bool>, ControllerError> {
         check_request_size(changes.len())?;
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let (mut records, mut results, mut users) = (Vec::new(), Vec::new(), image.users().len());
         for CredentialChange { user, mechanism, credential } in changes {

@@ -1,4 +1,4 @@
-//! What the controller does about messages, and what it does by itself from time to time.
+//! Handles the requests of brokers, and runs the controller's periodic work.
 
 use uuid::Uuid;
 
@@ -13,19 +13,19 @@ use super::{
 use crate::metadata::Image;
 
 impl Controller {
-    /// Answers a message of a broker. Anything may come: what is not a message, or speaks for another broker, is refused.
+    /// Responds to a broker's message. A message that is malformed or names another sender is rejected.
     pub async fn serve(&self, from: i32, message: &[u8]) -> Vec<u8> {
         let answer = match Request::decode(message) {
             Err(error) => Answer::Refused(Refused::Failed(error.to_string())),
             Ok(request) if request.broker_id() != from => {
-                Answer::Refused(Refused::Failed("a broker speaks for itself only".into()))
+                Answer::Refused(Refused::Failed("the request names another broker than its sender".into()))
             }
             Ok(request) => {
-                // a decision may take longer than a session: a broker that waits for one is not silent
+                // A change can take longer than a session timeout, so the session is renewed before and after it.
                 let incarnation = request.incarnation();
-                self.sessions().spoke(from, incarnation, self.now_ms());
+                self.sessions().renew(from, incarnation, self.now_ms());
                 let answer = self.handle(request).await.unwrap_or_else(refusal);
-                self.sessions().spoke(from, incarnation, self.now_ms());
+                self.sessions().renew(from, incarnation, self.now_ms());
                 answer
             }
         };
@@ -59,14 +59,14 @@ impl Controller {
         self.image.load().broker(broker_id).is_some_and(|known| known.incarnation == incarnation)
     }
 
-    /// Writes down what a leader says of its partitions.
+    /// Commits a leader's report about its partitions.
     async fn report(
         &self,
         broker_id: i32,
         incarnation: Uuid,
         leaderships: &[Leadership],
     ) -> Result<Answer, ControllerError> {
-        let _deciding = self.decide().await?;
+        let _guard = self.lock_changes().await?;
         if !self.is_registered(broker_id, incarnation) {
             return Ok(Answer::Refused(Refused::NotRegistered));
         }
@@ -81,14 +81,14 @@ impl Controller {
         Ok(Answer::Done)
     }
 
-    /// To be called about twice a second on brokers of a cluster: the active controller fences who fell silent and, now and then,
-    /// brings leaders home. A broker that is alone, or not the controller, does nothing here.
+    /// Fences brokers with expired sessions, and periodically moves leaderships to the preferred replicas. The brokers
+    /// of a cluster call it about twice a second. It has an effect only on the active controller.
     pub async fn tick(&self) {
         if !matches!(self.role(), Role::Active { .. }) {
             return;
         }
-        if let Err(error) = self.fence_silent().await {
-            tracing::warn!(%error, "silent brokers could not be fenced");
+        if let Err(error) = self.fence_expired().await {
+            tracing::warn!(%error, "cannot fence the brokers whose sessions have expired");
         }
         self.balance();
     }

@@ -1,7 +1,7 @@
-//! Who was heard from lately (Kafka `BrokerHeartbeatManager`): a pure state machine that is told the time.
+//! Tracks broker sessions (Kafka `BrokerHeartbeatManager`), as a pure state machine that takes the time as an argument.
 //!
-//! The active controller alone keeps it, and only in memory: a new controller gives every registered broker a whole session.
-//! Not here: writing down who is fenced.
+//! The state exists only in the memory of the active controller, so a new controller gives every broker a full session.
+//! `registration` commits the fencing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,48 +9,45 @@ use uuid::Uuid;
 
 use crate::metadata::{Broker, Image};
 
-/// What the controller knows of the brokers' processes.
+/// The sessions of all broker processes.
 #[derive(Debug)]
 pub(super) struct Sessions {
     timeout_ms: i64,
     brokers: BTreeMap<i32, Session>,
-    /// The incarnation whose place the present one took.
+    /// The previous incarnation of each broker.
     replaced: BTreeMap<i32, Uuid>,
 }
 
 #[derive(Debug)]
 struct Session {
     incarnation: Uuid,
-    heard_ms: i64,
-    /// The broker's image must hold all below this before clients are sent there.
+    renewed_ms: i64,
+    /// The offset that the broker's image must reach before it is unfenced.
     caught_up_at: i64,
-    /// It wants to stop.
+    /// Whether the broker is shutting down.
     leaving: bool,
 }
 
-/// What a broker says of itself (Kafka `BrokerHeartbeatRequest`).
+/// The heartbeat of a broker (Kafka `BrokerHeartbeatRequest`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// Who.
+    /// The id of the broker.
     pub broker_id: i32,
-    /// Which incarnation of its process.
+    /// The incarnation of the broker's process.
     pub incarnation: Uuid,
     /// Offset that its image has reached.
     pub metadata_offset: i64,
-    /// It does not want clients.
+    /// Whether the broker asks to be fenced.
     pub wants_fence: bool,
-    /// It wants to stop once others lead what it leads.
+    /// Whether the broker asks for a controlled shutdown.
     pub wants_shutdown: bool,
 }
 
-/// What follows from a heartbeat.
+/// The change of fencing that a heartbeat causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Nothing changes.
     Stay,
-    /// Clients may be sent there from now on.
     Unfence,
-    /// Clients must not be sent there any more.
     Fence,
 }
 
@@ -59,7 +56,7 @@ impl Sessions {
         Self { timeout_ms, brokers: BTreeMap::new(), replaced: BTreeMap::new() }
     }
 
-    /// This broker became the controller, and has not heard from anybody.
+    /// Starts new sessions for all brokers after this broker has become the controller.
     pub(super) fn restart(&mut self, image: &Image, now_ms: i64) {
         self.brokers.clear();
         for broker in image.brokers() {
@@ -67,27 +64,28 @@ impl Sessions {
         }
     }
 
-    /// A broker registered; it has caught up once its image holds all below `caught_up_at`.
+    /// Starts the session of a registered broker, which has caught up once its image reaches `caught_up_at`.
     pub(super) fn begin(&mut self, broker_id: i32, incarnation: Uuid, caught_up_at: i64, now_ms: i64) {
-        let session = Session { incarnation, heard_ms: now_ms, caught_up_at, leaving: false };
+        let session = Session { incarnation, renewed_ms: now_ms, caught_up_at, leaving: false };
         let before = self.brokers.insert(broker_id, session);
         if let Some(before) = before.filter(|before| before.incarnation != incarnation) {
             self.replaced.insert(broker_id, before.incarnation);
         }
     }
 
-    /// Whether a later incarnation took this one's place: should it speak again, two processes have one id.
+    /// Returns whether a later incarnation has replaced this one. If it still sends requests, two processes share an
+    /// id.
     pub(super) fn was_replaced(&self, broker_id: i32, incarnation: Uuid) -> bool {
         self.replaced.get(&broker_id) == Some(&incarnation)
     }
 
-    /// A broker was unregistered.
+    /// Ends the session of an unregistered broker.
     pub(super) fn end(&mut self, broker_id: i32) {
         self.brokers.remove(&broker_id);
         self.replaced.remove(&broker_id);
     }
 
-    /// Whether this incarnation was heard from within a session's time.
+    /// Returns whether the broker's registered incarnation has an unexpired session.
     pub(super) fn is_live(&self, broker: &Broker, now_ms: i64) -> bool {
         self.brokers
             .get(&broker.id)
@@ -95,21 +93,21 @@ impl Sessions {
     }
 
     fn is_over(&self, session: &Session, now_ms: i64) -> bool {
-        now_ms.saturating_sub(session.heard_ms) >= self.timeout_ms
+        now_ms.saturating_sub(session.renewed_ms) >= self.timeout_ms
     }
 
-    /// Takes in a heartbeat of a registered incarnation.
+    /// Processes a heartbeat of a registered incarnation.
     pub(super) fn heard(&mut self, heartbeat: &Heartbeat, broker: &Broker, now_ms: i64) -> Next {
         let session = self.brokers.entry(broker.id).or_insert(Session {
             incarnation: broker.incarnation,
-            heard_ms: now_ms,
+            renewed_ms: now_ms,
             caught_up_at: 0,
             leaving: false,
         });
         if session.incarnation != broker.incarnation {
             (session.incarnation, session.caught_up_at) = (broker.incarnation, 0);
         }
-        session.heard_ms = now_ms;
+        session.renewed_ms = now_ms;
         session.leaving = heartbeat.wants_shutdown;
         let ready = heartbeat.metadata_offset >= session.caught_up_at;
         match (broker.fenced, heartbeat.wants_fence) {
@@ -119,15 +117,15 @@ impl Sessions {
         }
     }
 
-    /// Takes note that an incarnation says something else, or is answered.
-    pub(super) fn spoke(&mut self, broker_id: i32, incarnation: Uuid, now_ms: i64) {
+    /// Renews a session for any other request or response.
+    pub(super) fn renew(&mut self, broker_id: i32, incarnation: Uuid, now_ms: i64) {
         let session = self.brokers.get_mut(&broker_id).filter(|session| session.incarnation == incarnation);
         if let Some(session) = session {
-            session.heard_ms = now_ms;
+            session.renewed_ms = now_ms;
         }
     }
 
-    /// Brokers that are not fenced and fell silent. One that is new to this controller gets a whole session first.
+    /// Returns the unfenced brokers whose sessions have expired. A broker without a session gets a full one first.
     pub(super) fn silent(&mut self, image: &Image, now_ms: i64) -> Vec<(i32, Uuid)> {
         let mut silent = Vec::new();
         for broker in image.brokers().filter(|broker| !broker.fenced) {
@@ -140,7 +138,7 @@ impl Sessions {
         silent
     }
 
-    /// Brokers on which nothing new is placed: they stop.
+    /// Returns the brokers that are shutting down, which placement avoids.
     pub(super) fn leaving(&self) -> BTreeSet<i32> {
         self.brokers.iter().filter(|(_, session)| session.leaving).map(|(id, _)| *id).collect()
     }

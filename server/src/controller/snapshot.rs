@@ -1,5 +1,6 @@
-//! The image written into the log, so that the log need not be kept from its beginning: one batch that stands for all before it,
-//! and then the log starts there. A reader that has all before it has the image already. Not here: how a log gives up its beginning.
+//! Writes the image into the metadata log as one batch, and moves the log start offset to it.
+//!
+//! A reader that has applied all earlier batches already has that image. `raft` deletes the earlier records.
 
 use std::sync::atomic::Ordering;
 
@@ -8,24 +9,24 @@ use tidemark_record::HEADER_LEN;
 use super::controller::Controller;
 use crate::metadata::{Image, MetadataRecord};
 
-/// Bytes that a batch has around a record, at least.
+/// The smallest overhead of a record in a batch.
 const RECORD_OVERHEAD: usize = 7;
-/// A batch goes through as a client's largest does.
+/// A snapshot must fit the same limit as the largest batch of a client.
 const SNAPSHOT_BYTES_MAX: usize = 15 << 20;
 
 impl Controller {
-    /// Writes a snapshot, if enough was written since the last one. The caller holds the right to decide: nothing comes between
-    /// the image and what stands for it.
+    /// Writes a snapshot if the log has grown enough. The caller must hold the change lock, so that the image does not
+    /// change before its snapshot is appended.
     pub(super) async fn snapshot_if_due(&self) {
         let bytes = self.since_snapshot.load(Ordering::Relaxed);
         if bytes < self.config.snapshot_bytes {
             return;
         }
-        // whatever comes of it, the next one is not tried at once
+        // The count is reset first, so that a failure is not retried at once.
         self.since_snapshot.store(0, Ordering::Relaxed);
         match self.write_snapshot().await {
-            Ok(offset) => tracing::info!(offset, bytes, "the metadata's log starts with a snapshot now"),
-            Err(reason) => tracing::warn!(reason, "the metadata's log has no new snapshot"),
+            Ok(offset) => tracing::info!(offset, bytes, "wrote a snapshot of the metadata"),
+            Err(reason) => tracing::warn!(reason, "cannot write a snapshot of the metadata"),
         }
     }
 
@@ -36,13 +37,14 @@ impl Controller {
     }
 
     async fn write_snapshot(&self) -> Result<i64, String> {
-        // in this order: the image may hold more by then, and what it holds more lies where the snapshot should
+        // The offset is read first. If the image is newer, the snapshot gets another offset, which the check below
+        // detects.
         let expected = self.image.applied();
         let records = records(&self.image.load())?;
         let committed = self.log.propose(&records).await.map_err(|error| error.to_string())?;
         if committed.base_offset != expected {
-            // of an earlier decision that was given up on: whoever follows the log takes them in, and passes over the snapshot
-            return Err(format!("records at offset {expected} came between"));
+            // An abandoned proposal was committed in between. Followers of the log apply it and skip the snapshot.
+            return Err(format!("other records were committed first, at offset {expected}"));
         }
         self.publisher.apply(committed.base_offset, &records, committed.next_offset);
         self.log.start_at(committed.base_offset).await?;
@@ -50,13 +52,13 @@ impl Controller {
     }
 }
 
-/// The batch that stands for an image.
+/// Returns the records of a snapshot of `image`.
 fn records(image: &Image) -> Result<Vec<MetadataRecord>, String> {
     let mut records = vec![MetadataRecord::Snapshot];
     records.extend(image.to_records());
     let bytes: usize = records.iter().map(|record| record.encode().len()).sum();
     if bytes > SNAPSHOT_BYTES_MAX {
-        return Err(format!("it would have {bytes} bytes"));
+        return Err(format!("the snapshot is too large: {bytes} bytes"));
     }
     Ok(records)
 }

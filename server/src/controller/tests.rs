@@ -1,4 +1,4 @@
-//! The controller over a log in memory: alone here, one of several in `cluster`, with brokers' agents in `agents`.
+//! Tests a single controller over an in-memory log. `cluster` tests several, and `agents` adds the brokers' agents.
 
 mod agents;
 mod cluster;
@@ -14,7 +14,7 @@ use crate::{
     os::random::Random,
 };
 
-/// A log in memory, and where it starts. Offsets are places in it.
+/// An in-memory log and its start offset. The offset of a record is its index.
 #[derive(Default, Clone)]
 pub(super) struct Memory(pub(super) Arc<Mutex<Vec<MetadataRecord>>>, Arc<AtomicI64>);
 

@@ -16,37 +16,37 @@ use super::{
 };
 use crate::metadata::{Image, MetadataRecord, PartitionInfo, Topic, check_topic_name, first_replicas};
 
-/// Partitions that one request may make (Kafka `ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
+/// The most partitions that one request may create (Kafka `ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
-/// Places in the dealing of replicas at which a new topic may begin.
+/// The number of positions in the placement rotation at which a new topic may begin.
 const START_MAX: u64 = 1 << 16;
 
-/// A topic to be made.
+/// A topic to create.
 #[derive(Debug, Clone, Default)]
 pub struct NewTopic {
-    /// Its name.
+    /// The name of the topic.
     pub name: String,
-    /// How many partitions; -1 for the broker's default.
+    /// The number of partitions, or -1 for the broker's default.
     pub partitions: i32,
-    /// How many replicas each; -1 for the broker's default.
+    /// The replication factor, or -1 for the broker's default.
     pub replication_factor: i16,
-    /// Replicas by partition, instead of counts.
+    /// The brokers of each partition, as an alternative to the two counts.
     pub assignments: Vec<(i32, Vec<i32>)>,
-    /// Settings; a null value is refused.
+    /// The topic's settings. A null value is rejected.
     pub configs: Vec<(String, Option<String>)>,
 }
 
-/// A topic that was made, or would have been.
+/// A topic that was created, or only validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id; one that nothing has where nothing was made.
+    /// The id of the topic. After a validation, no topic has this id.
     pub id: Uuid,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// How many replicas each.
+    /// The replication factor.
     pub replication_factor: i16,
-    /// Its own settings.
+    /// The settings that were set on the topic itself.
     pub configs: BTreeMap<String, String>,
 }
 
@@ -59,26 +59,26 @@ pub enum TopicRef {
     Id(Uuid),
 }
 
-/// A topic that shall have more partitions.
+/// A request to add partitions to a topic.
 #[derive(Debug, Clone, Default)]
 pub struct GrowTopic {
-    /// Its name.
+    /// The name of the topic.
     pub name: String,
-    /// How many it shall have in all.
+    /// The new total number of partitions.
     pub count: i32,
     /// Replicas of each new partition, or none to let the controller choose.
     pub assignments: Option<Vec<Vec<i32>>>,
 }
 
 impl Controller {
-    /// Makes topics. Each is judged by itself; all that are allowed are committed as one change.
+    /// Creates topics. Each is validated separately, and the valid ones are committed together.
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Vec<Result<CreatedTopic, ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut image = Image::clone(&self.image.load());
@@ -134,7 +134,7 @@ impl Controller {
         if image.topic(name).is_some() {
             return Err(ControllerError::TopicExists(name.clone()));
         }
-        // Kafka asks only whether it collides with what was there before the request
+        // Kafka checks for collisions only with the topics that existed before the request.
         if let Some(other) = self.image.load().topic_colliding(name) {
             return Err(InvalidTopic(format!("Topic '{name}' collides with existing topic: {}", other.name)));
         }
@@ -185,19 +185,19 @@ impl Controller {
             return Err(InvalidReplicationFactor(what.into()));
         }
         check_partitions(image, partitions as usize, self.config.partitions_max)?;
-        // topics of one partition each must not all be led by the same broker
+        // A random start spreads the leaders of single-partition topics over the brokers.
         let start = self.random.below(START_MAX) as usize;
         Placer::new(image, &self.leaving()).place(partitions as usize, factor, start)
     }
 
-    /// Adds partitions to topics. Each is judged and committed by itself.
+    /// Adds partitions to topics. Each topic is validated and committed separately.
     pub async fn create_partitions(
         &self,
         topics: &[GrowTopic],
         validate_only: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut names = HashSet::new();
@@ -259,10 +259,10 @@ impl Controller {
             .collect())
     }
 
-    /// Deletes topics; the answer names what was deleted.
+    /// Deletes topics, and returns the name and id of each.
     pub async fn delete_topics(&self, topics: &[TopicRef]) -> Vec<Result<(String, Uuid), ControllerError>> {
-        let _deciding = match self.decide().await {
-            Ok(deciding) => deciding,
+        let _guard = match self.lock_changes().await {
+            Ok(guard) => guard,
             Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
         };
         let image = self.image.load();
@@ -287,7 +287,8 @@ impl Controller {
     }
 }
 
-/// A partition, and who leads it first where several could: clients are sent there at once, and no other member asks to be elected.
+/// Returns the records of a new partition. A replicated one gets a first leader, so that clients can connect at once
+/// and no other member starts an election.
 fn new_partition(
     image: &Image,
     leaving: &BTreeSet<i32>,
@@ -306,7 +307,7 @@ fn new_partition(
     records
 }
 
-/// New partitions go on where the topic's first ones began, if they lie where they were dealt.
+/// Returns the position at which new partitions continue the rotation, assuming that the first ones have not moved.
 fn growth_start(image: &Image, topic: &Topic) -> usize {
     let led_by = topic.partitions.first().map_or(0, PartitionInfo::preferred_leader);
     let place = image.brokers().position(|broker| broker.id == led_by).unwrap_or(0);

@@ -1,5 +1,5 @@
-//! Orders to leaders to let another replica lead: sent few at a time, each partition's at most once at a time. Tasks: one per
-//! order, until it is answered. Not here: which leaders should move (`balance`).
+//! Sends the orders that transfer leaderships: a few at a time, and at most one for each partition. Each order has a
+//! task until its response arrives. `balance` chooses the transfers.
 
 use std::{
     collections::HashSet,
@@ -21,18 +21,18 @@ use super::{
 };
 use crate::tasks::{self, TaskKind};
 
-/// Orders on their way at once. Each moves one partition, whose clients wait for it.
+/// The largest number of orders in flight. The clients of a partition wait during its transfer.
 const ORDERS_MAX: usize = 10;
 
-/// Partitions with an order on its way.
+/// The partitions that have an order in flight.
 #[derive(Debug, Default)]
 pub(super) struct InFlight {
     partitions: Mutex<HashSet<(Uuid, i32)>>,
-    /// When leaders were last brought home, by [`Controller::now_ms`].
+    /// The time of the last leader balancing, by [`Controller::now_ms`].
     balanced_ms: AtomicI64,
 }
 
-/// Ends with the order.
+/// Marks a partition as in flight until it is dropped.
 struct Slot {
     in_flight: Arc<InFlight>,
     partition: (Uuid, i32),
@@ -55,7 +55,8 @@ impl InFlight {
 }
 
 impl Controller {
-    /// Brings leaders home, at most every `balance_interval_ms`. More than go at once go on with the next call.
+    /// Moves leaderships to the preferred replicas, at most once in `balance_interval_ms`. Transfers beyond the limit
+    /// in flight follow in the next call.
     pub(super) fn balance(&self) {
         let Some(interval_ms) = self.config.balance_interval_ms else { return };
         let (now_ms, balanced_ms) = (self.now_ms(), &self.in_flight.balanced_ms);
@@ -69,8 +70,8 @@ impl Controller {
         self.order(transfers);
     }
 
-    /// Sends orders for as many of these as there is room for, and does not wait for them: what is left, or fails, shows again
-    /// the next time that somebody looks.
+    /// Starts as many transfers as the limit allows, without waiting for them. The next check finds those that were
+    /// skipped or have failed.
     pub(super) fn order(&self, transfers: Vec<Transfer>) {
         for transfer in transfers {
             let Some(slot) = self.in_flight.enter((transfer.topic_id, transfer.partition)) else { continue };
@@ -85,30 +86,30 @@ impl Controller {
         }
     }
 
-    /// Lets the leader of a partition hand over; resolves when it has.
+    /// Orders a leader to transfer its leadership, and resolves when it has done so.
     fn send(&self, transfer: Transfer) -> impl Future<Output = Result<(), String>> + Send + 'static + use<> {
         let Transfer { topic_id, partition, from, to } = transfer;
         let calling = self.peers.call(from, MessageKind::Order, Order::Transfer { topic_id, partition, to }.encode());
         async move {
             match OrderAnswer::decode(&calling.await?).map_err(|error| error.to_string())? {
                 OrderAnswer::Done => Ok(()),
-                OrderAnswer::NotLeader => Err("it does not lead the partition any more".to_owned()),
+                OrderAnswer::NotLeader => Err("the broker no longer leads the partition".to_owned()),
                 OrderAnswer::Failed(why) => Err(why),
             }
         }
     }
 
-    /// Elects leaders (ElectLeaders), each judged by itself; resolves when the old ones have handed over or refused.
+    /// Handles ElectLeaders. Each partition is validated separately. Resolves when all old leaders have responded.
     pub async fn elect_leaders(
         &self,
         kind: ElectionKind,
         partitions: &[(String, i32)],
     ) -> Vec<Result<(), ControllerError>> {
-        let judged: Vec<Result<Transfer, ControllerError>> = match self.decide().await {
-            Ok(_deciding) => {
+        let judged: Vec<Result<Transfer, ControllerError>> = match self.lock_changes().await {
+            Ok(_guard) => {
                 let (image, leaving) = (self.image.load(), self.leaving());
                 let judge = |(topic, partition): &(String, i32)| {
-                    balance::judge_election(&image, &leaving, kind, (topic, *partition))
+                    balance::plan_election(&image, &leaving, kind, (topic, *partition))
                 };
                 partitions.iter().map(judge).collect()
             }

@@ -1,5 +1,5 @@
-//! Who votes on the metadata: what is asked for is held against the image, then the log's members change (Kafka `AddVoterHandler`,
-//! `RemoveVoterHandler`). Not here: how they change.
+//! Adds and removes voters of the metadata quorum (Kafka `AddVoterHandler`, `RemoveVoterHandler`). This file validates
+//! a request against the image, and the `MetadataLog` changes its members.
 
 use std::time::Duration;
 
@@ -10,85 +10,85 @@ use super::{controller::Controller, error::ControllerError, log::ProposeError};
 /// A voter, as a client names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VoterKey {
-    /// The cluster that is meant; none: whichever it is.
+    /// The expected cluster id. `None` matches any.
     pub cluster_id: Option<String>,
-    /// Its broker.
+    /// The id of the voter's broker.
     pub broker_id: i32,
-    /// Its data directory; nil: whichever it has.
+    /// The expected id of the data directory. Nil matches any.
     pub directory_id: Uuid,
 }
 
-/// A change of the replicas of the metadata's log.
+/// A change of the metadata log's replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoterChange {
-    /// A broker that follows gets a vote, once it has all that is committed.
+    /// Makes an observer a voter, once it has all committed records.
     Add {
-        /// Which.
+        /// The id of the observer.
         broker_id: i32,
         /// How long it may take to catch up.
         within: Duration,
     },
-    /// A broker loses its vote, and follows.
+    /// Makes a voter an observer.
     Remove {
-        /// Which.
+        /// The id of the voter.
         broker_id: i32,
     },
-    /// A broker without a vote is sent nothing any more.
+    /// Stops the replication to an observer.
     Forget {
-        /// Which.
+        /// The id of the observer.
         broker_id: i32,
     },
 }
 
-/// Why the replicas stay as they are.
+/// The reason why a change of voters failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VoterError {
-    /// The broker has a vote.
-    #[error("it votes already")]
+    /// The broker is already a voter.
+    #[error("it is already a voter")]
     Votes,
-    /// The broker has none.
-    #[error("it has no vote")]
+    /// The broker is not a voter.
+    #[error("it is not a voter")]
     HasNoVote,
     /// The broker does not follow the log.
-    #[error("it does not follow the metadata's log")]
+    #[error("it does not follow the metadata log")]
     DoesNotFollow,
-    /// Somebody has to.
-    #[error("it is the only one that votes")]
+    /// The last voter cannot be removed.
+    #[error("it is the only voter")]
     OnlyVoter,
-    /// A lone broker's log has one replica.
-    #[error("this broker is alone: started with --voters it is a cluster, which others can join")]
+    /// The log of a single broker always has one replica.
+    #[error("this broker is not in a cluster; restart it with --voters so that other brokers can join")]
     Alone,
     /// Another broker leads the log.
-    #[error("another broker leads the metadata's log")]
+    #[error("another broker leads the metadata log")]
     NotLeader {
-        /// Which, if that is known.
+        /// The leader, if it is known.
         leader: Option<i32>,
     },
-    /// It did not come about in time; it may still.
-    #[error("not done in time: {0}")]
+    /// The change timed out, but may still complete.
+    #[error("the change timed out: {0}")]
     NotInTime(String),
 }
 
 impl Controller {
-    /// Gives a vote to a broker that follows the metadata.
+    /// Makes an observer of the metadata log a voter.
     ///
     /// # Errors
-    /// It has one, is not known, or does not catch up in time.
+    /// The broker is already a voter, is unknown, or does not catch up in time.
     pub async fn add_voter(&self, voter: &VoterKey, within: Duration) -> Result<(), ControllerError> {
         self.check_voter(voter).await?;
         self.change_voter(voter, VoterChange::Add { broker_id: voter.broker_id, within }).await?;
-        tracing::info!(broker_id = voter.broker_id, "broker votes on the metadata from now on");
+        tracing::info!(broker_id = voter.broker_id, "the broker is now a voter of the metadata quorum");
         Ok(())
     }
 
-    /// Takes a broker's vote; it goes on following.
+    /// Makes a voter an observer.
     ///
     /// # Errors
-    /// It has none, or it is the last; NOT_CONTROLLER where it was this broker's own and another leads by now.
+    /// The broker is not a voter, or is the last one. NOT_CONTROLLER if it is this broker and the leadership has moved.
     pub async fn remove_voter(&self, voter: &VoterKey) -> Result<(), ControllerError> {
         self.check_voter(voter).await?;
         self.change_voter(voter, VoterChange::Remove { broker_id: voter.broker_id }).await?;
-        tracing::info!(broker_id = voter.broker_id, "broker does not vote on the metadata any more");
+        tracing::info!(broker_id = voter.broker_id, "the broker is no longer a voter of the metadata quorum");
         Ok(())
     }
 
@@ -98,11 +98,11 @@ impl Controller {
         if voter.cluster_id.as_deref().is_some_and(|cluster_id| cluster_id != image.cluster_id()) {
             return Err(ControllerError::InconsistentClusterId);
         }
-        // one that is not registered is known to the log alone, which knows nothing of directories
+        // Only the log knows an unregistered voter, and the log has no directory ids.
         let directory = image.broker(voter.broker_id).map_or(Uuid::nil(), |broker| broker.directory_id);
         if !voter.directory_id.is_nil() && !directory.is_nil() && directory != voter.directory_id {
             let broker_id = voter.broker_id;
-            return Err(ControllerError::VoterNotFound(format!("Broker {broker_id} has another directory.")));
+            return Err(ControllerError::VoterNotFound(format!("Broker {broker_id} has a different directory id.")));
         }
         Ok(())
     }

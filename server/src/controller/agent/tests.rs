@@ -1,4 +1,4 @@
-//! The broker's side against answers as they may come.
+//! Tests how the agent reacts to each response of the controller.
 
 use super::*;
 use crate::metadata::{Endpoint, MetadataRecord, first_replicas};
@@ -88,7 +88,7 @@ fn a_second_broker_with_its_id_is_told_until_it_is_gone() {
     assert_eq!(agent.refused(), None);
 }
 
-/// A topic of two partitions, each on broker 1 and here.
+/// Builds a topic with two partitions, each on broker 1 and on this broker.
 fn image_of_two(replicas: &[Replica]) -> Image {
     let mut image = Image::default();
     image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
@@ -123,9 +123,9 @@ fn only_what_the_metadata_does_not_know_is_reported() {
     let Request::Report { leaderships, .. } = &request else { panic!("{request:?}") };
     assert_eq!(leaderships, &led[1..]);
     agent.answered(&request, Some(Answer::Done), 20);
-    assert_eq!(waits(&mut agent, &image, &led, 21), 20 + TOLD_MS, "the image will bring it");
+    assert_eq!(waits(&mut agent, &image, &led, 21), 20 + REPORT_REPEAT_MS, "the image will bring it");
     image.apply(&state(1, 4));
-    assert_eq!(waits(&mut agent, &image, &led, 20 + TOLD_MS), 10 + HEARTBEAT_MS);
+    assert_eq!(waits(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS), 10 + HEARTBEAT_MS);
 }
 
 #[test]
@@ -149,8 +149,12 @@ fn what_is_new_does_not_wait_for_the_image_to_bring_what_was_reported_before() {
     let request = sent(&mut agent, &image, &led, 21);
     assert_eq!(reported(&request), led[1..]);
     agent.answered(&request, Some(Answer::Done), 22);
-    assert_eq!(waits(&mut agent, &image, &led, 23), 20 + TOLD_MS);
-    assert_eq!(reported(&sent(&mut agent, &image, &led, 20 + TOLD_MS)), led[..1], "the image does not bring it");
+    assert_eq!(waits(&mut agent, &image, &led, 23), 20 + REPORT_REPEAT_MS);
+    assert_eq!(
+        reported(&sent(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS)),
+        led[..1],
+        "the image does not bring it"
+    );
 }
 
 #[test]

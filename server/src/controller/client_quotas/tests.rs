@@ -1,4 +1,4 @@
-//! Which quotas are taken, which are not.
+//! Tests the validation of quotas.
 
 use super::*;
 

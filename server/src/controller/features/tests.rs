@@ -1,4 +1,4 @@
-//! Which levels are taken, which are not.
+//! Tests the validation of feature levels.
 
 use super::*;
 

@@ -1,18 +1,18 @@
-//! The controller's answers.
+//! The controller's responses to brokers.
 
 use super::{MessageError, VERSION};
 use crate::metadata::{FieldReader, FieldWriter};
 
-/// Why a message was refused.
+/// The reason why the controller rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// NOT_CONTROLLER: another broker decides, or none does yet.
+    /// NOT_CONTROLLER: another broker is the controller, or there is none yet.
     #[error("not the controller")]
     NotController {
-        /// The broker that decides, if that is known.
+        /// The active controller, if it is known.
         leader: Option<i32>,
     },
-    /// DUPLICATE_BROKER_REGISTRATION: another process with this id lives.
+    /// DUPLICATE_BROKER_REGISTRATION: another process with this id has a live session.
     #[error(
         "Another broker is registered with that broker id. If the broker was recently restarted this should self-resolve \
          once the heartbeat manager expires the broker's session."
@@ -21,46 +21,46 @@ pub enum Refused {
     /// INCONSISTENT_CLUSTER_ID.
     #[error("Expected cluster ID {expected}, but got cluster ID {found}")]
     OtherCluster {
-        /// The controller's.
+        /// The controller's cluster id.
         expected: String,
-        /// The broker's.
+        /// The broker's cluster id.
         found: String,
     },
     /// BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH: the broker must register (again).
     #[error("this incarnation of the broker is not registered")]
     NotRegistered,
-    /// It cannot be done, for a reason that is logged there, too.
+    /// The request failed for a reason that the controller also logs.
     #[error("{0}")]
     Failed(String),
 }
 
-/// An answer.
+/// A response of the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// Done.
+    /// The request succeeded.
     Done,
-    /// To a heartbeat.
+    /// The response to a heartbeat.
     Heard {
-        /// Clients are not sent there.
+        /// Whether the broker is fenced.
         fenced: bool,
-        /// It may stop now: others lead what can be led elsewhere.
+        /// Whether the broker may shut down, because all leaderships that can move have moved.
         may_stop: bool,
     },
-    /// Producer ids that are the broker's from now on.
+    /// A block of producer ids for the broker.
     ProducerIds {
-        /// The first.
+        /// The first id.
         first: i64,
-        /// How many.
+        /// The number of ids.
         count: i32,
     },
-    /// No.
+    /// The request was rejected.
     Refused(Refused),
 }
 
 const NOBODY: i32 = -1;
 
 impl Answer {
-    /// Its bytes.
+    /// Encodes the response.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(VERSION);
@@ -95,10 +95,10 @@ impl Answer {
         out.finish()
     }
 
-    /// Reads what [`Self::encode`] wrote.
+    /// Decodes a response.
     ///
     /// # Errors
-    /// Anything else.
+    /// The bytes are not exactly one response of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let mut body = FieldReader::new(bytes);
         read(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)

@@ -1,37 +1,37 @@
-//! Orders from the controller to a partition's leader, and what became of them.
+//! Orders, which are requests from the controller to a partition's leader, and their responses.
 
 use uuid::Uuid;
 
 use super::{MessageError, VERSION, read_replica, write_replica};
 use crate::metadata::{FieldReader, FieldWriter, Replica};
 
-/// An order.
+/// A request from the controller to a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
-    /// Let another member lead.
+    /// Transfers the leadership to another member.
     Transfer {
         /// The topic.
         topic_id: Uuid,
         /// The partition.
         partition: i32,
-        /// Who shall lead.
+        /// The new leader.
         to: Replica,
     },
 }
 
-/// What became of an order.
+/// The response to an order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OrderAnswer {
-    /// Done.
+    /// The order was executed.
     Done,
     /// The broker does not lead the partition.
     NotLeader,
-    /// It cannot be done now.
+    /// The order cannot be executed at the moment.
     Failed(String),
 }
 
 impl Order {
-    /// Its bytes.
+    /// Encodes the order.
     pub fn encode(&self) -> Vec<u8> {
         let Self::Transfer { topic_id, partition, to } = self;
         let mut out = FieldWriter::default();
@@ -43,10 +43,10 @@ impl Order {
         out.finish()
     }
 
-    /// Reads what [`Self::encode`] wrote.
+    /// Decodes an order.
     ///
     /// # Errors
-    /// Anything else.
+    /// The bytes are not exactly one order of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let mut body = FieldReader::new(bytes);
         read_order(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)
@@ -61,7 +61,7 @@ fn read_order(body: &mut FieldReader) -> Option<Order> {
 }
 
 impl OrderAnswer {
-    /// Its bytes.
+    /// Encodes the response.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(VERSION);
@@ -76,10 +76,10 @@ impl OrderAnswer {
         out.finish()
     }
 
-    /// Reads what [`Self::encode`] wrote.
+    /// Decodes a response.
     ///
     /// # Errors
-    /// Anything else.
+    /// The bytes are not exactly one response of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let mut body = FieldReader::new(bytes);
         read_answer(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)

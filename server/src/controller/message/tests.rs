@@ -1,4 +1,4 @@
-//! Messages as bytes.
+//! Tests the encoding of messages.
 
 use proptest::prelude::*;
 
@@ -76,7 +76,7 @@ fn order_answer() -> impl Strategy<Value = OrderAnswer> {
     prop_oneof![Just(OrderAnswer::Done), Just(OrderAnswer::NotLeader), "[a-z]{0,9}".prop_map(OrderAnswer::Failed),]
 }
 
-/// What was written is read; what is cut, longer or of another version is not.
+/// Checks the round trip, and that missing bytes, extra bytes and other versions are rejected.
 fn holds<T: PartialEq + std::fmt::Debug>(
     bytes: &[u8],
     message: T,

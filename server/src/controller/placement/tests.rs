@@ -95,12 +95,12 @@ fn what_a_client_chose_is_judged_in_kafka_s_order() {
     }
 }
 
-/// How many brokers there are, and a replication factor that they can reach.
+/// Generates a number of brokers and a replication factor that is not larger.
 fn counts_and_factors() -> impl Strategy<Value = (i32, i16)> {
     (1..9_i16).prop_flat_map(|count| (Just(i32::from(count)), 1..=count.min(3)))
 }
 
-/// Brokers by their racks, and a replication factor that they can reach.
+/// Generates the racks of brokers and a feasible replication factor.
 fn racks_and_factors() -> impl Strategy<Value = (Vec<usize>, i16)> {
     let racks = proptest::collection::vec(0..4_usize, 1..9);
     racks.prop_flat_map(|racks| {

@@ -1,4 +1,4 @@
-//! Brokers' agents against controllers, in steps of 100 ms of a clock that is moved by hand: what both sides make of each other.
+//! Simulates agents and controllers together, with a manual clock in steps of 100 ms.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,10 +10,10 @@ use crate::metadata::first_replicas;
 const STEP_MS: i64 = 100;
 const TOPIC: Uuid = Uuid::from_u128(77);
 
-/// Who leads the partitions of a topic, each over brokers 1, 2 and 3: the Raft groups that are not there.
+/// The leader and epoch of each partition on brokers 1, 2 and 3. It stands in for the Raft groups.
 type RaftGroups = Arc<Mutex<Vec<(i32, i32)>>>;
 
-/// A leader that hands over at once.
+/// A leader that transfers its leadership at once.
 struct HandOver(RaftGroups);
 
 impl Peers for HandOver {
@@ -32,7 +32,7 @@ struct Sim {
     log: Memory,
     groups: RaftGroups,
     controllers: BTreeMap<i32, Controller>,
-    /// Processes that run.
+    /// The running broker processes.
     agents: BTreeMap<i32, Agent>,
     active: i32,
     now_ms: i64,
@@ -83,7 +83,7 @@ impl Sim {
         led.map(leadership).collect()
     }
 
-    /// Every process follows the log and says at most one thing.
+    /// Lets every process apply the log and send at most one request.
     async fn step(&mut self) {
         self.now_ms += STEP_MS;
         tokio::time::advance(Duration::from_millis(STEP_MS as u64)).await;
@@ -137,7 +137,7 @@ async fn brokers_come_fall_silent_and_come_back() {
     assert_eq!(sim.available(), [1, 2, 3]);
     assert_eq!(sim.leaders(), *sim.groups.lock().unwrap());
     sim.agents.remove(&3);
-    // its last heartbeat was up to two seconds ago
+    // The broker's last heartbeat was up to two seconds ago.
     sim.run(6800).await;
     assert_eq!(sim.available(), [1, 2, 3], "not yet silent for a session's time");
     sim.run(2500).await;
@@ -157,7 +157,7 @@ async fn a_new_controller_takes_over_and_fences_the_old_one_only_after_its_grace
     sim.agents.remove(&1);
     sim.active = 0;
     sim.run(3000).await;
-    // while nobody decided, the groups that 1 led found other leaders
+    // While there was no controller, the Raft groups that broker 1 led have elected other leaders.
     sim.groups.lock().unwrap().iter_mut().filter(|group| group.0 == 1).for_each(|group| *group = (2, 9));
     sim.elect(2);
     sim.run(1000).await;
@@ -180,7 +180,7 @@ async fn a_broker_drains_before_it_stops_and_gets_its_leaderships_back() {
     assert!(sim.groups.lock().unwrap().iter().all(|(leader, _)| *leader != 2), "{:?}", sim.groups);
     sim.agents.insert(2, Agent::new(registration(2, 2)));
     sim.run(BALANCE_INTERVAL_MS + 2000).await;
-    // all prefer broker 1
+    // Broker 1 is the preferred leader of all partitions.
     assert!(sim.groups.lock().unwrap().iter().all(|(leader, _)| *leader == 1), "{:?}", sim.groups);
     assert_eq!(sim.leaders(), *sim.groups.lock().unwrap());
 }

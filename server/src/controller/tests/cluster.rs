@@ -1,4 +1,4 @@
-//! Three controllers over one log in memory, of which one decides; messages between them go through their bytes.
+//! Tests three controllers over one in-memory log. One is active, and their messages are encoded and decoded.
 
 use std::{collections::BTreeMap, sync::atomic::AtomicBool, time::Duration};
 
@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::*;
 use crate::metadata::{Endpoint, PartitionInfo, Replica, first_replicas};
 
-/// Orders that were sent, and what leaders make of them.
+/// The orders that were sent, and the response of each leader.
 #[derive(Clone, Default)]
 struct Leaders(Arc<Mutex<(Sent, BTreeMap<i32, OrderAnswer>)>>);
 
@@ -29,7 +29,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Brokers 1, 2 and 3 in racks a, b and c, registered and unfenced; 1 decides.
+    /// Registers and unfences brokers 1, 2 and 3 in racks a, b and c. Broker 1 is the controller.
     async fn new() -> Self {
         let (log, leaders) = (Memory::default(), Leaders::default());
         let controllers = (1..=3).map(|id| {
@@ -435,10 +435,10 @@ async fn a_broker_stops_once_others_lead_what_it_led() {
     assert_eq!(controller.unregister_broker(2).await, Err(ControllerError::BrokerNotRegistered(2)));
 }
 
-/// Takes messages to the controllers, as a transport would.
-struct Carrying(Arc<Mutex<Option<Arc<Controller>>>>);
+/// Delivers messages to the controllers in place of a transport.
+struct LocalPeers(Arc<Mutex<Option<Arc<Controller>>>>);
 
-impl Peers for Carrying {
+impl Peers for LocalPeers {
     fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> Calling {
         let controller = self.0.lock().unwrap().clone();
         Box::pin(async move {
@@ -455,7 +455,7 @@ async fn producer_ids_come_in_blocks_that_nobody_else_gets() {
     let image = ImageHandle::new(Image::default(), 0);
     let way = Arc::new(Mutex::new(None));
     let observer = Controller::new(config(2), image, Random::seeded(2), boxed(), boxed());
-    let observer = observer.in_cluster(Box::new(Carrying(way.clone())));
+    let observer = observer.in_cluster(Box::new(LocalPeers(way.clone())));
     let refused = ProposeError::NotController { leader: None };
     assert_eq!(observer.allocate_producer_id().await, Err(refused.into()), "no controller yet");
     observer.set_role(Role::Observer { leader: Some(1) });
