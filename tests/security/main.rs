@@ -12,6 +12,7 @@ mod api_cases;
 mod client;
 mod commands;
 mod fixture;
+mod http;
 mod listeners;
 mod mirror;
 mod permissions;
