@@ -132,7 +132,7 @@ fn each_rule_finds_what_it_forbids() {
 }
 
 #[test]
-fn what_is_allowed_is_left_alone() {
+fn allowed_code_has_no_findings() {
     let long_tests = format!("//! x\n#[cfg(test)]\nmod tests {{\n{}}}\n", "fn f() {}\n".repeat(700));
     let fine: &[(&str, &str)] = &[
         (

@@ -3,8 +3,8 @@
 use super::{
     anomaly::Anomaly,
     checker::{Checker, FinalPhase, Gap},
-    consumed::Consumed,
-    key_log::Observed,
+    consumed::ConsumedRange,
+    key_log::Observation,
     line::{Kind, MicroOp, Operation, Polled},
     process::{Marks, Open},
     sends::NO_TXN,
@@ -22,12 +22,12 @@ struct At<'a> {
 
 /// The two queried offsets that must never decrease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asked {
+enum OffsetQuery {
     Latest,
     LastStable,
 }
 
-impl Asked {
+impl OffsetQuery {
     fn name(self) -> &'static str {
         match self {
             Self::Latest => "LATEST",
@@ -75,8 +75,8 @@ impl Checker {
                     }
                 }
                 MicroOp::HighWatermark(offsets) => self.on_high_watermarks(at, offsets),
-                MicroOp::Latest(answers) => self.on_answers(at, Asked::Latest, answers),
-                MicroOp::LastStable(answers) => self.on_answers(at, Asked::LastStable, answers),
+                MicroOp::Latest(answers) => self.on_answers(at, OffsetQuery::Latest, answers),
+                MicroOp::LastStable(answers) => self.on_answers(at, OffsetQuery::LastStable, answers),
                 MicroOp::Committed(group, answers) => self.on_committed(at, group, answers),
                 MicroOp::LogStart(starts) => self.on_log_starts(at, starts),
                 MicroOp::Commit(group, offsets) => self.on_consumed(at, group, offsets),
@@ -107,10 +107,10 @@ impl Checker {
     /// Records that a client saw a value at an offset.
     fn observe(&mut self, index: u64, key: u32, offset: i64, value: u64) {
         let observed = self.keys.log(key).observe(offset, value);
-        if observed == Observed::Known {
+        if observed == Observation::Known {
             return;
         }
-        if let Observed::Conflict(other) = observed {
+        if let Observation::Conflict(other) = observed {
             self.tally.found(Anomaly::InconsistentOffsets, Some(index), Some((key, offset)), || {
                 format!("offset {offset} holds both {other} and {value}")
             });
@@ -217,7 +217,7 @@ impl Checker {
             let of_key = records.flatten().filter(|(of, _)| of == key).flat_map(|(_, records)| records);
             let Some(first) = of_key.map(|record| record.offset).min() else { continue };
             let (group, key) = (group.to_owned(), self.keys.id(key));
-            txn.consumed.push(Consumed { group, key, first, next: *next });
+            txn.consumed.push(ConsumedRange { group, key, first, next: *next });
         }
     }
 
@@ -237,7 +237,7 @@ impl Checker {
         }
     }
 
-    fn on_answers(&mut self, at: At<'_>, asked: Asked, answers: &[(String, Option<i64>)]) {
+    fn on_answers(&mut self, at: At<'_>, asked: OffsetQuery, answers: &[(String, Option<i64>)]) {
         if at.operation.kind != Kind::Ok {
             return;
         }
@@ -247,7 +247,7 @@ impl Checker {
             let key = self.keys.id(key);
             let known = at.open.known.iter().find(|(of, ..)| *of == key);
             let (mut own, mut anybody) = known.map_or_else(Default::default, |(_, own, anybody)| (*own, *anybody));
-            if let Some(acked) = own.acked.filter(|acked| asked == Asked::Latest && told <= *acked) {
+            if let Some(acked) = own.acked.filter(|acked| asked == OffsetQuery::Latest && told <= *acked) {
                 self.tally.found(Anomaly::StaleLeader, Some(at.index), Some((key, acked)), || {
                     format!("process {process} was told that {acked} is stored, then that LATEST is {told}")
                 });

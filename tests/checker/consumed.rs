@@ -6,7 +6,7 @@ use super::{anomaly::Anomaly, key_log::Keys, sends::Sends, tally::Tally, transac
 
 /// A key's part of the offsets that a transaction committed.
 #[derive(Debug)]
-pub(super) struct Consumed {
+pub(super) struct ConsumedRange {
     pub(super) group: String,
     pub(super) key: u32,
     /// Offset of the first record that it polled.
@@ -17,7 +17,7 @@ pub(super) struct Consumed {
 
 /// Compares the committed transactions of each group, key by key.
 pub(super) fn judge(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
-    let mut taken: HashMap<(&str, u32), Vec<(&Consumed, u64)>> = HashMap::new();
+    let mut taken: HashMap<(&str, u32), Vec<(&ConsumedRange, u64)>> = HashMap::new();
     for txn in txns.iter().filter(|txn| txn.is_committed(sends)) {
         for consumed in &txn.consumed {
             taken.entry((&consumed.group, consumed.key)).or_default().push((consumed, txn.invoke));

@@ -23,7 +23,7 @@ pub(super) struct KeyLog {
 
 /// The result of recording an observation.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Observed {
+pub(super) enum Observation {
     /// Known already.
     Known,
     /// The first value at this offset.
@@ -37,23 +37,23 @@ impl KeyLog {
         Self { name: name.to_owned(), values: BTreeMap::new(), others: HashMap::new(), start: 0, acked: Vec::new() }
     }
 
-    pub(super) fn observe(&mut self, offset: i64, value: u64) -> Observed {
+    pub(super) fn observe(&mut self, offset: i64, value: u64) -> Observation {
         let first = match self.values.entry(offset) {
             Entry::Vacant(vacant) => {
                 vacant.insert(value);
-                return Observed::New;
+                return Observation::New;
             }
             Entry::Occupied(occupied) => *occupied.get(),
         };
         if first == value {
-            return Observed::Known;
+            return Observation::Known;
         }
         let others = self.others.entry(offset).or_default();
         if others.contains(&value) {
-            return Observed::Known;
+            return Observation::Known;
         }
         others.push(value);
-        Observed::Conflict(first)
+        Observation::Conflict(first)
     }
 
     /// Whether a value stands strictly between two offsets, and may still be expected there.

@@ -13,13 +13,13 @@ const STEP_NS: u64 = 100_000_000;
 
 /// Sends that wait, to one key or to any.
 #[derive(Debug, Clone, Copy, Default)]
-struct Waiting {
+struct PendingSends {
     under_way: u64,
     /// The start of the current gap, and the fault it belongs to: the active one, or else the next.
     since: Option<(u64, usize)>,
 }
 
-impl Waiting {
+impl PendingSends {
     fn begin(&mut self, time_ns: u64, fault: usize) {
         self.under_way += 1;
         self.since.get_or_insert((time_ns, fault));
@@ -43,8 +43,8 @@ pub(super) struct Timeline {
     under_way: bool,
     first_ns: Option<u64>,
     steps: VecDeque<(u64, u64)>,
-    any: Waiting,
-    by_key: HashMap<u32, Waiting>,
+    any: PendingSends,
+    by_key: HashMap<u32, PendingSends>,
     transactions: usize,
 }
 

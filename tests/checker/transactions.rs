@@ -2,7 +2,7 @@
 
 use super::{
     anomaly::Anomaly,
-    consumed::{self, Consumed},
+    consumed::{self, ConsumedRange},
     cycle::{self, Graph},
     key_log::Keys,
     line::Kind,
@@ -21,7 +21,7 @@ pub(super) struct Txn {
     /// Transactions whose values it polled.
     pub(super) read_from: Vec<u32>,
     /// The group offsets that the transaction committed.
-    pub(super) consumed: Vec<Consumed>,
+    pub(super) consumed: Vec<ConsumedRange>,
 }
 
 impl Txn {

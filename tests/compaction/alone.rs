@@ -7,7 +7,7 @@ use rdkafka::{
 };
 use tidemark_client::{Client, Producer, ProducerConfig, ProducerRecord};
 
-use crate::keyed::{Keyed, block_on, create};
+use crate::keyed::{KeyedTopic, block_on, create};
 
 fn broker() -> BrokerOptions {
     BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set("log.cleaner.backoff.ms", "50").http()
@@ -17,11 +17,11 @@ fn broker() -> BrokerOptions {
 fn the_last_value_of_each_key_stays_and_tombstones_go_in_time() {
     let broker = broker().start();
     let address = broker.kafka();
-    let mut kept = Keyed::new("kept");
+    let mut kept = KeyedTopic::new("kept");
     create(address, kept.topic, 1, &[("delete.retention.ms", "600000")]);
-    let mut gone = Keyed::new("gone");
+    let mut gone = KeyedTopic::new("gone");
     create(address, gone.topic, 1, &[("delete.retention.ms", "0")]);
-    let mut plain = Keyed::new("plain");
+    let mut plain = KeyedTopic::new("plain");
     create(address, plain.topic, 1, &[("cleanup.policy", "delete")]);
     for keyed in [&mut kept, &mut gone, &mut plain] {
         (0..16).for_each(|_| keyed.write(&[address], 100));

@@ -9,21 +9,21 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer},
 };
 
-use crate::keyed::{Keyed, create};
+use crate::keyed::{KeyedTopic, create};
 
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 /// The minimum segment size.
 const SEGMENT_BYTES: &str = "1048576";
 
 /// Writes records in transactions, and commits how many it has written as a group's offset.
-struct Counting {
+struct TxnCounter {
     topic: &'static str,
     producer: BaseProducer,
     group: BaseConsumer,
     count: i64,
 }
 
-impl Counting {
+impl TxnCounter {
     /// Uses `name` as the transactional id and the group id, so that it appears in each record of [`INTERNAL`].
     fn start(address: SocketAddr, topic: &'static str, name: &str) -> Self {
         create(address, topic, 1, &[("cleanup.policy", "delete")]);
@@ -73,7 +73,7 @@ impl Counting {
 }
 
 fn bytes(data: &Path) -> [u64; 2] {
-    INTERNAL.map(|topic| Keyed::new(topic).bytes(data))
+    INTERNAL.map(|topic| KeyedTopic::new(topic).bytes(data))
 }
 
 #[test]
@@ -91,10 +91,10 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
     let mut broker = options().set("log.cleaner.enable", "false").start();
     let address = broker.kafka();
     // These records are the oldest, and will soon exist only in compacted segments.
-    let mut quiet = Counting::start(address, "quiet", "quiet");
+    let mut quiet = TxnCounter::start(address, "quiet", "quiet");
     quiet.count_on(1);
     // A long name fills segments with few syncs.
-    let mut busy = Counting::start(address, "busy", &"busy".repeat(7_500));
+    let mut busy = TxnCounter::start(address, "busy", &"busy".repeat(7_500));
     busy.count_on(35);
     let written = bytes(&data);
     assert!(written.iter().all(|bytes| *bytes > 2_800_000), "{written:?}");

@@ -7,11 +7,11 @@ use tidemark_client::{
     admin::NewTopic,
 };
 
-/// Records of one [`Keyed::write`], about a quarter of a megabyte.
+/// Records of one [`KeyedTopic::write`], about a quarter of a megabyte.
 pub const ROUND: usize = 250;
 
 /// What was written to partition 0 of a topic: each key's last value.
-pub struct Keyed {
+pub struct KeyedTopic {
     pub topic: &'static str,
     pub state: BTreeMap<String, Option<String>>,
     pub written: usize,
@@ -49,7 +49,7 @@ fn noise(seed: u64) -> String {
     letters.collect()
 }
 
-impl Keyed {
+impl KeyedTopic {
     pub fn new(topic: &'static str) -> Self {
         Self { topic, state: BTreeMap::new(), written: 0 }
     }

@@ -2,7 +2,7 @@
 
 use harness::{BrokerOptions, eventually, wait::PATIENCE};
 
-use crate::keyed::{Keyed, create};
+use crate::keyed::{KeyedTopic, create};
 
 #[test]
 fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {
@@ -14,7 +14,7 @@ fn a_kill_in_the_middle_of_a_pass_changes_nothing_for_readers() {
     };
     // Throttle the cleaner, so that every kill hits a running pass.
     let slow = || options().set("log.cleaner.io.max.bytes.per.second", "400000").start();
-    let mut keyed = Keyed::new("killed");
+    let mut keyed = KeyedTopic::new("killed");
     let mut broker = slow();
     create(broker.kafka(), keyed.topic, 1, &[("delete.retention.ms", "100")]);
     for _ in 0..3 {

@@ -6,14 +6,14 @@ use harness::{eventually, wait::PATIENCE};
 
 use crate::{
     brokers::Three,
-    keyed::{Keyed, create},
+    keyed::{KeyedTopic, create},
 };
 
 fn addresses(three: &Three) -> Vec<SocketAddr> {
     three.all_running().map(harness::Broker::kafka).collect()
 }
 
-fn is_small(three: &Three, keyed: &Keyed, brokers: &[usize]) {
+fn await_compacted(three: &Three, keyed: &KeyedTopic, brokers: &[usize]) {
     for id in brokers {
         eventually("every replica is compacted", PATIENCE, || {
             (keyed.bytes(&three.data(*id)) < 1_700_000).then_some(())
@@ -30,10 +30,10 @@ fn in_sync(three: &Three, topic: &str, count: usize) {
 #[test]
 fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
     let mut three = Three::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
-    let mut keyed = Keyed::new("state");
+    let mut keyed = KeyedTopic::new("state");
     create(three.broker(1).kafka(), keyed.topic, 3, &[("delete.retention.ms", "0")]);
     (0..12).for_each(|_| keyed.write(&addresses(&three), 60));
-    is_small(&three, &keyed, &[1, 2, 3]);
+    await_compacted(&three, &keyed, &[1, 2, 3]);
     keyed.check(three.broker(1).kafka());
 
     // This broker falls behind the purged entries, so it will need a snapshot.
@@ -43,10 +43,10 @@ fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
     (0..12).for_each(|_| keyed.write(&addresses(&three), 60));
     in_sync(&three, keyed.topic, 2);
     let others: Vec<usize> = (1..=3).filter(|id| *id != late).collect();
-    is_small(&three, &keyed, &others);
+    await_compacted(&three, &keyed, &others);
     three.start_again(&[late]);
     in_sync(&three, keyed.topic, 3);
-    is_small(&three, &keyed, &[late]);
+    await_compacted(&three, &keyed, &[late]);
     keyed.check(three.broker(late).kafka());
 
     // The lagging broker must now have all the data.
@@ -63,15 +63,15 @@ fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
 #[test]
 fn a_replica_that_is_added_gets_the_compacted_log() {
     let three = Three::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
-    let mut keyed = Keyed::new("grown");
+    let mut keyed = KeyedTopic::new("grown");
     create(three.broker(1).kafka(), keyed.topic, 1, &[("delete.retention.ms", "0")]);
     (0..12).for_each(|_| keyed.write(&addresses(&three), 60));
     let home = three.partitions(keyed.topic)[0]["leader"].as_u64().unwrap() as usize;
-    is_small(&three, &keyed, &[home]);
+    await_compacted(&three, &keyed, &[home]);
     let moved = three.run(&["partition", "move", keyed.topic, "--to", "1,2,3"]).fine();
     assert!(moved.contains(": done, on "), "{moved}");
     in_sync(&three, keyed.topic, 3);
-    is_small(&three, &keyed, &[1, 2, 3]);
+    await_compacted(&three, &keyed, &[1, 2, 3]);
     let mut three = three;
     three.kill(home);
     let left = (1..=3).find(|id| *id != home).unwrap();

@@ -80,7 +80,7 @@ const CASES: &[Case] = &[
 ];
 
 #[test]
-fn each_says_why_and_changes_nothing() {
+fn each_failed_start_names_the_cause_and_changes_nothing() {
     for case in CASES {
         let mut first = broker().start();
         write(&first, 0, RECORDS);

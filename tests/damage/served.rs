@@ -16,7 +16,7 @@ const STORAGE_ERROR: i16 = 56;
 const NOT_LEADER: i16 = 6;
 
 #[test]
-fn derived_files_that_rotted_or_went_are_made_anew() {
+fn derived_files_that_are_corrupt_or_missing_are_rebuilt() {
     let mut first = broker().start();
     write(&first, 0, 60);
     assert!(first.terminate().success());
@@ -41,7 +41,7 @@ fn derived_files_that_rotted_or_went_are_made_anew() {
 }
 
 #[test]
-fn a_journal_that_rotted_after_kill_is_mended_from_the_segments() {
+fn a_journal_corrupted_after_kill_is_repaired_from_the_segments() {
     let mut first = broker().start();
     write(&first, 0, 40);
     first.kill();
@@ -122,7 +122,7 @@ fn a_lost_segment_is_refused_alone() {
 }
 
 #[test]
-fn a_disk_without_room_refuses_writes_and_serves_reads() {
+fn a_disk_without_space_refuses_writes_and_serves_reads() {
     let mut first = broker().start();
     write(&first, 0, 10);
     assert!(first.terminate().success());
@@ -145,7 +145,7 @@ fn rot(path: &Path, place: u64) {
 }
 
 #[test]
-fn rot_in_a_closed_segment_is_found_by_the_running_broker() {
+fn corruption_in_a_closed_segment_is_found_by_the_running_broker() {
     let small = || broker().set("log.roll.ms", "20000");
     let mut first = small().http().set("tidemark.scrub.interval.ms", "300").start();
     write(&first, 0, 150);

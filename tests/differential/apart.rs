@@ -36,7 +36,7 @@ pub enum Outcome {
 }
 
 /// A request with its expected outcome on each broker.
-pub struct Apart {
+pub struct Deviation {
     pub case: &'static str,
     ask: Ask,
     pub kafka: Outcome,
@@ -64,12 +64,12 @@ const STORED: Outcome = Code(0);
 const INVALID_RECORD: Outcome = Code(87);
 
 /// A malformed request, on which Tidemark closes the connection (rows K5 and K6).
-const fn malformed(case: &'static str, ask: Ask, rule: &'static str) -> Apart {
-    Apart { case, ask, kafka: Answered, ours: Closed, rule }
+const fn malformed(case: &'static str, ask: Ask, rule: &'static str) -> Deviation {
+    Deviation { case, ask, kafka: Answered, ours: Closed, rule }
 }
 
 /// All deliberate differences.
-pub const APART: &[Apart] = &[
+pub const APART: &[Deviation] = &[
     malformed(
         "an array count of -2",
         Metadata(1, &[0xff, 0xff, 0xff, 0xfe]),
@@ -93,14 +93,14 @@ pub const APART: &[Apart] = &[
         Metadata(9, &[0, 1, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
         "K5: a count above what is left; Kafka takes it for -1",
     ),
-    Apart {
+    Deviation {
         case: "an undefined codec",
         ask: Produce("delete", || Some(with_header(&batch(3), 22, &[5]))),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: Code(76),
         rule: "K12; Kafka fails inside (IllegalArgumentException)",
     },
-    Apart {
+    Deviation {
         case: "packed records that are damaged",
         ask: Produce("delete", || Some(damaged())),
         kafka: UNKNOWN_SERVER_ERROR,
@@ -108,7 +108,7 @@ pub const APART: &[Apart] = &[
         rule: "to unpack costs more than all else that a broker does for a batch, so it is done where a rule needs it, or the topic asks \
                for it (tidemark.validate.compressed); the checksum says that it is as it was sent",
     },
-    Apart {
+    Deviation {
         case: "a record more than was packed",
         ask: Produce("delete", || {
             let counted = with_header(&packed(20, Compression::Gzip), 57, &21_i32.to_be_bytes());
@@ -118,42 +118,42 @@ pub const APART: &[Apart] = &[
         ours: STORED,
         rule: "K13 compares the count with what is there in plain batches only; the same rule",
     },
-    Apart {
+    Deviation {
         case: "packed records that are damaged, to a compacted topic",
         ask: Produce("compact", || Some(damaged())),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: INVALID_RECORD,
         rule: "K16: where a rule unpacks, what cannot be unpacked is INVALID_RECORD; Kafka fails inside (ZipException)",
     },
-    Apart {
+    Deviation {
         case: "a bomb, to a compacted topic",
         ask: Produce("compact", || Some(bomb())),
         kafka: STORED,
         ours: INVALID_RECORD,
         rule: "K16: unpacking ends at 64 MiB",
     },
-    Apart {
+    Deviation {
         case: "an operation 9 on a config",
         ask: Other(operate),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: Code(42),
         rule: "Kafka fails inside (NullPointerException); INVALID_REQUEST is its word for a value out of range",
     },
-    Apart {
+    Deviation {
         case: "a topic grown to a million partitions",
         ask: Other(grow),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: Code(37),
         rule: "K21; Kafka fails inside (BoundedListTooLongException)",
     },
-    Apart {
+    Deviation {
         case: "a sequence that an aborted transaction had",
         ask: Other(coordinated::repeat),
         kafka: STORED,
         ours: Code(45),
         rule: "what is acknowledged is there: Kafka takes it for a repeat and writes nothing, though nobody repeats what was aborted",
     },
-    Apart {
+    Deviation {
         case: "null records",
         ask: Produce("delete", || None),
         kafka: Silence,
@@ -180,7 +180,7 @@ pub fn differences(ours: &mut Peer, theirs: &mut Peer) -> Vec<String> {
     out
 }
 
-impl Apart {
+impl Deviation {
     fn ask(&self, peer: &mut Peer) {
         match self.ask {
             Metadata(version, body) => {

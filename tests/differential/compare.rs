@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_cover_what_is_like_them_and_never_an_error_code() {
+    fn allowed_differences_match_by_pattern_and_never_cover_error_codes() {
         assert!(
             like("a*c", "abc")
                 && like("*", "")

@@ -108,14 +108,18 @@ impl Peer {
     }
 
     /// Sends a request on a connection of its own, whose answer may depend on others.
-    pub fn begin<R: Request>(&self, request: &R, version: i16) -> Begun<R> {
+    pub fn begin<R: Request>(&self, request: &R, version: i16) -> PendingRequest<R> {
         let mut connection = connect(self.address);
         connection.send(&harness::frame(&encode_request(request, version, 7))).expect("it listens");
-        Begun { connection, version, request: std::marker::PhantomData }
+        PendingRequest { connection, version, request: std::marker::PhantomData }
     }
 
     /// Waits for that answer, and keeps it.
-    pub fn finish<R: Request<Response: std::fmt::Debug>>(&mut self, case: &str, mut begun: Begun<R>) -> R::Response {
+    pub fn finish<R: Request<Response: std::fmt::Debug>>(
+        &mut self,
+        case: &str,
+        mut begun: PendingRequest<R>,
+    ) -> R::Response {
         let bytes = begun.connection.read_frame().unwrap_or_else(|error| panic!("{case}: {} {error}", self.address));
         let bytes = bytes.unwrap_or_else(|| panic!("{case}: {} closed", self.address));
         self.keep_answer::<R>(case, &bytes, begun.version)
@@ -292,7 +296,7 @@ fn is_given_out(member_id: &str) -> bool {
 }
 
 /// A request whose answer is waited for later, on a connection of its own.
-pub struct Begun<R> {
+pub struct PendingRequest<R> {
     connection: Connection,
     version: i16,
     request: std::marker::PhantomData<R>,

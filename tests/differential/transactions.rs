@@ -89,7 +89,7 @@ async fn a_transaction_is_seen_whole_or_not_at_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_read_is_committed_with_what_was_written() {
+async fn offsets_and_output_are_committed_together() {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[]);
     let client = topics(&kafka).await;
     let input = Producer::new(client.clone(), ProducerConfig::default());

@@ -77,7 +77,7 @@ async fn create(admin: &Admin, topic: &str, configs: &[(&str, &str)]) {
 }
 
 #[test]
-fn what_a_broker_wrote_is_read_alike() {
+fn both_tools_agree_on_a_brokers_segments() {
     let mut broker = harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).start();
     let small = [("segment.bytes", "1048576"), ("segment.ms", "600000"), ("retention.ms", "-1")];
     block_on(async {

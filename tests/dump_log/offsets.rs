@@ -6,7 +6,7 @@ use bytes::Bytes;
 use harness::apache;
 use tidemark_server::{
     group::{
-        CommitOffsets, ConsumerHeartbeat, GroupConfig, GroupCoordinator, GroupError, JoinGroup, Joined, LEAVES,
+        CommitOffsets, ConsumerHeartbeat, GroupConfig, GroupCoordinator, GroupError, JoinGroup, JoinResponse, LEAVES,
         LeavingMember, OFFSETS_TOPIC, PartitionCommit, Partitions as Assignment, SyncGroup, TopicCommit,
     },
     metadata::{Image, MetadataRecord, first_replicas, topic_config::BrokerDefaults},
@@ -53,7 +53,7 @@ fn open(dir: &Path) -> (Arc<Storage>, Arc<GroupCoordinator>, watch::Sender<bool>
     (storage, coordinator, stop)
 }
 
-fn commit(joined: Option<&Joined>, offset: i64, retention_time_ms: Option<i64>) -> CommitOffsets {
+fn commit(joined: Option<&JoinResponse>, offset: i64, retention_time_ms: Option<i64>) -> CommitOffsets {
     let metadata = Some("a note".to_owned());
     let commit = PartitionCommit { partition: 3, offset, leader_epoch: 9, metadata };
     CommitOffsets {

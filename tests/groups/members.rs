@@ -13,7 +13,7 @@ use crate::{
 const GROUP: &str = "group";
 
 #[test]
-fn partitions_are_shared_out_anew_when_members_come_and_go() {
+fn partitions_are_reassigned_when_members_join_and_leave() {
     let broker = broker_with("t", 4);
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..40).map(|n| n % 4));

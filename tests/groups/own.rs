@@ -55,7 +55,7 @@ fn written(partitions: i32, records: i32) -> Broker {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_polls_again_has_done_with_what_came_before() {
+async fn a_poll_marks_the_previous_records_as_processed() {
     let broker = written(1, 5);
     let mut consumer = join(&broker, config()).await;
     assert_eq!(read(&mut consumer, 5).await.len(), 5);
@@ -123,7 +123,7 @@ async fn partitions_and_topics_that_come_later_are_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_works_for_too_long_loses_its_partitions_and_gets_them_back() {
+async fn a_slow_consumer_loses_and_regains_its_partitions() {
     let broker = written(1, 3);
     let hasty = ConsumerConfig { poll_interval_max: Duration::from_millis(300), ..config() };
     let mut consumer = join(&broker, hasty).await;
@@ -135,7 +135,7 @@ async fn who_works_for_too_long_loses_its_partitions_and_gets_them_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_place_to_begin_that_is_said_and_one_that_is_gone_is_passed_over() {
+async fn a_missing_start_offset_is_reported_and_a_deleted_one_is_skipped() {
     let broker = written(1, 6);
     let nowhere = ConsumerConfig { offset_reset: OffsetReset::None, ..config() };
     let error = join(&broker, nowhere.clone()).await.poll(PATIENCE).await.unwrap_err();
@@ -152,7 +152,7 @@ async fn without_a_place_to_begin_that_is_said_and_one_that_is_gone_is_passed_ov
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_rebalance_took_away_within_a_transaction_cannot_be_committed_with_it() {
+async fn a_transaction_cannot_commit_offsets_of_revoked_partitions() {
     let broker = written(2, 2);
     let by_hand = ConsumerConfig { commit_interval: None, ..config() };
     let mut one = join(&broker, by_hand.clone()).await;

@@ -76,7 +76,7 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
 }
 
 #[test]
-fn what_a_dead_member_had_goes_to_the_others() {
+fn the_partitions_of_a_dead_member_are_reassigned() {
     let options = options().set("group.consumer.min.session.timeout.ms", "100");
     let broker = options.set("group.consumer.session.timeout.ms", "5000").start();
     create(&broker, "t", 4);
@@ -88,7 +88,7 @@ fn what_a_dead_member_had_goes_to_the_others() {
 }
 
 #[test]
-fn a_static_member_that_comes_again_has_what_it_had() {
+fn a_returning_static_member_keeps_its_assignment() {
     let broker = broker_with("t", 4);
     let bootstrap = broker.kafka().to_string();
     let name = |name: &'static str| [CONSUMER_PROTOCOL, ("group.instance.id", name)];

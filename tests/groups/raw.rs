@@ -34,13 +34,13 @@ fn topic_name(topic: &str) -> TopicName {
 
 /// A member, as requests name it.
 #[derive(Debug, Clone, Default)]
-pub struct Who {
+pub struct MemberRef {
     pub member_id: String,
     pub generation: i32,
     pub instance: Option<&'static str>,
 }
 
-impl Who {
+impl MemberRef {
     /// A client outside the group.
     pub fn outside() -> Self {
         Self { generation: -1, ..Self::default() }
@@ -83,7 +83,7 @@ impl Group {
     }
 
     /// A join's request, with one protocol `range` of type `consumer`.
-    pub fn join_request(&self, who: &Who, session_ms: i32) -> JoinGroupRequest {
+    pub fn join_request(&self, who: &MemberRef, session_ms: i32) -> JoinGroupRequest {
         let protocol = JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(vec![0, 1].into());
         JoinGroupRequest::default()
             .with_group_id(self.id())
@@ -95,29 +95,30 @@ impl Group {
             .with_protocols(vec![protocol])
     }
 
-    pub fn join(&mut self, who: &Who, version: i16) -> JoinGroupResponse {
+    pub fn join(&mut self, who: &MemberRef, version: i16) -> JoinGroupResponse {
         let request = self.join_request(who, 30_000);
         self.connection.ask(&request, version)
     }
 
     /// Joins an empty group and leads it alone: join, and assign to oneself.
-    pub fn lead(&mut self, who: &Who) -> Who {
+    pub fn lead(&mut self, who: &MemberRef) -> MemberRef {
         let joined = self.join(who, 3 + 2 * i16::from(who.instance.is_some()));
         assert_eq!((joined.error_code, &joined.leader), (0, &joined.member_id), "{joined:?}");
-        let who = Who { member_id: joined.member_id.to_string(), generation: joined.generation_id, ..who.clone() };
+        let who =
+            MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, ..who.clone() };
         let synced = self.sync(&who, &[(&who.member_id, b"assigned")]);
         assert_eq!((synced.error_code, &synced.assignment[..]), (0, b"assigned".as_slice()), "{synced:?}");
         who
     }
 
     /// Like [`Self::lead`] for an existing member. Succeeds only if all others have rejoined too.
-    pub fn lead_again(&mut self, who: &Who) -> Option<Who> {
+    pub fn lead_again(&mut self, who: &MemberRef) -> Option<MemberRef> {
         let joined = self.join(who, 3);
-        let who = Who { generation: joined.generation_id, ..who.clone() };
+        let who = MemberRef { generation: joined.generation_id, ..who.clone() };
         (joined.error_code == 0 && self.sync(&who, &[(&who.member_id, b"assigned")]).error_code == 0).then_some(who)
     }
 
-    pub fn sync(&mut self, who: &Who, assignments: &[(&str, &'static [u8])]) -> SyncGroupResponse {
+    pub fn sync(&mut self, who: &MemberRef, assignments: &[(&str, &'static [u8])]) -> SyncGroupResponse {
         let assignments = assignments.iter().map(|(member, assignment)| {
             SyncGroupRequestAssignment::default().with_member_id(text(member)).with_assignment((*assignment).into())
         });
@@ -130,7 +131,7 @@ impl Group {
         self.connection.ask(&request, 3)
     }
 
-    pub fn heartbeat(&mut self, who: &Who) -> i16 {
+    pub fn heartbeat(&mut self, who: &MemberRef) -> i16 {
         let request = HeartbeatRequest::default()
             .with_group_id(self.id())
             .with_generation_id(who.generation)
@@ -140,7 +141,7 @@ impl Group {
     }
 
     /// Sends LeaveGroup, and returns the top-level and per-member error codes.
-    pub fn leave(&mut self, who: &Who) -> (i16, Vec<i16>) {
+    pub fn leave(&mut self, who: &MemberRef) -> (i16, Vec<i16>) {
         let member = MemberIdentity::default().with_member_id(text(&who.member_id));
         let member = member.with_group_instance_id(who.instance_id());
         let request = LeaveGroupRequest::default().with_group_id(self.id()).with_members(vec![member]);
@@ -148,7 +149,7 @@ impl Group {
         (left.error_code, left.members.iter().map(|member| member.error_code).collect())
     }
 
-    pub fn commit_as(&mut self, who: &Who, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
+    pub fn commit_as(&mut self, who: &MemberRef, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
         let partitions = offsets.iter().map(|(partition, offset, note)| {
             OffsetCommitRequestPartition::default()
                 .with_partition_index(*partition)
@@ -168,11 +169,11 @@ impl Group {
     }
 
     pub fn commit(&mut self, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
-        self.commit_as(&Who::outside(), topic, offsets)
+        self.commit_as(&MemberRef::outside(), topic, offsets)
     }
 
     /// Commits one offset of partition 0 in the transaction of a producer, epoch 0.
-    pub fn commit_in(&mut self, producer_id: i64, who: &Who, topic: &str, offset: i64, version: i16) -> i16 {
+    pub fn commit_in(&mut self, producer_id: i64, who: &MemberRef, topic: &str, offset: i64, version: i16) -> i16 {
         let request = self.transactional(producer_id, who, topic, &[(0, offset)]);
         let answer = self.connection.ask(&request, version);
         answer.topics[0].partitions[0].error_code
@@ -181,7 +182,7 @@ impl Group {
     pub fn transactional(
         &self,
         producer_id: i64,
-        who: &Who,
+        who: &MemberRef,
         topic: &str,
         offsets: &[(i32, i64)],
     ) -> TxnOffsetCommitRequest {

@@ -126,7 +126,7 @@ fn readers_go_on_when_a_broker_is_killed_and_nothing_is_missed() {
 }
 
 #[test]
-fn whoever_comes_later_goes_on_where_the_group_is() {
+fn a_later_consumer_resumes_from_the_groups_offsets() {
     let broker = broker_with("t", 1);
     write(&broker.kafka().to_string(), "t", (0..10).map(|_| 0));
     let read = |arguments: &[&str]| {
@@ -142,7 +142,7 @@ fn whoever_comes_later_goes_on_where_the_group_is() {
 }
 
 #[test]
-fn what_a_group_cannot_do_is_told_with_what_to_do_instead() {
+fn group_errors_name_the_next_step() {
     let broker = broker_with("t", 1);
     let said = |arguments: &[&str]| failed(&broker, &[&["consume", "t"], arguments].concat());
     assert!(said(&["-g", "group", "--from", "5"]).contains("`tidemark group reset group --to 5"));

@@ -7,17 +7,17 @@ use kafka_protocol::messages::{
 
 use crate::{
     broker_with,
-    raw::{Group, Who, text},
+    raw::{Group, MemberRef, text},
 };
 
 #[test]
 fn joins_are_refused_with_kafkas_numbers() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
-    let leader = group.lead(&Who::outside());
-    let good = group.join_request(&Who::outside(), 30_000);
+    let leader = group.lead(&MemberRef::outside());
+    let good = group.join_request(&MemberRef::outside(), 30_000);
     let other_protocol = vec![JoinGroupRequestProtocol::default().with_name(text("other"))];
-    let stranger = Who { member_id: "stranger".to_owned(), ..Who::outside() };
+    let stranger = MemberRef { member_id: "stranger".to_owned(), ..MemberRef::outside() };
     let cases: [(&str, JoinGroupRequest, i16); 7] = [
         ("no group", good.clone().with_group_id(GroupId::default()), 24),
         ("a session too short", good.clone().with_session_timeout_ms(99), 26),
@@ -42,7 +42,7 @@ fn a_member_is_given_an_id_first_from_version_4_on() {
     let broker = broker_with("t", 1);
     for version in 0..=9 {
         let mut group = Group::of(&broker, &format!("group-{version}"));
-        let joined = group.join(&Who::outside(), version);
+        let joined = group.join(&MemberRef::outside(), version);
         let expected = if version < 4 { (0, 1) } else { (79, -1) };
         assert_eq!((joined.error_code, joined.generation_id), expected, "version {version}");
         assert!(joined.member_id.starts_with("tidemark-tests-"), "{joined:?}");
@@ -50,7 +50,7 @@ fn a_member_is_given_an_id_first_from_version_4_on() {
             continue;
         }
         let member_id = joined.member_id.to_string();
-        let joined = group.join(&Who { member_id, ..Who::outside() }, version);
+        let joined = group.join(&MemberRef { member_id, ..MemberRef::outside() }, version);
         assert_eq!((joined.error_code, joined.generation_id, &joined.leader), (0, 1, &joined.member_id), "{version}");
         assert_eq!((joined.protocol_name.as_deref(), joined.members.len()), (Some("range"), 1), "version {version}");
     }
@@ -60,13 +60,13 @@ fn a_member_is_given_an_id_first_from_version_4_on() {
 fn members_are_refused_with_kafkas_numbers() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
-    let unknown = Who { member_id: "unknown".to_owned(), generation: 1, instance: None };
+    let unknown = MemberRef { member_id: "unknown".to_owned(), generation: 1, instance: None };
     assert_eq!((group.heartbeat(&unknown), group.sync(&unknown, &[]).error_code), (25, 25), "no such group");
-    let leader = group.lead(&Who::outside());
-    let later = Who { generation: 2, ..leader.clone() };
+    let leader = group.lead(&MemberRef::outside());
+    let later = MemberRef { generation: 2, ..leader.clone() };
     assert_eq!((group.heartbeat(&unknown), group.heartbeat(&later)), (25, 22));
     assert_eq!((group.sync(&unknown, &[]).error_code, group.sync(&later, &[]).error_code), (25, 22));
-    assert_eq!((group.leave(&unknown).1, group.leave(&Who::instance("nobody")).1), (vec![25], vec![25]));
+    assert_eq!((group.leave(&unknown).1, group.leave(&MemberRef::instance("nobody")).1), (vec![25], vec![25]));
     assert_eq!(group.commit("t", &[(0, 1, None)]), [25], "only members, while there are any");
     assert_eq!(group.commit_as(&unknown, "t", &[(0, 1, None)]), [25]);
     assert_eq!(group.commit_as(&later, "t", &[(0, 1, None)]), [22]);
@@ -91,12 +91,12 @@ fn commits_are_judged_by_partition() {
     codes.sort_unstable();
     assert_eq!(codes, [0, 3, 12], "{committed:?}");
     assert_eq!(group.commit("nope", &[(0, 1, None)]), [3]);
-    let member = Who { member_id: "member".to_owned(), generation: 3, instance: None };
+    let member = MemberRef { member_id: "member".to_owned(), generation: 3, instance: None };
     assert_eq!(Group::of(&broker, "none").commit_as(&member, "t", &[(0, 1, None)]), [22], "no such group");
 }
 
 #[test]
-fn groups_that_are_not_there_are_told_as_kafka_does() {
+fn unknown_groups_are_reported_as_in_kafka() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "nobody");
     for version in 0..=6 {
@@ -120,7 +120,7 @@ fn groups_that_are_not_there_are_told_as_kafka_does() {
 fn groups_are_listed_by_state_and_type() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "stable");
-    group.lead(&Who::outside());
+    group.lead(&MemberRef::outside());
     assert_eq!(Group::of(&broker, "empty").commit("t", &[(0, 1, None)]), [0]);
     let mut listed = |states: &[&str], types: &[&str]| -> Vec<String> {
         let texts = |all: &[&str]| all.iter().map(|one| text(one)).collect::<Vec<_>>();

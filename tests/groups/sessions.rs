@@ -10,14 +10,14 @@ use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::{
     broker_with,
-    raw::{Group, Who},
+    raw::{Group, MemberRef},
 };
 
 /// Joins on a connection of its own, which waits as long as the group does.
 fn join_apart(
     broker: &Broker,
     group: &Group,
-    who: &Who,
+    who: &MemberRef,
     session_ms: i32,
 ) -> thread::JoinHandle<(JoinGroupResponse, Group)> {
     let (mut apart, who) = (group.again(broker), who.clone());
@@ -28,12 +28,12 @@ fn join_apart(
 }
 
 #[test]
-fn a_rebalance_is_told_with_the_heartbeat_and_waits_for_all() {
+fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     let broker = broker_with("t", 1);
     let mut first = Group::of(&broker, "group");
-    let leader = first.lead(&Who::outside());
+    let leader = first.lead(&MemberRef::outside());
     assert_eq!((leader.generation, first.heartbeat(&leader), first.state()), (1, 0, "Stable".to_owned()));
-    let second = join_apart(&broker, &first, &Who::outside(), 30_000);
+    let second = join_apart(&broker, &first, &MemberRef::outside(), 30_000);
     eventually("the leader hears of the rebalance", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
     assert_eq!(first.state(), "PreparingRebalance");
     assert_eq!(first.commit_as(&leader, "t", &[(0, 5, None)]), [0], "what was read until then may be committed");
@@ -42,8 +42,8 @@ fn a_rebalance_is_told_with_the_heartbeat_and_waits_for_all() {
     assert_eq!((joined.generation_id, other.generation_id, joined.error_code, other.error_code), (2, 2, 0, 0));
     assert_eq!((&joined.leader, joined.members.len(), other.members.len()), (&joined.member_id, 2, 0));
     let old = leader.clone();
-    let leader = Who { generation: 2, ..leader };
-    let other = Who { member_id: other.member_id.to_string(), generation: 2, instance: None };
+    let leader = MemberRef { generation: 2, ..leader };
+    let other = MemberRef { member_id: other.member_id.to_string(), generation: 2, instance: None };
     assert_eq!(first.commit_as(&leader, "t", &[(0, 6, None)]), [27], "not before the assignment is there");
     assert_eq!(
         (first.heartbeat(&old), first.commit_as(&old, "t", &[(0, 6, None)])),
@@ -65,12 +65,13 @@ fn a_rebalance_is_told_with_the_heartbeat_and_waits_for_all() {
 }
 
 #[test]
-fn a_member_that_says_nothing_is_out() {
+fn a_member_without_heartbeats_is_removed() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
-    let request = group.join_request(&Who::outside(), 300);
+    let request = group.join_request(&MemberRef::outside(), 300);
     let joined = group.connection.ask(&request, 3);
-    let silent = Who { member_id: joined.member_id.to_string(), generation: joined.generation_id, instance: None };
+    let silent =
+        MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, instance: None };
     assert_eq!(group.sync(&silent, &[(&silent.member_id, b"a")]).error_code, 0);
     eventually("the group is empty", PATIENCE, || (group.state() == "Empty").then_some(()));
     assert_eq!((group.heartbeat(&silent), group.commit_as(&silent, "t", &[(0, 1, None)])), (25, vec![25]));
@@ -81,16 +82,16 @@ fn a_member_that_says_nothing_is_out() {
 fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
     let broker = broker_with("t", 1);
     let mut first = Group::of(&broker, "group");
-    let leader = first.lead(&Who::outside());
+    let leader = first.lead(&MemberRef::outside());
     // It begins to join and goes away before the answer.
     let mut gone = first.again(&broker);
-    let request: JoinGroupRequest = gone.join_request(&Who::outside(), 500);
+    let request: JoinGroupRequest = gone.join_request(&MemberRef::outside(), 500);
     gone.connection.send(&harness::frame(&encode_request(&request, 3, 1))).unwrap();
     eventually("the leader hears of it", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
     drop(gone);
     let joined = first.join(&leader, 3);
     assert_eq!(joined.error_code, 0);
-    let leader = Who { generation: joined.generation_id, ..leader };
+    let leader = MemberRef { generation: joined.generation_id, ..leader };
     assert_eq!(first.sync(&leader, &[(&leader.member_id, b"mine")]).error_code, 0);
     eventually("nothing of it is left", PATIENCE, || {
         let leader = match first.heartbeat(&leader) {
@@ -106,17 +107,17 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
 fn a_static_member_is_fenced_by_the_next_of_its_name() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
-    let old = group.lead(&Who::instance("one"));
-    let again = group.join(&Who::instance("one"), 5);
+    let old = group.lead(&MemberRef::instance("one"));
+    let again = group.join(&MemberRef::instance("one"), 5);
     assert_eq!((again.error_code, again.generation_id), (0, old.generation), "no rebalance");
     assert_ne!(*again.member_id, *old.member_id);
-    let new = Who { member_id: again.member_id.to_string(), ..old.clone() };
+    let new = MemberRef { member_id: again.member_id.to_string(), ..old.clone() };
     assert_eq!(&group.sync(&new, &[]).assignment[..], b"assigned", "it has what it had");
     assert_eq!((group.heartbeat(&old), group.heartbeat(&new)), (82, 0));
     assert_eq!(group.commit_as(&old, "t", &[(0, 1, None)]), [82]);
     assert_eq!(group.sync(&old, &[]).error_code, 82);
     assert_eq!(group.leave(&old).1, [82]);
     // A static member can be removed by its instance id alone.
-    assert_eq!(group.leave(&Who::instance("one")), (0, vec![0]));
+    assert_eq!(group.leave(&MemberRef::instance("one")), (0, vec![0]));
     assert_eq!((group.heartbeat(&new), group.state()), (25, "Empty".to_owned()));
 }

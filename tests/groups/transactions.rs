@@ -8,7 +8,7 @@ use harness::{
 
 use crate::{
     create, options,
-    raw::{Group, NO_OFFSET, Who},
+    raw::{Group, MemberRef, NO_OFFSET},
 };
 
 const UNSTABLE: i16 = 88;
@@ -33,7 +33,7 @@ fn restart(broker: Broker) -> (Broker, Group) {
 fn an_offset_in_a_transaction_is_seen_once_it_is_committed_also_after_kills() {
     let broker = start();
     let mut group = Group::of(&broker, "group");
-    let outside = Who::outside();
+    let outside = MemberRef::outside();
     for version in 0..=4 {
         assert_eq!(group.commit_in(7, &outside, "t", 10 + i64::from(version), version), 0, "version {version}");
     }
@@ -53,10 +53,10 @@ fn an_offset_in_a_transaction_is_seen_once_it_is_committed_also_after_kills() {
 
 /// Of two commits the one that was written later counts, whenever the transaction ends.
 #[test]
-fn what_was_committed_since_stands() {
+fn the_later_offset_commit_wins() {
     let broker = start();
     let mut group = Group::of(&broker, "group");
-    let outside = Who::outside();
+    let outside = MemberRef::outside();
     assert_eq!(group.commit_in(1, &outside, "t", 10, 3), 0);
     assert_eq!(group.commit("t", &[(0, 5, None)]), [0]);
     assert_eq!(group.commit_in(2, &outside, "t", 7, 3), 0);
@@ -72,10 +72,10 @@ fn what_was_committed_since_stands() {
 fn offsets_and_groups_are_deleted_out_of_transactions() {
     let broker = start();
     let mut group = Group::of(&broker, "group");
-    assert_eq!(group.commit_in(1, &Who::outside(), "t", 10, 3), 0);
+    assert_eq!(group.commit_in(1, &MemberRef::outside(), "t", 10, 3), 0);
     assert_eq!(group.delete_offsets("t", &[0, 1]), (0, vec![0, 0]));
     assert_eq!(group.stable("t"), Ok(NO_OFFSET));
-    assert_eq!(group.commit_in(1, &Who::outside(), "t", 11, 3), 0);
+    assert_eq!(group.commit_in(1, &MemberRef::outside(), "t", 11, 3), 0);
     assert_eq!(group.delete(), 0);
     assert_eq!(end(&mut group.connection, OFFSETS, (1, 0), true, 0), 0);
     let (_broker, mut group) = restart(broker);
@@ -83,21 +83,21 @@ fn offsets_and_groups_are_deleted_out_of_transactions() {
 }
 
 #[test]
-fn who_may_not_commit_is_told_so_with_kafkas_numbers() {
+fn rejected_commits_get_kafkas_error_codes() {
     let broker = start();
     let mut group = Group::of(&broker, "group");
-    let member = |generation| Who { member_id: "stranger".to_owned(), generation, instance: None };
+    let member = |generation| MemberRef { member_id: "stranger".to_owned(), generation, instance: None };
     assert_eq!(group.commit_in(1, &member(3), "t", 10, 3), 22, "there is no such group");
-    assert_eq!(group.commit_in(1, &Who::outside(), "nowhere", 10, 3), 3);
-    let leader = group.lead(&Who::outside());
+    assert_eq!(group.commit_in(1, &MemberRef::outside(), "nowhere", 10, 3), 3);
+    let leader = group.lead(&MemberRef::outside());
     for version in 3..=4 {
         assert_eq!(group.commit_in(1, &member(1), "t", 10, version), 25);
-        assert_eq!(group.commit_in(1, &Who { generation: 9, ..leader.clone() }, "t", 10, version), 22);
-        assert_eq!(group.commit_in(1, &Who { instance: Some("i"), ..leader.clone() }, "t", 10, version), 25);
+        assert_eq!(group.commit_in(1, &MemberRef { generation: 9, ..leader.clone() }, "t", 10, version), 22);
+        assert_eq!(group.commit_in(1, &MemberRef { instance: Some("i"), ..leader.clone() }, "t", 10, version), 25);
         assert_eq!(group.commit_in(1, &leader, "t", 10, version), 0);
     }
     // Older requests carry no member id.
-    assert_eq!(group.commit_in(1, &Who::outside(), "t", 11, 2), 0);
+    assert_eq!(group.commit_in(1, &MemberRef::outside(), "t", 11, 2), 0);
     assert_eq!(end(&mut group.connection, OFFSETS, (1, 3), true, 5), 0);
     assert_eq!(group.stable("t"), Ok(11));
     assert_eq!(group.commit_in(1, &leader, "t", 12, 3), 47, "a zombie");

@@ -52,7 +52,7 @@ fn committed(three: &Three, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn what_was_decided_stands_whoever_dies_between_two_steps() {
+fn a_decided_transaction_survives_a_kill_between_any_two_steps() {
     let mut three = Three::start();
     three.run(&["topic", "create", TOPIC, "-p", "3", "--replication-factor", "3"]).fine();
     let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()

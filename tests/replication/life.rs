@@ -49,7 +49,7 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
 
 /// With acks=0 the connection closes where a record cannot be taken.
 #[test]
-fn what_nobody_waits_for_arrives_all_the_same() {
+fn records_with_acks_0_are_delivered() {
     let three = Three::start();
     three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
     let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
@@ -107,7 +107,7 @@ fn produce(three: &Three, topic: &'static str, timeout_ms: i32) -> Option<i16> {
 }
 
 #[test]
-fn what_all_three_shall_have_is_not_acknowledged_by_two() {
+fn two_replicas_cannot_acknowledge_when_three_are_required() {
     let mut three = Three::start();
     for (topic, min) in [("all", "min.insync.replicas=3"), ("most", "min.insync.replicas=2")] {
         three.run(&["topic", "create", topic, "--replication-factor", "3", "--config", min]).fine();

@@ -15,7 +15,7 @@ fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
 const ANY_PORT: &str = "127.0.0.1:0";
 
 #[test]
-fn what_does_not_fit_a_cluster_is_turned_away() {
+fn a_mismatched_broker_cannot_join_a_cluster() {
     let three = Three::start();
     let refused = |id: &str, data: &std::path::Path, voters: &str| ended(server(id, data, ANY_PORT, voters)).failed();
     let twice = refused("2", &three.data(2), &three.voters);

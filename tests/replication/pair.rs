@@ -35,6 +35,6 @@ fn a_wiped_directory_is_filled_by_the_other_of_two() {
 }
 
 #[test]
-fn a_rotten_journal_is_no_end_for_one_of_two() {
+fn one_of_two_replicas_recovers_from_a_corrupt_journal() {
     lose_one_and_then_the_other(spoil);
 }

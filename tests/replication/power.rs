@@ -20,7 +20,7 @@ pub fn damaged(three: &Three, topic: &str) -> usize {
 }
 
 #[test]
-fn who_may_have_lost_acknowledged_records_is_filled_anew_and_never_elects() {
+fn a_replica_that_may_have_lost_records_is_refilled_and_never_votes() {
     let mut three = Three::start();
     three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).fine();
     three.run(&["topic", "create", "synced", "--replication-factor", "3"]).fine();

@@ -51,7 +51,7 @@ fn filled(three: &Three, topic: &str, replicas: usize) {
 }
 
 #[test]
-fn what_one_of_three_has_left_is_put_back_to_three_replicas() {
+fn one_surviving_replica_is_restored_to_three() {
     let mut three = Three::start();
     three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]).fine();
     three.write(1, "orders", 0..300);
@@ -149,7 +149,7 @@ fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
 }
 
 #[test]
-fn what_no_replica_is_trusted_to_have_whole_goes_on_with_the_longest() {
+fn without_a_trusted_replica_recovery_uses_the_longest_log() {
     let mut three = Three::start();
     three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).fine();
     three.run(&["topic", "create", "synced", "--replication-factor", "3"]).fine();

@@ -42,7 +42,7 @@ fn incarnation(data: &Path) -> String {
 }
 
 #[test]
-fn a_broker_with_a_rotten_journal_is_filled_anew_and_counts_again() {
+fn a_broker_with_a_corrupt_journal_is_refilled_and_votes_again() {
     let mut three = Three::start();
     three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
     (0..10).for_each(|round| three.write(1, "t", round * 10..round * 10 + 10));

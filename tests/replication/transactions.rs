@@ -84,7 +84,7 @@ fn agree(three: &Three, open: &[i64], aborted_by: &[i64]) {
 }
 
 #[test]
-fn what_is_open_outlives_leaders() {
+fn open_transactions_survive_leader_changes() {
     let mut three = Three::start_with(|_, options| options.set(UNVERIFIED.0, UNVERIFIED.1));
     three.run(&["topic", "create", TOPIC, "--replication-factor", "3"]).fine();
     for (producer_id, sequence) in [(1, 0), (2, 0), (1, 1)] {

@@ -20,7 +20,7 @@ const NEVER: u64 = u64::MAX;
 
 /// The way bytes go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Direction {
     /// From the caller to the broker.
     There,
     /// From the broker to the caller.
@@ -65,19 +65,19 @@ impl Call {
         found
     }
 
-    pub(super) fn condition(&self, links: &Links, way: Way) -> Condition {
+    pub(super) fn condition(&self, links: &Links, way: Direction) -> Condition {
         if links.are_open() {
             return Condition::Open;
         }
         let from = self.from(links);
         match way {
-            Way::There => links.condition(from, self.to),
-            Way::Back => links.condition(self.to, from),
+            Direction::There => links.condition(from, self.to),
+            Direction::Back => links.condition(self.to, from),
         }
     }
 
     fn is_passing(&self, links: &Links) -> bool {
-        [Way::There, Way::Back].into_iter().all(|way| self.condition(links, way).is_passing())
+        [Direction::There, Direction::Back].into_iter().all(|way| self.condition(links, way).is_passing())
     }
 
     /// Waits until both directions are open. Returns false if the link was cut.
@@ -85,7 +85,7 @@ impl Call {
         let mut links = self.links();
         let is_cut = {
             let now = links.borrow_and_update().clone();
-            [Way::There, Way::Back].into_iter().any(|way| self.condition(&now, way) == Condition::Cut)
+            [Direction::There, Direction::Back].into_iter().any(|way| self.condition(&now, way) == Condition::Cut)
         };
         links.wait_for(|links| self.is_passing(links)).await.is_ok() && !is_cut
     }
@@ -113,10 +113,10 @@ mod tests {
     use crate::rig::Network;
 
     #[test]
-    fn nobody_is_looked_for_while_nothing_stands_between() {
+    fn callers_are_not_looked_up_while_all_links_are_open() {
         let network = Network::start();
         let call = Call::new(([127, 0, 0, 1], 1).into(), 2, network.links(), Arc::default());
-        let condition = || call.condition(&network.links().borrow(), Way::There);
+        let condition = || call.condition(&network.links().borrow(), Direction::There);
         assert_eq!(condition(), Condition::Open);
         assert_eq!(call.asked.load(Ordering::Relaxed), NEVER);
         network.cut(OUTSIDE, 2);

@@ -45,7 +45,7 @@ const SYNC_MS: (u64, u64) = (20, 500);
 
 /// The concrete action for a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Deed {
+enum Action {
     Kill(usize),
     KillAll,
     Stop(usize),
@@ -86,7 +86,7 @@ pub struct Cluster {
     voters: usize,
     keys: Arc<LiveKeys>,
     runtime: Runtime,
-    deed: Option<Deed>,
+    deed: Option<Action>,
 }
 
 impl Cluster {
@@ -247,53 +247,53 @@ impl Cluster {
         self.volumes.get(node)?.as_ref()
     }
 
-    fn decide(&self, step: &Step) -> Option<Deed> {
+    fn decide(&self, step: &Step) -> Option<Action> {
         let alive = self.fleet.alive();
         let any = step.pick(&alive)?;
         let key =
             || step.pick(&(0..self.keys.live().len()).collect::<Vec<_>>()).map(|n| self.keys.live().swap_remove(n));
         match step.fault {
-            Fault::LeaderKill => self.leader(&key()?).map(Deed::Kill),
+            Fault::LeaderKill => self.leader(&key()?).map(Action::Kill),
             Fault::FollowerKill => {
                 let leader = self.leader(&key()?)?;
                 let others: Vec<_> = alive.into_iter().filter(|node| *node != leader).collect();
-                step.pick(&others).map(Deed::Kill)
+                step.pick(&others).map(Action::Kill)
             }
-            Fault::ControllerKill => self.controller().map(Deed::Kill),
-            Fault::AllKill => Some(Deed::KillAll),
-            Fault::Stop => Some(Deed::Stop(any)),
+            Fault::ControllerKill => self.controller().map(Action::Kill),
+            Fault::AllKill => Some(Action::KillAll),
+            Fault::Stop => Some(Action::Stop(any)),
             Fault::Wipe if alive.len() >= WIPE_NODES_MIN => {
                 // Wait for all replicas first, because losing two disks could legitimately lose data.
                 self.await_settled(WHOLE_WITHIN, |_| match self.out_of_sync() {
                     short if short.is_empty() => Ok(()),
                     short => Err(format!("not in sync: {}", short.join(", "))),
                 });
-                Some(Deed::Wipe(any))
+                Some(Action::Wipe(any))
             }
-            Fault::Cut if self.network.is_some() => Some(Deed::Isolate(any)),
+            Fault::Cut if self.network.is_some() => Some(Action::Isolate(any)),
             Fault::CutOneWay if self.network.is_some() => {
                 let other = step.pick(&self.others(any))?;
                 // The low bit chose the broker already.
                 let (from, to) = if step.pick >> 32 & 1 == 0 { (any, other) } else { (other, any) };
-                Some(Deed::CutOneWay(from, to))
+                Some(Action::CutOneWay(from, to))
             }
             Fault::FullDisk => {
                 let with_volume: Vec<_> = alive.into_iter().filter(|node| self.volume(*node).is_some()).collect();
-                step.pick(&with_volume).map(Deed::Fill)
+                step.pick(&with_volume).map(Action::Fill)
             }
             Fault::SlowDisk if SlowDisk::is_possible() => {
                 let sync_ms = Random::new(step.pick).between(SYNC_MS.0, SYNC_MS.1);
-                Some(Deed::SlowDisk(any, sync_ms))
+                Some(Action::SlowDisk(any, sync_ms))
             }
-            Fault::ClockJump if any < self.clocks.len() => Some(Deed::Jump(any, jump_ms(step.pick))),
-            Fault::PowerCut if self.loses_power => self.struck(step).map(Deed::Kill),
-            Fault::PowerCutAll if self.loses_power => Some(Deed::KillAll),
-            Fault::BadOrder if self.voters > 1 => Some(Deed::BadOrder(any % self.voters)),
+            Fault::ClockJump if any < self.clocks.len() => Some(Action::Jump(any, jump_ms(step.pick))),
+            Fault::PowerCut if self.loses_power => self.struck(step).map(Action::Kill),
+            Fault::PowerCutAll if self.loses_power => Some(Action::KillAll),
+            Fault::BadOrder if self.voters > 1 => Some(Action::BadOrder(any % self.voters)),
             Fault::Move | Fault::Factor | Fault::Newcomer | Fault::Drain => {
                 // Start from a settled cluster, so that a failure is not caused by the previous change.
                 self.await_settled(WHOLE_WITHIN, |_| Ok(()));
                 let dies = step.pick >> 33 & 1 == 0;
-                Some(Deed::Change(self.decide_change(step)?, self.struck(step).filter(|_| dies)))
+                Some(Action::Change(self.decide_change(step)?, self.struck(step).filter(|_| dies)))
             }
             Fault::Wipe
             | Fault::Cut
@@ -355,45 +355,49 @@ impl Faults for Cluster {
         let id =
             |node: &usize| self.node_ids.get(*node).map_or_else(|| "clients".to_owned(), |id| format!("broker {id}"));
         Some(match self.deed.as_ref()? {
-            Deed::KillAll => "all".to_owned(),
-            Deed::Kill(node) | Deed::Stop(node) | Deed::Isolate(node) | Deed::Wipe(node) | Deed::Fill(node) => id(node),
-            Deed::BadOrder(node) => format!("{} first", id(node)),
-            Deed::Jump(node, off_ms) => format!("{}: {}", id(node), span(*off_ms)),
-            Deed::Change(change, None) => change.to_string(),
-            Deed::Change(change, Some(victim)) => format!("{change}; {} dies", id(victim)),
-            Deed::SlowDisk(node, sync_ms) => format!("{}: syncs take {sync_ms} ms", id(node)),
-            Deed::CutOneWay(from, to) => format!("{} to {}", id(from), id(to)),
+            Action::KillAll => "all".to_owned(),
+            Action::Kill(node)
+            | Action::Stop(node)
+            | Action::Isolate(node)
+            | Action::Wipe(node)
+            | Action::Fill(node) => id(node),
+            Action::BadOrder(node) => format!("{} first", id(node)),
+            Action::Jump(node, off_ms) => format!("{}: {}", id(node), span(*off_ms)),
+            Action::Change(change, None) => change.to_string(),
+            Action::Change(change, Some(victim)) => format!("{change}; {} dies", id(victim)),
+            Action::SlowDisk(node, sync_ms) => format!("{}: syncs take {sync_ms} ms", id(node)),
+            Action::CutOneWay(from, to) => format!("{} to {}", id(from), id(to)),
         })
     }
 
     fn begin(&mut self, step: &Step) {
-        if let Some(Deed::Change(change, victim)) = self.deed.clone() {
+        if let Some(Action::Change(change, victim)) = self.deed.clone() {
             return self.begin_change(&change, victim, step.pick);
         }
         match (&self.deed, &self.network) {
-            (Some(Deed::Kill(node) | Deed::BadOrder(node)), _) => self.fleet.kill(*node),
-            (Some(Deed::Jump(node, off_ms)), _) => self.clocks[*node].jump(*off_ms),
-            (Some(Deed::KillAll), _) => self.fleet.kill_all(),
-            (Some(Deed::Stop(node)), _) => self.fleet.stop(*node),
-            (Some(Deed::Wipe(node)), _) => self.fleet.wipe(*node),
-            (Some(Deed::Fill(node)), _) => self.volume(*node).into_iter().for_each(Volume::fill),
-            (Some(Deed::SlowDisk(node, sync_ms)), _) => {
+            (Some(Action::Kill(node) | Action::BadOrder(node)), _) => self.fleet.kill(*node),
+            (Some(Action::Jump(node, off_ms)), _) => self.clocks[*node].jump(*off_ms),
+            (Some(Action::KillAll), _) => self.fleet.kill_all(),
+            (Some(Action::Stop(node)), _) => self.fleet.stop(*node),
+            (Some(Action::Wipe(node)), _) => self.fleet.wipe(*node),
+            (Some(Action::Fill(node)), _) => self.volume(*node).into_iter().for_each(Volume::fill),
+            (Some(Action::SlowDisk(node, sync_ms)), _) => {
                 let process = self.fleet.process_id(*node);
                 self.slow_disk = process.and_then(|process| SlowDisk::hold(process, *sync_ms));
             }
-            (Some(Deed::Isolate(node)), Some(network)) => network.isolate(*node, self.others(*node)),
-            (Some(Deed::CutOneWay(from, to)), Some(network)) => network.set(*from, *to, Condition::Cut),
-            (Some(Deed::Isolate(_) | Deed::CutOneWay(..)), None) | (Some(Deed::Change(..)) | None, _) => {}
+            (Some(Action::Isolate(node)), Some(network)) => network.isolate(*node, self.others(*node)),
+            (Some(Action::CutOneWay(from, to)), Some(network)) => network.set(*from, *to, Condition::Cut),
+            (Some(Action::Isolate(_) | Action::CutOneWay(..)), None) | (Some(Action::Change(..)) | None, _) => {}
         }
     }
 
     fn end(&mut self, step: &Step) {
         let deed = self.deed.take();
-        if let Some(Deed::BadOrder(first)) = deed {
+        if let Some(Action::BadOrder(first)) = deed {
             self.start_in_bad_order(first, step.pick);
         }
         self.heal(step.pick);
-        if let Some(Deed::Change(change, _)) = deed {
+        if let Some(Action::Change(change, _)) = deed {
             self.end_change(&change);
         }
     }

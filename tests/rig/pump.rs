@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    call::{Call, Way},
+    call::{Call, Direction},
     network::Condition,
 };
 
@@ -34,7 +34,10 @@ pub(super) async fn join(caller: TcpStream, callee: TcpStream, call: &Call) {
     let (caller_in, caller_out) = caller.into_split();
     let (callee_in, callee_out) = callee.into_split();
     let both = async {
-        tokio::try_join!(carry(caller_in, callee_out, call, Way::There), carry(callee_in, caller_out, call, Way::Back))
+        tokio::try_join!(
+            carry(caller_in, callee_out, call, Direction::There),
+            carry(callee_in, caller_out, call, Direction::Back)
+        )
     };
     tokio::select! {
         _ = both => {}
@@ -42,7 +45,7 @@ pub(super) async fn join(caller: TcpStream, callee: TcpStream, call: &Call) {
     }
 }
 
-async fn carry(from: OwnedReadHalf, to: OwnedWriteHalf, call: &Call, way: Way) -> io::Result<()> {
+async fn carry(from: OwnedReadHalf, to: OwnedWriteHalf, call: &Call, way: Direction) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
     tokio::try_join!(read(from, sender), write(to, receiver, call, way)).map(|_| ())
 }
@@ -58,7 +61,12 @@ async fn read(mut from: OwnedReadHalf, sender: mpsc::Sender<Chunk>) -> io::Resul
     }
 }
 
-async fn write(mut to: OwnedWriteHalf, mut receiver: mpsc::Receiver<Chunk>, call: &Call, way: Way) -> io::Result<()> {
+async fn write(
+    mut to: OwnedWriteHalf,
+    mut receiver: mpsc::Receiver<Chunk>,
+    call: &Call,
+    way: Direction,
+) -> io::Result<()> {
     let mut links = call.links();
     while let Some(chunk) = receiver.recv().await {
         let mut was_cut = false;

@@ -64,7 +64,7 @@ fn plain(broker: &Broker, value: &str) {
 }
 
 #[test]
-fn readers_see_what_was_committed_and_who_was_replaced_cannot_go_on() {
+fn consumers_see_committed_records_and_fenced_producers_fail() {
     let broker = broker().start();
     requests::create(&mut broker.connect(), TOPIC, 1, &[]);
     let first = Transactional::start(broker.kafka(), 60_000);

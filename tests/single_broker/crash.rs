@@ -84,7 +84,7 @@ fn acknowledged_records_of_our_own_client_survive_kills_in_order_and_once() {
 
 /// Each run is killed before it reaches a checkpoint. The replayed bytes must count, or the replay would grow forever.
 #[test]
-fn what_a_start_replays_counts_towards_the_next_checkpoint() {
+fn replayed_bytes_count_towards_the_next_checkpoint() {
     let mut broker = broker().set("tidemark.checkpoint.bytes", "1000000").start();
     requests::create(&mut broker.connect(), "short-lives", 1, &[]);
     for life in 0..4 {
@@ -106,7 +106,7 @@ fn what_a_start_replays_counts_towards_the_next_checkpoint() {
 /// Without retries, the log after a kill has exactly the acknowledged batches, possibly followed by other complete
 /// ones.
 #[test]
-fn what_acks_promise_holds_for_each_kind() {
+fn each_acks_level_keeps_its_guarantee() {
     for (acks, topic) in [(1, "acks-1"), (-1, "acks-all")] {
         let mut broker = broker().start();
         let mut connection = broker.connect();

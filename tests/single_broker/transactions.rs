@@ -106,7 +106,7 @@ fn readers_of_committed_records_see_no_other_also_after_kills() {
 }
 
 #[test]
-fn who_is_late_is_fenced_and_told_so() {
+fn a_late_request_gets_a_fencing_error() {
     let broker = start();
     let mut connection = broker.connect();
     requests::create(&mut connection, TOPIC, 1, &[]);

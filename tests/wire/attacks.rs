@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder::sealed};
 
 use crate::{
-    bystander::{Attacked, text},
+    bystander::{TargetBroker, text},
     frames::request,
 };
 
@@ -38,7 +38,7 @@ fn served(connection: &mut Connection) -> Vec<(i16, i16)> {
 /// Four 0x7f or 0xff bytes at each of the first places of each request: a count wherever there is one.
 #[test]
 fn hostile_counts_cost_nothing_at_any_place() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let served = served(&mut attacked.broker.connect());
     assert!(served.len() > 60, "{served:?}");
     for (key, version) in served {
@@ -53,13 +53,13 @@ fn hostile_counts_cost_nothing_at_any_place() {
                 assert!(ended.is_ok(), "API {key} v{version}, place {place}: {ended:?}");
             }
         }
-        attacked.is_unharmed_by(&format!("API {key} v{version}"));
+        attacked.assert_unharmed_by(&format!("API {key} v{version}"));
     }
 }
 
 #[test]
 fn random_requests_never_harm() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let served = served(&mut attacked.broker.connect());
     let mut random = Random(0x5eed);
     for round in 0..3_000 {
@@ -72,16 +72,16 @@ fn random_requests_never_harm() {
         connection.finish_sending();
         assert!(connection.await_close().is_ok(), "round {round}: API {key} v{version}, {body:02x?}");
         if round % 500 == 0 {
-            attacked.is_unharmed_by(&format!("round {round}"));
+            attacked.assert_unharmed_by(&format!("round {round}"));
         }
     }
-    attacked.is_unharmed_by("the last round");
+    attacked.assert_unharmed_by("the last round");
 }
 
 /// Frames of many tiny elements: legal, and costly where each becomes an object.
 #[test]
 fn large_frames_of_tiny_elements_stay_small() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let count = 200_000_u32;
     // Metadata v1 with as many empty names.
     let body = [&count.to_be_bytes()[..], &vec![0; 2 * count as usize]].concat();
@@ -89,13 +89,13 @@ fn large_frames_of_tiny_elements_stay_small() {
     connection.send(&request(3, 1, &body)).unwrap();
     connection.finish_sending();
     connection.await_close().unwrap();
-    attacked.is_unharmed_by("Metadata of 200,000 names");
+    attacked.assert_unharmed_by("Metadata of 200,000 names");
 }
 
 /// Record and header counts inside a batch whose checksum is true.
 #[test]
 fn counts_inside_records_are_not_believed() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let mut builder = BatchBuilder::new();
     builder.append_plain(1_700_000_000_000, Some(b"k"), Some(b"v"));
@@ -113,12 +113,12 @@ fn counts_inside_records_are_not_believed() {
         for (case, payload) in &payloads {
             let code = produce(&mut connection, topic, sealed(header, payload));
             assert_ne!(code, 0, "{topic}, {case}");
-            attacked.is_unharmed_by(case);
+            attacked.assert_unharmed_by(case);
         }
     }
     let huge = BatchHeader { records_count: i32::MAX, last_offset_delta: i32::MAX - 1, ..header };
     assert_ne!(produce(&mut connection, "compacted", sealed(huge, &batch[HEADER_LEN..])), 0);
-    attacked.is_unharmed_by("2^31 - 1 records");
+    attacked.assert_unharmed_by("2^31 - 1 records");
 }
 
 fn produce(connection: &mut Connection, topic: &str, records: Bytes) -> i16 {
@@ -130,7 +130,7 @@ fn produce(connection: &mut Connection, topic: &str, records: Bytes) -> i16 {
 
 #[test]
 fn a_snappy_block_that_lies_about_its_size_is_refused() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let mut builder = BatchBuilder::new();
     builder.append_plain(1_700_000_000_000, Some(b"k"), Some(b"v"));
@@ -140,6 +140,6 @@ fn a_snappy_block_that_lies_about_its_size_is_refused() {
     let framed = [b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".as_slice(), &(raw.len() as u32).to_be_bytes(), &raw].concat();
     for payload in [raw.to_vec(), framed] {
         assert_ne!(produce(&mut connection, "compacted", sealed(header, &payload)), 0);
-        attacked.is_unharmed_by("a snappy block of 4 GiB");
+        attacked.assert_unharmed_by("a snappy block of 4 GiB");
     }
 }

@@ -16,7 +16,7 @@ use kafka_protocol::{
 };
 use tidemark_record::{BatchBuilder, Compression};
 
-use crate::bystander::{Attacked, text};
+use crate::bystander::{TargetBroker, text};
 
 const T0: i64 = 1_700_000_000_000;
 
@@ -114,12 +114,12 @@ fn batches_are_refused_with_the_right_code() {
         ),
         ("compacted, no key", "compacted", changed(&keyless(), &[]), InvalidRecord),
     ];
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     for (case, topic, records, expected) in rows {
         let (code, offset) = produce(&mut connection, topic, -1, 1000, records);
         assert_eq!((code, offset), (expected.code(), -1), "{case}: {:?}", ResponseError::try_from_code(code));
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
     assert_eq!(produce(&mut connection, "plain", -1, 1000, three), (0, 0), "nothing of it was stored");
 }
@@ -132,7 +132,7 @@ fn keyless() -> Bytes {
 
 #[test]
 fn sequences_and_acks() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let sequenced = |epoch: i16, sequence: i32| filled(BatchBuilder::new().producer(77, epoch, sequence), 2);
     let rows = [
@@ -180,12 +180,12 @@ fn sequences_and_acks() {
         let (code, _) = produce(&mut connection, "plain", 1, timeout, batch(1));
         assert_eq!(code, 0, "K19 timeout {timeout}");
     }
-    attacked.is_unharmed_by("K18, K19");
+    attacked.assert_unharmed_by("K18, K19");
 }
 
 #[test]
 fn topics_that_may_not_be() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let plain = |name: &str| {
         CreatableTopic::default().with_name(TopicName(text(name))).with_num_partitions(1).with_replication_factor(1)
@@ -225,7 +225,7 @@ fn topics_that_may_not_be() {
             connection.ask(&CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5000), 5);
         let code = response.topics[0].error_code;
         assert_eq!(code, expected.code(), "{case}: {:?}", ResponseError::try_from_code(code));
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
     let collide = |name: &str| CreateTopicsRequest::default().with_topics(vec![plain(name)]).with_timeout_ms(5000);
     assert_eq!(connection.ask(&collide("a.b_c"), 5).topics[0].error_code, 0);
@@ -249,7 +249,7 @@ fn from(index: i32, offset: i64) -> FetchPartition {
 
 #[test]
 fn fetches_out_of_bounds() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     for _ in 0..3 {
         produce(&mut connection, "plain", -1, 1000, batch(5));
@@ -270,7 +270,7 @@ fn fetches_out_of_bounds() {
         100_000,
         "K22 10^5 partitions"
     );
-    attacked.is_unharmed_by("K22");
+    attacked.assert_unharmed_by("K22");
     let epoch = |epoch: i32| fetch("plain", vec![from(0, 0).with_current_leader_epoch(epoch)]);
     let code = connection.ask(&epoch(i32::MAX), 11).responses[0].partitions[0].error_code;
     assert_eq!(code, ResponseError::UnknownLeaderEpoch.code(), "K23 an epoch to come");
@@ -285,13 +285,13 @@ fn fetches_out_of_bounds() {
             "K23 session epoch"
         );
     }
-    attacked.is_unharmed_by("K23");
+    attacked.assert_unharmed_by("K23");
 }
 
 /// Sends decompression bombs to a topic on which the broker must read the records.
 #[test]
 fn bombs_are_refused_where_a_rule_inflates() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         let mut builder = BatchBuilder::new().compression(codec, None);
@@ -301,6 +301,6 @@ fn bombs_are_refused_where_a_rule_inflates() {
         let (code, _) = produce(&mut connection, "compacted", -1, 30_000, bomb.clone());
         let refused = [InvalidRecord.code(), ResponseError::MessageTooLarge.code(), CorruptMessage.code()];
         assert!(refused.contains(&code), "K16 {} bomb of {} bytes: {code}", codec.name(), bomb.len());
-        attacked.is_unharmed_by(codec.name());
+        attacked.assert_unharmed_by(codec.name());
     }
 }

@@ -13,13 +13,13 @@ use kafka_protocol::{
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
 /// The broker and its honest client.
-pub struct Attacked {
+pub struct TargetBroker {
     pub broker: Broker,
     bystander: Connection,
     resident_before: u64,
 }
 
-impl Attacked {
+impl TargetBroker {
     /// A broker with the topics `plain`, `compacted` and `small`.
     pub fn start(settings: &[(&str, &str)]) -> Self {
         let options = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
@@ -46,7 +46,7 @@ impl Attacked {
 
     /// The process lives, memory has not grown much at any time, the bystander is served on the connection it always
     /// had.
-    pub fn is_unharmed_by(&mut self, case: &str) {
+    pub fn assert_unharmed_by(&mut self, case: &str) {
         assert!(self.broker.is_running(), "{case}: the process is gone: {}", self.broker.printed());
         let topics = self.bystander.ask(&MetadataRequest::default().with_topics(None), 9).topics;
         assert!(topics.len() >= 3, "{case}: the bystander sees {topics:?}");

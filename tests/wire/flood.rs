@@ -8,7 +8,7 @@ use std::{
 
 use kafka_protocol::messages::MetadataRequest;
 
-use crate::{bystander::Attacked, frames::request};
+use crate::{bystander::TargetBroker, frames::request};
 
 /// A frame that has begun may take 30 s; with time to spare for a loaded machine.
 const SLOW_MAX: Duration = Duration::from_secs(60);
@@ -35,7 +35,7 @@ fn closes(mut stream: TcpStream, trickle: bool) -> bool {
 
 #[test]
 fn slow_senders_and_peers_that_do_not_read_are_closed() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let address = attacked.broker.kafka();
     let silent = std::thread::spawn(move || {
         let mut stream = TcpStream::connect(address).unwrap();
@@ -51,7 +51,7 @@ fn slow_senders_and_peers_that_do_not_read_are_closed() {
     assert!(silent.join().unwrap(), "K2: a body that never comes");
     assert!(trickling.join().unwrap(), "K2: a byte every two seconds");
     assert!(unread.join().unwrap(), "K26: a peer that does not read");
-    attacked.is_unharmed_by("K2, K26");
+    attacked.assert_unharmed_by("K2, K26");
 }
 
 /// Pipelines requests and reads no answer: the broker must stop reading, then close.
@@ -75,7 +75,7 @@ fn never_reads(address: std::net::SocketAddr) -> bool {
 
 #[test]
 fn pipelined_requests_are_answered_in_order() {
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     let address = attacked.broker.kafka();
     let count = 20_000;
     let mut stream = TcpStream::connect(address).unwrap();
@@ -96,12 +96,12 @@ fn pipelined_requests_are_answered_in_order() {
         reader.read_exact(&mut vec![0; length as usize - 4]).unwrap();
     }
     writer.join().unwrap();
-    attacked.is_unharmed_by("20,000 pipelined requests");
+    attacked.assert_unharmed_by("20,000 pipelined requests");
 }
 
 #[test]
 fn crowds_from_one_address_are_refused_above_the_limit() {
-    let mut attacked = Attacked::start(&[("max.connections.per.ip", "20")]);
+    let mut attacked = TargetBroker::start(&[("max.connections.per.ip", "20")]);
     let address = attacked.broker.kafka();
     let crowd: Vec<_> = (0..60).map(|_| TcpStream::connect(address).unwrap()).collect();
     let served = crowd
@@ -117,11 +117,11 @@ fn crowds_from_one_address_are_refused_above_the_limit() {
     let count = served.iter().filter(|(_, served)| *served).count();
     assert_eq!(count, 19, "served beside the bystander");
     drop(served);
-    attacked.is_unharmed_by("K27 a crowd");
+    attacked.assert_unharmed_by("K27 a crowd");
     for _ in 0..2_000 {
         drop(TcpStream::connect(address));
     }
-    attacked.is_unharmed_by("K27 a storm of connects");
+    attacked.assert_unharmed_by("K27 a storm of connects");
     harness::eventually("a new connection is served again", SLOW_MAX, || {
         let mut stream = TcpStream::connect(address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;

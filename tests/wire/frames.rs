@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 use harness::frame;
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 
-use crate::bystander::Attacked;
+use crate::bystander::TargetBroker;
 
 /// A request header of version 1 and a body, in a frame.
 pub fn request(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
@@ -23,7 +23,7 @@ fn flexible(body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_no_request_closes_its_connection() {
+fn a_malformed_request_closes_its_connection() {
     let rows: Vec<(&str, Vec<u8>)> = vec![
         ("K1 length -1", vec![0xff; 4]),
         ("K1 length i32::MIN", vec![0x80, 0, 0, 0]),
@@ -63,7 +63,7 @@ fn what_is_no_request_closes_its_connection() {
         ("K6 tag size past the end", flexible(&[0, 1, 1, 0, 0, 1, 50, 100, 1])),
         ("K6 header tag size past the end", flexible(&[1, 50, 100, 1])),
     ];
-    let mut attacked = Attacked::start(&[]);
+    let mut attacked = TargetBroker::start(&[]);
     for (case, bytes) in rows {
         let mut connection = attacked.broker.connect();
         // The broker may close before the last byte is sent.
@@ -71,13 +71,13 @@ fn what_is_no_request_closes_its_connection() {
         let answer =
             connection.read_frame().unwrap_or_else(|error| panic!("{case}: neither closed nor answered: {error}"));
         assert!(answer.is_none(), "{case}: answered {answer:?}");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
 }
 
 #[test]
-fn what_is_odd_but_legal_is_answered() {
-    let mut attacked = Attacked::start(&[]);
+fn unusual_but_valid_requests_are_answered() {
+    let mut attacked = TargetBroker::start(&[]);
     // K4: too high a version of ApiVersions is answered in version 0.
     let mut connection = attacked.broker.connect();
     let answer = connection.exchange(&request(18, 99, &[1, 2, 3])[4..]).unwrap().expect("an answer");
@@ -93,7 +93,7 @@ fn what_is_odd_but_legal_is_answered() {
         let answer = connection.exchange(&flexible(&body)[4..]).unwrap().unwrap_or_else(|| panic!("{case}: closed"));
         let decoded = harness::connection::decode_response::<MetadataRequest>(answer, 9);
         assert!(decoded.is_ok(), "{case}: {decoded:?}");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
 }
 

@@ -14,7 +14,7 @@ use kafka_protocol::{
     },
 };
 
-use crate::bystander::{Attacked, text};
+use crate::bystander::{TargetBroker, text};
 
 const MIB: usize = 1 << 20;
 
@@ -23,7 +23,7 @@ fn id(group: &str) -> GroupId {
 }
 
 /// A connection to the coordinator, once there is one.
-fn coordinator(attacked: &Attacked) -> Connection {
+fn coordinator(attacked: &TargetBroker) -> Connection {
     let mut connection = attacked.broker.connect();
     eventually("a coordinator of groups", PATIENCE, || {
         let found = connection.ask(&FindCoordinatorRequest::default().with_key(text("g")), 3);
@@ -59,8 +59,8 @@ fn sync(connection: &mut Connection, group: &str, joined: &JoinGroupResponse, as
 }
 
 #[test]
-fn what_members_of_an_assignor_say_is_nobodys_business_until_it_is_read() {
-    let mut attacked = Attacked::start(&[("group.initial.rebalance.delay.ms", "0")]);
+fn assignor_metadata_is_opaque_until_a_conversion() {
+    let mut attacked = TargetBroker::start(&[("group.initial.rebalance.delay.ms", "0")]);
     let mut connection = coordinator(&attacked);
     let topics = |count: i32| [&[0, 1][..], &count.to_be_bytes(), b"\0\x05plain", &[0xff; 4], &[0; 4]].concat();
     let rows: [(&str, Vec<u8>, Vec<u8>); 8] = [
@@ -80,14 +80,16 @@ fn what_members_of_an_assignor_say_is_nobodys_business_until_it_is_read() {
         // Only a conversion to the consumer protocol parses the metadata, so the group stays classic.
         let refused = connection.ask(&consumer(case, "new", 0), 1);
         assert_eq!(refused.error_code, GroupIdNotFound.code(), "{case}: {refused:?}");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
 }
 
 #[test]
-fn members_that_say_too_much_are_refused() {
-    let mut attacked =
-        Attacked::start(&[("group.initial.rebalance.delay.ms", "60000"), ("group.max.session.timeout.ms", "60000")]);
+fn oversized_member_metadata_is_rejected() {
+    let mut attacked = TargetBroker::start(&[
+        ("group.initial.rebalance.delay.ms", "60000"),
+        ("group.max.session.timeout.ms", "60000"),
+    ]);
     let mut connection = coordinator(&attacked);
     for timeout_ms in [0, -1, i32::MIN, 60_001, i32::MAX] {
         let code = connection.ask(&join("g", vec![]).with_session_timeout_ms(timeout_ms), 5).error_code;
@@ -105,12 +107,12 @@ fn members_that_say_too_much_are_refused() {
         answer.map(|answer| harness::connection::decode_response::<JoinGroupRequest>(answer, 3).unwrap().0.error_code)
     });
     assert_eq!((refused, waiting.len()), (GroupMaxSizeReached.code(), 8), "K24 members of 1 MiB");
-    attacked.is_unharmed_by("K24 members of 1 MiB");
+    attacked.assert_unharmed_by("K24 members of 1 MiB");
 }
 
 #[test]
-fn consumers_that_say_what_cannot_be() {
-    let mut attacked = Attacked::start(&[]);
+fn invalid_consumer_requests() {
+    let mut attacked = TargetBroker::start(&[]);
     let mut connection = coordinator(&attacked);
     let topics = |count: usize| Some((0..count).map(|n| TopicName(text(&format!("topic-{n}")))).collect());
     let owned = |partitions: Vec<i32>| {
@@ -128,7 +130,7 @@ fn consumers_that_say_what_cannot_be() {
     for (case, request) in too_much {
         let answer = attacked.broker.connect().exchange(&harness::encode_request(&request, 1, 1));
         assert_eq!(answer.unwrap(), None, "{case} closes the connection");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
     let rows: [(&str, ConsumerGroupHeartbeatRequest, ResponseError); 7] = [
         ("100,000 topics", good("m").with_subscribed_topic_names(topics(100_000)), UnknownServerError),
@@ -150,7 +152,7 @@ fn consumers_that_say_what_cannot_be() {
     for (case, request, expected) in rows {
         let answer = connection.ask(&request, 1);
         assert_eq!(answer.error_code, expected.code(), "{case}: {answer:?}");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
     let lives = connection.ask(&consumer("g", "known", known.member_epoch), 1);
     assert_eq!(
@@ -161,8 +163,8 @@ fn consumers_that_say_what_cannot_be() {
 }
 
 #[test]
-fn commits_of_strangers_and_notes_that_are_too_long() {
-    let mut attacked = Attacked::start(&[("group.initial.rebalance.delay.ms", "0")]);
+fn commits_from_unknown_members_and_oversized_metadata() {
+    let mut attacked = TargetBroker::start(&[("group.initial.rebalance.delay.ms", "0")]);
     let mut connection = coordinator(&attacked);
     let joined = connection.ask(&join("old", vec![]), 3);
     assert_eq!(sync(&mut connection, "old", &joined, b""), 0);
@@ -189,6 +191,6 @@ fn commits_of_strangers_and_notes_that_are_too_long() {
     for (case, request, expected) in rows {
         let answer = connection.ask(&request, 9);
         assert_eq!(answer.topics[0].partitions[0].error_code, expected.code(), "K25 {case}");
-        attacked.is_unharmed_by(case);
+        attacked.assert_unharmed_by(case);
     }
 }

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     controller::{ControllerError, ProposeError},
-    txn::{Marker, MarkersLeft, Outside, ProducerIdentity, Replaced, TopicPartitions, TxnError, add_all},
+    txn::{CoordinatorFenced, Marker, MarkersLeft, ProducerIdentity, TopicPartitions, TxnError, TxnServices, add_all},
 };
 
 const VERSION: i16 = 1;
@@ -40,7 +40,7 @@ impl TxnOutside {
     }
 }
 
-impl Outside for TxnOutside {
+impl TxnServices for TxnOutside {
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>> {
         async move {
             let broker = self.0.upgrade().ok_or(TxnError::CoordinatorNotAvailable)?;
@@ -57,7 +57,7 @@ impl Outside for TxnOutside {
         &self,
         marker: Marker,
         partitions: TopicPartitions,
-    ) -> BoxFuture<'_, Result<MarkersLeft, Replaced>> {
+    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>> {
         async move {
             let mut left = MarkersLeft::default();
             let Some(broker) = self.0.upgrade() else {
@@ -107,7 +107,7 @@ async fn write(
     leader: i32,
     marker: &Marker,
     mut partitions: TopicPartitions,
-) -> Result<TopicPartitions, Replaced> {
+) -> Result<TopicPartitions, CoordinatorFenced> {
     let ProducerIdentity { id, epoch } = marker.producer;
     let topics = partitions.iter().map(|(topic, partitions)| {
         WritableTxnMarkerTopic::default()
@@ -134,7 +134,7 @@ async fn write(
             let index = partition.partition_index;
             let is_written = match ResponseError::try_from_code(partition.error_code) {
                 None => partition.error_code == NONE,
-                Some(ResponseError::TransactionCoordinatorFenced) => return Err(Replaced),
+                Some(ResponseError::TransactionCoordinatorFenced) => return Err(CoordinatorFenced),
                 // a later epoch has ended the transaction there, or begun another one
                 Some(ResponseError::InvalidProducerEpoch) => {
                     tracing::warn!(

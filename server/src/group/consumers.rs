@@ -11,7 +11,7 @@ use super::{
     error::GroupError,
     groups::GroupEntry,
     kind::GroupKind,
-    message::{JoinGroup, JoinRefused, Joined},
+    message::{JoinError, JoinGroup, JoinResponse},
     record::RecordKey,
     shard::{GroupShard, OperationContext},
     written::GroupWrite,
@@ -47,7 +47,7 @@ impl GroupShard {
         request: JoinGroup,
         new_id: impl FnOnce() -> String,
         at: OperationContext<'_>,
-    ) -> Result<PendingResponse<Joined>, JoinRefused> {
+    ) -> Result<PendingResponse<JoinResponse>, JoinError> {
         let id = request.group_id.clone();
         self.change(&id, at, |group, step| group.classic_join(request, new_id, step))
     }

@@ -12,8 +12,8 @@ use super::{
     context::GroupContext,
     error::GroupError,
     message::{
-        CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinGroup, JoinRefused, Joined,
-        LeavingMember, LeftMember, ListFilter, ListedGroup, PartitionResults, SyncGroup, Synced,
+        CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinError, JoinGroup, JoinResponse,
+        LeavingMember, LeftMember, ListFilter, ListedGroup, PartitionResults, SyncGroup, SyncResponse,
     },
     shard::GroupShard,
 };
@@ -83,10 +83,10 @@ impl GroupCoordinator {
     /// session expires, as in Kafka.
     ///
     /// # Errors
-    /// See [`JoinRefused`].
-    pub async fn join(&self, request: JoinGroup) -> Result<Joined, JoinRefused> {
+    /// See [`JoinError`].
+    pub async fn join(&self, request: JoinGroup) -> Result<JoinResponse, JoinError> {
         let member_id = request.member_id.clone();
-        let refused = |error| JoinRefused { error, member_id: member_id.clone() };
+        let refused = |error| JoinError { error, member_id: member_id.clone() };
         let shard = self.named(&request.group_id).map_err(refused)?;
         Group::check_session_timeout(request.session_timeout_ms, &self.context).map_err(refused)?;
         let (sender, joined) = oneshot::channel();
@@ -140,7 +140,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// See [`GroupError`].
-    pub async fn sync(&self, request: SyncGroup) -> Result<Synced, GroupError> {
+    pub async fn sync(&self, request: SyncGroup) -> Result<SyncResponse, GroupError> {
         let shard = self.named(&request.group_id)?;
         let (sender, synced) = oneshot::channel();
         shard.with(|led, at| led.sync(request, sender, at))?;

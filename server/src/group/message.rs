@@ -37,7 +37,7 @@ pub struct JoinGroup {
 
 /// A successful JoinGroup response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Joined {
+pub struct JoinResponse {
     /// The generation.
     pub generation_id: i32,
     /// The protocol type of the group.
@@ -67,14 +67,14 @@ pub struct JoinedMember {
 
 /// A join that was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JoinRefused {
+pub struct JoinError {
     /// The reason.
     pub error: GroupError,
     /// The member id to answer with: a new one with MEMBER_ID_REQUIRED, else that of the request or an empty one.
     pub member_id: String,
 }
 
-impl From<GroupError> for JoinRefused {
+impl From<GroupError> for JoinError {
     fn from(error: GroupError) -> Self {
         Self { error, member_id: String::new() }
     }
@@ -101,7 +101,7 @@ pub struct SyncGroup {
 
 /// A member's assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Synced {
+pub struct SyncResponse {
     /// The protocol type of the group.
     pub protocol_type: Option<String>,
     /// The protocol that was chosen.

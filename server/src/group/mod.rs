@@ -43,9 +43,9 @@ pub use consumer::{
 pub use coordinator::{GroupCoordinator, OFFSETS_TOPIC};
 pub use error::GroupError;
 pub use message::{
-    CommitOffsets, FetchOffsets, FetchedOffset, FetchedOffsets, GroupDescription, GroupState, Heartbeat, JoinGroup,
-    JoinRefused, Joined, JoinedMember, LeavingMember, LeftMember, ListFilter, ListedGroup, MemberDescription,
-    OffsetsTransaction, PartitionCommit, PartitionResults, SyncGroup, Synced, TopicCommit, TopicFetch,
+    CommitOffsets, FetchOffsets, FetchedOffset, FetchedOffsets, GroupDescription, GroupState, Heartbeat, JoinError,
+    JoinGroup, JoinResponse, JoinedMember, LeavingMember, LeftMember, ListFilter, ListedGroup, MemberDescription,
+    OffsetsTransaction, PartitionCommit, PartitionResults, SyncGroup, SyncResponse, TopicCommit, TopicFetch,
 };
 pub use name_pattern::name_pattern;
 pub use record::Partitions;

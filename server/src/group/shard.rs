@@ -15,8 +15,8 @@ use super::{
     kind::GroupKind,
     load::Loading,
     message::{
-        CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinGroup, JoinRefused, Joined,
-        LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, Synced, TopicCommit,
+        CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinError, JoinGroup, JoinResponse,
+        LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, SyncResponse, TopicCommit,
     },
     record::{OffsetCommitValue, RecordError, RecordKey},
     written::{GroupWrite, offset_record},
@@ -24,9 +24,9 @@ use super::{
 use crate::coordinator::{self, Machine, ShardLog};
 
 /// Sends the response to a waiting JoinGroup request.
-pub(super) type JoinSender = oneshot::Sender<Result<Joined, JoinRefused>>;
+pub(super) type JoinSender = oneshot::Sender<Result<JoinResponse, JoinError>>;
 /// Sends the response to a waiting SyncGroup request.
-pub(super) type SyncSender = oneshot::Sender<Result<Synced, GroupError>>;
+pub(super) type SyncSender = oneshot::Sender<Result<SyncResponse, GroupError>>;
 
 /// The immediate results of an offset commit, and the write to wait for, if any.
 pub(super) type PendingCommit = (PartitionResults, Option<oneshot::Receiver<Result<(), GroupError>>>);
@@ -134,7 +134,7 @@ impl GroupShard {
         if request.member_id.is_empty() {
             self.groups.get_or_make(&id, at.now);
         } else if self.groups.get(&id).is_none() {
-            let refused = JoinRefused { error: GroupError::UnknownMemberId, member_id: request.member_id };
+            let refused = JoinError { error: GroupError::UnknownMemberId, member_id: request.member_id };
             let _ = sender.send(Err(refused));
             return;
         }

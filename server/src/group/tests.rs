@@ -131,16 +131,16 @@ impl Fixture {
         fixture
     }
 
-    async fn join(&self, group: &str, member_id: &str) -> Result<Joined, JoinRefused> {
+    async fn join(&self, group: &str, member_id: &str) -> Result<JoinResponse, JoinError> {
         timeout(PATIENCE, self.coordinator.join(join(group, member_id))).await.expect("an answer")
     }
 
     async fn sync(
         &self,
         group: &str,
-        joined: &Joined,
+        joined: &JoinResponse,
         assignments: &[(&str, &'static str)],
-    ) -> Result<Synced, GroupError> {
+    ) -> Result<SyncResponse, GroupError> {
         let assigned = |(id, text): &(&str, &'static str)| ((*id).to_owned(), Bytes::from_static(text.as_bytes()));
         let request = SyncGroup {
             group_id: group.to_owned(),
@@ -155,14 +155,14 @@ impl Fixture {
     }
 
     /// A stable group of one member.
-    async fn stable(&self, group: &str) -> Joined {
+    async fn stable(&self, group: &str) -> JoinResponse {
         let joined = self.join(group, "").await.unwrap();
         let synced = self.sync(group, &joined, &[(&joined.member_id, "all")]).await.unwrap();
         assert_eq!(synced.assignment, "all");
         joined
     }
 
-    fn heartbeat(&self, group: &str, joined: &Joined) -> Result<(), GroupError> {
+    fn heartbeat(&self, group: &str, joined: &JoinResponse) -> Result<(), GroupError> {
         self.coordinator.heartbeat(&Heartbeat {
             group_id: group.to_owned(),
             generation_id: joined.generation_id,
@@ -240,6 +240,6 @@ fn simple(group: &str, topic: &str, offset: i64) -> CommitOffsets {
     }
 }
 
-fn by(joined: &Joined, commit: CommitOffsets) -> CommitOffsets {
+fn by(joined: &JoinResponse, commit: CommitOffsets) -> CommitOffsets {
     CommitOffsets { generation_id: joined.generation_id, member_id: joined.member_id.clone(), ..commit }
 }

@@ -9,7 +9,7 @@ use std::{
 use super::{error::JournalError, record::Lsn, unreadable::UnreadableBlocks};
 use crate::os::{
     checksum,
-    disk::{Disk, OpenMode, SharedDisk, SharedFile, is_lack},
+    disk::{Disk, OpenMode, SharedDisk, SharedFile, is_shortage},
 };
 
 /// Bytes before the first record.
@@ -120,7 +120,7 @@ pub(super) fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, JournalErro
 /// shortage loses nothing.
 pub(super) fn unless_full<T>(path: &Path, result: io::Result<T>) -> Result<T, JournalError> {
     let path = path.to_path_buf();
-    result.map_err(|cause| match is_lack(&cause) {
+    result.map_err(|cause| match is_shortage(&cause) {
         true => JournalError::Full { path, cause },
         false => JournalError::Io { path, cause },
     })

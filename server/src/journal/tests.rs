@@ -115,7 +115,7 @@ fn run(disk: &SimDisk, rounds: u64) -> (Vec<u64>, u64, u64) {
 }
 
 #[test]
-fn what_was_synced_is_replayed_after_a_power_cut_at_every_step() {
+fn synced_records_are_replayed_after_a_power_cut_at_every_step() {
     let whole = fresh();
     run(&whole, 12);
     let steps = whole.steps();
@@ -147,7 +147,7 @@ fn what_was_synced_is_replayed_after_a_power_cut_at_every_step() {
 }
 
 #[test]
-fn rot_below_a_synced_mark_is_damage_and_never_a_clean_end() {
+fn corruption_below_a_synced_mark_is_damage_and_never_a_clean_end() {
     let disk = fresh();
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     let mut ends = vec![0];
@@ -183,7 +183,7 @@ fn rot_below_a_synced_mark_is_damage_and_never_a_clean_end() {
 }
 
 #[test]
-fn a_rotten_file_header_loses_nothing() {
+fn a_corrupt_file_header_loses_nothing() {
     let disk = fresh();
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     for index in 0..60 {
@@ -220,7 +220,7 @@ fn a_rotten_file_header_loses_nothing() {
 }
 
 #[test]
-fn a_rotten_header_over_records_that_a_checkpoint_holds_is_known_by_the_last_of_them() {
+fn a_corrupt_header_is_rebuilt_from_the_last_checkpointed_record() {
     let disk = fresh();
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     append_entry(&journal, 0).unwrap();
@@ -232,7 +232,7 @@ fn a_rotten_header_over_records_that_a_checkpoint_holds_is_known_by_the_last_of_
 }
 
 #[test]
-fn a_file_that_is_cut_off_or_emptied_is_damage_until_a_checkpoint_is_behind_it() {
+fn a_truncated_file_is_damage_until_a_checkpoint_has_passed_it() {
     let disk = fresh();
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     for index in 0..20 {
@@ -265,7 +265,7 @@ fn a_file_that_is_cut_off_or_emptied_is_damage_until_a_checkpoint_is_behind_it()
 }
 
 #[test]
-fn a_checkpoint_tells_of_no_record_that_the_journal_may_still_lose() {
+fn a_checkpoint_covers_only_synced_journal_records() {
     for seed in 0..16 {
         let disk = fresh();
         let journal = open(&disk).unwrap().start(1, SALT).unwrap();
@@ -443,7 +443,7 @@ fn torn(disk: &SimDisk) -> Option<TornTail> {
 }
 
 #[test]
-fn a_tail_that_ends_is_told_from_one_that_was_torn() {
+fn a_clean_end_is_distinguished_from_a_torn_tail() {
     let disk = fresh();
     assert_eq!(torn(&disk), None, "nothing was ever written");
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();

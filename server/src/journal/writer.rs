@@ -24,7 +24,7 @@ use super::{
     unreadable,
 };
 use crate::os::{
-    disk::{SharedDisk, SharedFile, is_lack},
+    disk::{SharedDisk, SharedFile, is_shortage},
     thread,
 };
 
@@ -452,7 +452,7 @@ impl Shared {
     /// Creates the next file. If disk space or file descriptors run out, the partial file is removed.
     fn create_file(&self, sequence: u64, bytes: u64) -> Result<JournalFile, JournalError> {
         JournalFile::create(&self.disk, &self.dir, sequence, bytes).map_err(|error| match error {
-            JournalError::Io { path, cause } if is_lack(&cause) => {
+            JournalError::Io { path, cause } if is_shortage(&cause) => {
                 // If this fails, the next startup removes the files.
                 let _ = self.disk.remove_file(&temporary_path_of(&self.dir, sequence));
                 let _ = self.disk.remove_file(&path_of(&self.dir, sequence));

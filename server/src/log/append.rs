@@ -13,14 +13,14 @@ use super::{
     log::Log,
     producer_state::{ProducerTerms, SequenceCheck},
 };
-use crate::os::{checksum, disk::is_lack};
+use crate::os::{checksum, disk::is_shortage};
 
 /// Above this many bytes, joining two known checksums is cheaper than reading the bytes again.
 const COMBINE_BYTES_MIN: usize = 1024;
 
 /// A frame that was written to the page cache.
 #[derive(Debug, Clone, Copy)]
-pub struct Appended {
+pub struct AppendedFrame {
     /// Offset of its first record (an internal frame: the log's end).
     pub base_offset: i64,
     /// Offset of its last record; base offset - 1 for an internal frame.
@@ -69,7 +69,7 @@ impl Log {
         header: &BatchHeader,
         leader_epoch: i32,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendedFrame, AppendError> {
         self.roll_if_due(header, self.next_offset, batch.len(), now_ms)?;
         self.write(batch, header, self.next_offset, leader_epoch)
     }
@@ -85,7 +85,7 @@ impl Log {
         leader_epoch: i32,
         expected_end: i64,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendedFrame, AppendError> {
         if self.next_offset != expected_end || header.base_offset < expected_end {
             return Err(AppendError::WrongEnd { end: self.next_offset, expected: expected_end });
         }
@@ -102,7 +102,7 @@ impl Log {
         kind: InternalKind,
         payload: &[u8],
         leader_epoch: i32,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendedFrame, AppendError> {
         let frame = frame::internal(kind, payload, self.next_offset, leader_epoch);
         let header = BatchHeader::parse(&frame)?;
         self.roll_if_due(&header, self.next_offset, frame.len(), -1)?;
@@ -115,7 +115,11 @@ impl Log {
     /// # Errors
     /// Fails without writing if the frames do not continue the log in order. An I/O error can occur after any frame, as
     /// in [`Self::append`].
-    pub fn append_stored(&mut self, index: u64, frames: &[(BatchHeader, &[u8])]) -> Result<Vec<Appended>, AppendError> {
+    pub fn append_stored(
+        &mut self,
+        index: u64,
+        frames: &[(BatchHeader, &[u8])],
+    ) -> Result<Vec<AppendedFrame>, AppendError> {
         if index != self.next_index {
             return Err(AppendError::WrongIndex { index, next: self.next_index });
         }
@@ -208,7 +212,7 @@ impl Log {
         header: &BatchHeader,
         base_offset: i64,
         leader_epoch: i32,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendedFrame, AppendError> {
         let placed = PlacedFrame::new(batch, header, base_offset, leader_epoch);
         self.put(std::slice::from_ref(&placed))?;
         Ok(self.note_put(&placed)?)
@@ -230,7 +234,7 @@ impl Log {
     }
 
     /// Updates the log's state for a frame that was written to the active segment.
-    fn note_put(&mut self, placed: &PlacedFrame<'_>) -> Result<Appended, LogError> {
+    fn note_put(&mut self, placed: &PlacedFrame<'_>) -> Result<AppendedFrame, LogError> {
         let PlacedFrame { header, prefix, frame, crc } = *placed;
         let (index, interval) = (self.next_index, self.config.index_interval_bytes);
         let active = self.active_mut();
@@ -242,7 +246,7 @@ impl Log {
             self.dirty.extend(index_file);
         }
         self.note(&header, frame)?;
-        Ok(Appended {
+        Ok(AppendedFrame {
             base_offset: header.base_offset,
             last_offset: header.last_offset(),
             index,
@@ -324,7 +328,7 @@ impl<'a> PlacedFrame<'a> {
 /// Turns a shortage of disk space or file descriptors into `Ok(None)`.
 pub(super) fn unless_lacking<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {
     match result {
-        Err(LogError::Io { cause, .. }) if is_lack(&cause) => Ok(None),
+        Err(LogError::Io { cause, .. }) if is_shortage(&cause) => Ok(None),
         result => result.map(Some),
     }
 }

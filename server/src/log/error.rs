@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf};
 
-use crate::os::disk::{is_lack, is_unreadable, lacks_descriptors};
+use crate::os::disk::{is_shortage, is_unreadable, lacks_descriptors};
 
 /// A log could not be opened, synced or changed.
 #[derive(Debug, thiserror::Error)]
@@ -55,8 +55,8 @@ pub enum LogError {
 
 impl LogError {
     /// Whether disk space or file descriptors ran out.
-    pub fn is_lack(&self) -> bool {
-        matches!(self, Self::Io { cause, .. } if is_lack(cause))
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Io { cause, .. } if is_shortage(cause))
     }
 
     /// Whether file descriptors ran out, which leaves the file unchanged.

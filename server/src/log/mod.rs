@@ -53,7 +53,7 @@ mod walk;
 #[cfg(test)]
 mod tests;
 
-pub use append::Appended;
+pub use append::AppendedFrame;
 pub use by_index::{FrameBytes, IndexedFrame};
 pub use check::{Finding, FindingKind, SegmentCheck, check_segment, rebuild_index, segments_in};
 pub use compact::{

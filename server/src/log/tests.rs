@@ -33,7 +33,7 @@ fn records_of(count: usize, start_ms: i64, codec: Compression) -> Vec<u8> {
     builder.build().unwrap().to_vec()
 }
 
-fn append(log: &mut Log, bytes: &[u8], epoch: i32) -> Appended {
+fn append(log: &mut Log, bytes: &[u8], epoch: i32) -> AppendedFrame {
     let header = batch::verify(bytes).unwrap();
     let appended = log.append(bytes, &header, epoch, 0).unwrap();
     let stored = [&appended.prefix[..], &bytes[16..]].concat();
@@ -253,7 +253,7 @@ fn an_index_row_of_a_frame_that_was_cut_off_is_not_taken_for_the_next_one_s() {
 }
 
 #[test]
-fn what_was_captured_and_synced_survives_a_power_cut_at_every_step() {
+fn a_synced_capture_survives_a_power_cut_at_every_step() {
     let run = |disk: &SimDisk| -> (Option<LogEnd>, usize) {
         let shared: SharedDisk = Arc::new(disk.clone());
         let Ok(mut log) = Log::create(shared, Path::new(DIR), identity(), config()) else { return (None, 0) };
@@ -300,7 +300,7 @@ fn what_was_captured_and_synced_survives_a_power_cut_at_every_step() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_and_rot_below_the_end_is_set_aside() {
+fn a_torn_tail_is_cut_and_corruption_below_the_end_is_set_aside() {
     let disk = SimDisk::new();
     let shared: SharedDisk = Arc::new(disk.clone());
     let mut log =
@@ -328,7 +328,7 @@ fn a_torn_tail_is_cut_and_rot_below_the_end_is_set_aside() {
 }
 
 #[test]
-fn a_batch_with_a_rotten_header_is_not_passed_over() {
+fn a_batch_with_a_corrupt_header_is_not_passed_over() {
     const BEHIND_LAST_OFFSET_DELTA: u64 = 27;
     let disk = SimDisk::new();
     let mut log = Log::create(Arc::new(disk.clone()), Path::new(DIR), identity(), config()).unwrap();
@@ -348,7 +348,7 @@ fn a_batch_with_a_rotten_header_is_not_passed_over() {
 }
 
 #[test]
-fn a_rotten_header_lets_no_batch_be_read_before_it_may_be() {
+fn a_corrupt_header_lets_no_batch_be_read_before_it_may_be() {
     const LAST_OFFSET_DELTA: u64 = 23;
     const BEHIND_LAST_OFFSET_DELTA: u64 = 27;
     let disk = SimDisk::new();
@@ -380,7 +380,7 @@ fn a_rotten_header_lets_no_batch_be_read_before_it_may_be() {
 
 /// A lower last offset would hide the batch's last records, or make it look like an internal frame.
 #[test]
-fn a_rotten_last_offset_hides_no_record() {
+fn a_corrupt_last_offset_hides_no_record() {
     let disk = SimDisk::new();
     let mut log = Log::create(Arc::new(disk.clone()), Path::new(DIR), identity(), config()).unwrap();
     let batch = records_of(4, 0, Compression::None);
@@ -417,7 +417,7 @@ fn an_epoch_that_wrote_no_record_yet_is_no_bad_file() {
 }
 
 #[test]
-fn bad_derived_files_are_made_anew() {
+fn bad_derived_files_are_rebuilt() {
     for victim in ["index", "leader-epoch-checkpoint", "snapshot"] {
         let disk = SimDisk::new();
         let shared: SharedDisk = Arc::new(disk.clone());
@@ -614,7 +614,7 @@ fn internal_frames_alone_never_make_way_for_a_segment_of_the_same_name() {
 
 /// A stale index row of a truncated internal frame would make reads skip part of the batch that replaced it.
 #[test]
-fn the_index_does_not_tell_of_a_frame_that_was_taken_back() {
+fn the_index_has_no_row_for_a_truncated_frame() {
     for power_cut in [false, true] {
         let disk: SharedDisk = Arc::new(MemoryDisk::new());
         let mut log = Log::create(disk.clone(), Path::new(DIR), identity(), config()).unwrap();

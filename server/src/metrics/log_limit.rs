@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn one_line_a_second_says_how_many_were_left_out() {
+    async fn one_line_per_second_reports_the_suppressed_count() {
         let limit = LogLimit::default();
         assert_eq!((limit.allow(), limit.allow(), limit.allow()), (Some(0), None, None));
         tokio::time::advance(INTERVAL).await;

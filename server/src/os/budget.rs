@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_frame_waits_for_room_and_a_giant_one_takes_all() {
+    async fn a_frame_waits_for_memory_and_an_oversized_one_takes_the_whole_budget() {
         let budget = Budget::new(10 * UNIT_BYTES);
         let first = budget.charge(6 * UNIT_BYTES).await;
         assert!(!budget.is_calm());

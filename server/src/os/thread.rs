@@ -17,7 +17,7 @@ pub fn spawn<T: Send + 'static>(
 }
 
 /// Lowers the priority of the calling thread permanently.
-pub fn step_back() {
+pub fn lower_priority() {
     // On Linux this affects only the calling thread. If it is not permitted, the priority stays unchanged.
     let _ = rustix::process::setpriority_process(None, BACK);
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     log::{ProducerTerms, VerifiedAt},
-    raft::{Appending, Proposal},
+    raft::{BatchPosition, Proposal},
 };
 
 /// When an append counts as done for the one who asked.
@@ -115,7 +115,7 @@ pub enum Append {
     /// A group has committed it before; the answer waits until enough replicas have what the log has, up to this Raft index.
     Repeated(Appended, Box<Spread>, u64),
     /// It is on its way through the partition's group.
-    Proposed(Box<Proposing>),
+    ProposalOutcome(Box<Proposing>),
 }
 
 /// A batch on its way through a group.
@@ -136,7 +136,7 @@ impl Append {
     pub fn placed(&self) -> Option<&Appended> {
         match self {
             Self::Placed(placed, _) | Self::Repeated(placed, ..) => Some(placed),
-            Self::Proposed(_) => None,
+            Self::ProposalOutcome(_) => None,
         }
     }
 
@@ -161,7 +161,7 @@ impl Append {
                 spread.reach(index).await?;
                 Ok(placed)
             }
-            Self::Proposed(proposing) => proposing.done().await,
+            Self::ProposalOutcome(proposing) => proposing.done().await,
         }
     }
 }
@@ -183,7 +183,7 @@ impl Proposing {
 }
 
 /// A place as it is answered. A duplicate has the largest timestamp of the batch that is there, whoever's clock the topic goes by.
-pub(super) fn appended(appending: &Appending, log_append_time_ms: i64, leader_epoch: i32) -> Appended {
+pub(super) fn appended(appending: &BatchPosition, log_append_time_ms: i64, leader_epoch: i32) -> Appended {
     Appended {
         base_offset: appending.base_offset,
         last_offset: appending.last_offset,

@@ -37,7 +37,7 @@ impl Partition {
         if needed > 1 {
             self.check_in_sync(needed)?;
         }
-        self.replica.check_room(bytes)?;
+        self.replica.check_free_space(bytes)?;
         // The readiness check passes 0 bytes. One full hold must not take the whole broker out of service.
         if let Some(hold) = self.settings.load().hold.as_ref().filter(|_| bytes > 0) {
             self.check_hold(hold, bytes)?;
@@ -53,7 +53,7 @@ impl Partitions {
     /// The error that an append would get.
     pub fn check_writable(&self, acks: AckLevel) -> Result<(), AppendError> {
         // The metadata log is on the same disk, and exists before the first topic does.
-        self.metadata_log().replica.check_room(0)?;
+        self.metadata_log().replica.check_free_space(0)?;
         for partition in self.all().iter().filter(|partition| partition.role().leads()) {
             partition.replica.look(|_| ())?;
             partition.check_writable(acks, 0)?;

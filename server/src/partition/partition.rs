@@ -22,7 +22,7 @@ use super::{
 use crate::{
     log::{SequenceError, VerifiedAt},
     os::clock::Clock,
-    raft::{Condition, Proposed, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
+    raft::{Condition, ProposalOutcome, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
 };
 
 /// A producer's state on a partition (DescribeProducers).
@@ -152,7 +152,7 @@ impl Partition {
             self.check_in_sync(needed)?;
         }
         if options.origin == AppendOrigin::Client {
-            self.replica.check_room(validated.batch.len())?;
+            self.replica.check_free_space(validated.batch.len())?;
             if let Some(hold) = &settings.hold {
                 self.check_hold(hold, validated.batch.len())?;
             }
@@ -174,7 +174,7 @@ impl Partition {
         let (batch, header) = (validated.batch.clone(), &validated.header);
         let (log_append_time_ms, leader_epoch) = (validated.log_append_time_ms, self.leader_epoch());
         Ok(match self.replica.propose(batch, header, condition, now_ms)? {
-            Proposed::Appended(appending) => {
+            ProposalOutcome::Appended(appending) => {
                 let placed = appended(&appending, log_append_time_ms, leader_epoch);
                 if let Some(spread) = self.spread(needed) {
                     let last_index = self.replica.look(|log| log.next_index().saturating_sub(1))?;
@@ -183,9 +183,15 @@ impl Partition {
                 let committed = (acks == AckLevel::All).then(|| self.waiters.committed(appending.last_offset + 1));
                 Append::Placed(placed, committed)
             }
-            Proposed::Pending(proposal) => {
+            ProposalOutcome::Pending(proposal) => {
                 let spread = self.spread(needed);
-                Append::Proposed(Box::new(Proposing { proposal, acks, spread, log_append_time_ms, leader_epoch }))
+                Append::ProposalOutcome(Box::new(Proposing {
+                    proposal,
+                    acks,
+                    spread,
+                    log_append_time_ms,
+                    leader_epoch,
+                }))
             }
         })
     }

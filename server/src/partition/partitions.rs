@@ -342,7 +342,7 @@ impl Partitions {
         };
         let (roles, groups) = (self.roles.clone(), Arc::clone(&self.groups));
         let shared = Shared { clock: self.clock.clone(), roles, groups, config: &self.config };
-        if let (Presence::Member { node, .. }, true) = (presence, replica.is_nameless()) {
+        if let (Presence::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
             replica.set_unreadable_member(*node);
         }
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));

@@ -63,7 +63,7 @@ impl Presence {
         match self {
             Self::Absent => false,
             Self::Solo => replica.node().is_none(),
-            Self::Member { node, .. } => replica.node() == Some(*node) || replica.is_nameless(),
+            Self::Member { node, .. } => replica.node() == Some(*node) || replica.has_lost_node_id(),
         }
     }
 

@@ -22,8 +22,8 @@ impl Partitions {
 impl Partition {
     /// A read from an offset was refused.
     pub(super) fn refused_to_read(&self, offset: i64, error: &ReadError) {
-        let is_lack = matches!(error, ReadError::Log(error) if error.is_lack());
-        if !is_lack {
+        let is_shortage = matches!(error, ReadError::Log(error) if error.is_shortage());
+        if !is_shortage {
             self.suspect(Suspect::Offset(offset));
         }
     }

@@ -13,7 +13,7 @@ use std::{
 
 use tokio::{sync::Notify, time::Instant};
 
-use crate::raft::{CommitListener, Role, Visible};
+use crate::raft::{CommitListener, Role, VisibleData};
 
 /// Why a wait for a commit ended without one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -62,7 +62,7 @@ struct Watcher {
 
 impl Watcher {
     /// Takes a commit into account: who is to be fired by it, and whether it is watched on.
-    fn note(&self, visible: Visible) -> (Option<Arc<FetchWaiter>>, bool) {
+    fn note(&self, visible: VisibleData) -> (Option<Arc<FetchWaiter>>, bool) {
         let Some(waiter) = self.waiter.upgrade() else { return (None, false) };
         let enough = match self.awaited {
             Awaited::Bytes => waiter.count(visible.bytes),
@@ -148,7 +148,7 @@ impl Waiters {
 }
 
 impl CommitListener for Waiters {
-    fn on_commit(&self, high_watermark: i64, visible: Visible) {
+    fn on_commit(&self, high_watermark: i64, visible: VisibleData) {
         self.high_watermark.fetch_max(high_watermark, Ordering::AcqRel);
         let mut lists = self.lists();
         let mut wakers = Vec::new();
@@ -160,7 +160,7 @@ impl CommitListener for Waiters {
             waits
         });
         let mut fired = Vec::new();
-        if visible != Visible::default() {
+        if visible != VisibleData::default() {
             lists.watchers.retain(|watcher| {
                 let (enough, on) = watcher.note(visible);
                 fired.extend(enough);
@@ -282,8 +282,8 @@ mod tests {
 
     use super::*;
 
-    fn bytes(bytes: usize) -> Visible {
-        Visible { bytes, ends_transaction: false }
+    fn bytes(bytes: usize) -> VisibleData {
+        VisibleData { bytes, ends_transaction: false }
     }
 
     #[derive(Default)]

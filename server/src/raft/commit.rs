@@ -4,7 +4,7 @@ use super::role::Role;
 
 /// The data that a commit makes visible to consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Visible {
+pub struct VisibleData {
     /// The total size of the committed batches.
     pub bytes: usize,
     /// The commit includes a transaction marker, so `read_committed` consumers may now see earlier records.
@@ -15,7 +15,7 @@ pub struct Visible {
 /// must not block.
 pub trait CommitListener: Send + Sync + std::fmt::Debug {
     /// The high watermark has advanced to `high_watermark`.
-    fn on_commit(&self, high_watermark: i64, visible: Visible);
+    fn on_commit(&self, high_watermark: i64, visible: VisibleData);
     /// The journal or the log has failed. Entries that are still uncommitted will never be committed here.
     fn on_failure(&self);
     /// The replica's role has changed. This is called before any entry of another leader is appended. Requests that

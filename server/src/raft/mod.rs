@@ -27,19 +27,19 @@ mod replica;
 mod role;
 mod storage;
 
-pub use commit::{CommitListener, Visible};
+pub use commit::{CommitListener, VisibleData};
 pub use condition::Condition;
 pub use consensus::{
-    Carrier, CarrierError, FollowerStatus, Lane, Proposal, Proposed, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
-    RaftGroups, ServeError, SpreadError, Standing,
+    Carrier, CarrierError, FollowerStatus, Lane, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus,
+    RaftGroupTiming, RaftGroups, ServeError, SpreadError, Standing,
 };
 pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;
-pub use replica::{Appending, Durability, Replica};
+pub use replica::{BatchPosition, Durability, Replica};
 pub use role::Role;
 pub use storage::{
     compaction::{CompactionOrder, CompactionTotals},
     directory::{ReplicaKey, ReplicaKind, Storage, StorageConfig},
     meta_properties::{MetaProperties, random_id, random_incarnation},
-    survivor::{Remains, Sole},
+    survivor::{ReplicaSummary, SoleVoter},
 };

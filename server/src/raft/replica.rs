@@ -20,7 +20,7 @@ use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
 use tokio::sync::oneshot;
 
 use super::{
-    commit::{CommitListener, Visible},
+    commit::{CommitListener, VisibleData},
     consensus::{RaftGroup, RaftMember},
     error::ReplicaError,
     node_id::NodeId,
@@ -29,8 +29,8 @@ use super::{
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailed, Record, ReplicaId},
-    log::{AppendError, Appended, CorruptRange, Log, LogConfig, LogError, ProducerTerms, SequenceCheck},
-    os::disk::is_lack,
+    log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerTerms, SequenceCheck},
+    os::disk::is_shortage,
 };
 
 /// The failures that an acknowledged entry survives.
@@ -47,7 +47,7 @@ pub enum Durability {
 
 /// The position of a batch in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appending {
+pub struct BatchPosition {
     /// The offset of the first record.
     pub base_offset: i64,
     /// The offset of the last record.
@@ -196,7 +196,7 @@ impl Replica {
 
     /// Whether the replica was a Raft member whose node id was lost with the journal. It then stands for whichever
     /// member the metadata expects.
-    pub fn is_nameless(&self) -> bool {
+    pub fn has_lost_node_id(&self) -> bool {
         self.has_failed() && matches!(self.role(), Role::Follower { .. }) && self.node().is_none()
     }
 
@@ -292,10 +292,10 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if the disk is nearly full.
-    pub fn check_room(&self, bytes: usize) -> Result<(), ReplicaError> {
+    pub fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
         match self.durability() {
             Durability::Volatile => Ok(()),
-            _ => self.shared.check_room(bytes),
+            _ => self.shared.check_free_space(bytes),
         }
     }
 
@@ -319,14 +319,14 @@ impl Replica {
         header: &BatchHeader,
         terms: &ProducerTerms,
         now_ms: i64,
-    ) -> Result<Appending, ReplicaError> {
+    ) -> Result<BatchPosition, ReplicaError> {
         let mut held = self.write_alone()?;
         let log = held.state.log_mut()?;
         if let SequenceCheck::Duplicate { base_offset, last_offset, timestamp } =
             log.check_producer(batch, header, terms)?
         {
             let log_start_offset = log.log_start_offset();
-            return Ok(Appending { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) });
+            return Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) });
         }
         let before = log.next_index();
         let appended = log.append(batch, header, self.leader_epoch(), now_ms);
@@ -343,7 +343,7 @@ impl Replica {
         header: &BatchHeader,
         expected_end: i64,
         now_ms: i64,
-    ) -> Result<Appending, ReplicaError> {
+    ) -> Result<BatchPosition, ReplicaError> {
         let mut held = self.write_alone()?;
         let log = held.state.log_mut()?;
         let before = log.next_index();
@@ -354,17 +354,17 @@ impl Replica {
     fn finish(
         self: &Arc<Self>,
         mut held: RwLockWriteGuard<'_, LockedState>,
-        appended: Result<Appended, AppendError>,
+        appended: Result<AppendedFrame, AppendError>,
         index_before: u64,
         batch: &[u8],
         header: &BatchHeader,
-    ) -> Result<Appending, ReplicaError> {
+    ) -> Result<BatchPosition, ReplicaError> {
         let appended = appended.map_err(|error| self.append_failed(&mut held.state, error))?;
         let log = held.state.log_mut()?;
         log.settle(self.committed.load(Ordering::Acquire));
         let (end, records) = (log.log_end_offset(), i64::from(header.records_count));
-        let visible = Visible { bytes: batch.len(), ends_transaction: header.is_control() };
-        let done = Appending {
+        let visible = VisibleData { bytes: batch.len(), ends_transaction: header.is_control() };
+        let done = BatchPosition {
             base_offset: appended.base_offset,
             last_offset: appended.last_offset,
             log_start_offset: log.log_start_offset(),
@@ -399,7 +399,7 @@ impl Replica {
     }
 
     /// Builds the journal record for an appended frame.
-    pub(super) fn record_of<'a>(&self, appended: &Appended, frame: &'a [IoSlice<'a>]) -> Record<'a> {
+    pub(super) fn record_of<'a>(&self, appended: &AppendedFrame, frame: &'a [IoSlice<'a>]) -> Record<'a> {
         Record::Entry {
             replica: self.id,
             index: appended.index,
@@ -425,7 +425,7 @@ impl Replica {
     pub(super) fn append_failed(&self, state: &mut State, error: AppendError) -> ReplicaError {
         match error {
             AppendError::WrongEnd { end, expected } => ReplicaError::WrongEnd { end, expected },
-            AppendError::Log(LogError::Io { path, cause }) if is_lack(&cause) => {
+            AppendError::Log(LogError::Io { path, cause }) if is_shortage(&cause) => {
                 ReplicaError::Storage(format!("{}: {cause}; nothing was written", path.display()))
             }
             error => self.fail(state, &error.to_string()),
@@ -464,7 +464,7 @@ impl Replica {
     }
 
     /// Handles the result of a sync. Runs on the journal's sync thread.
-    fn synced(&self, result: Result<(), JournalFailed>, end: i64, visible: Visible) {
+    fn synced(&self, result: Result<(), JournalFailed>, end: i64, visible: VisibleData) {
         match result {
             Ok(()) => self.commit(end, visible),
             Err(failed) => self.sync_failed(&failed),
@@ -479,7 +479,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn commit(&self, end: i64, visible: Visible) {
+    pub(super) fn commit(&self, end: i64, visible: VisibleData) {
         self.committed.fetch_max(end, Ordering::AcqRel);
         if let Some(listener) = self.listener.get() {
             listener.on_commit(end, visible);

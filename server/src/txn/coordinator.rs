@@ -20,7 +20,7 @@ use super::{
         AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
         TransactionFilter,
     },
-    outside::{Marker, MarkersLeft, Outside},
+    outside::{Marker, MarkersLeft, TxnServices},
     shard::{OperationContext, Shared, Step, TxnShard},
     transaction::{TopicPartitions, add_all},
     version::TransactionVersion,
@@ -50,7 +50,7 @@ const METADATA_WAIT: Duration = Duration::from_secs(1);
 pub struct TxnCoordinator {
     shared: Arc<Shared>,
     shards: Shards<TxnShard>,
-    outside: OnceLock<Arc<dyn Outside>>,
+    outside: OnceLock<Arc<dyn TxnServices>>,
 }
 
 impl TxnCoordinator {
@@ -63,7 +63,7 @@ impl TxnCoordinator {
     }
 
     /// Runs the shards and completes transactions until `stop` is set. Call this once.
-    pub fn start(self: &Arc<Self>, outside: Arc<dyn Outside>, stop: watch::Receiver<bool>) {
+    pub fn start(self: &Arc<Self>, outside: Arc<dyn TxnServices>, stop: watch::Receiver<bool>) {
         // This is set only once, at startup.
         let _first_wins = self.outside.set(outside);
         let coordinator = self.clone();

@@ -40,7 +40,7 @@ pub use message::{
     AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
     TransactionFilter,
 };
-pub use outside::{Marker, MarkersLeft, Outside, Replaced};
+pub use outside::{CoordinatorFenced, Marker, MarkersLeft, TxnServices};
 pub use state::TransactionState;
 pub use transaction::{TopicPartitions, add_all};
 pub use version::TransactionVersion;

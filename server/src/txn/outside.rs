@@ -31,15 +31,18 @@ pub struct MarkersLeft {
 /// Another coordinator has taken over: a marker was refused for good.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("another coordinator has taken over")]
-pub struct Replaced;
+pub struct CoordinatorFenced;
 
 /// Allocates producer ids and writes markers for the coordinator.
-pub trait Outside: fmt::Debug + Send + Sync {
+pub trait TxnServices: fmt::Debug + Send + Sync {
     /// Allocates an unused producer id.
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>>;
 
     /// Writes a marker to the leaders of the partitions and waits for the commits. Returns the partitions that still
     /// lack it.
-    fn write_marker(&self, marker: Marker, partitions: TopicPartitions)
-    -> BoxFuture<'_, Result<MarkersLeft, Replaced>>;
+    fn write_marker(
+        &self,
+        marker: Marker,
+        partitions: TopicPartitions,
+    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>>;
 }

@@ -48,7 +48,7 @@ struct World {
     markers: Mutex<Vec<(Marker, TopicPartitions)>>,
 }
 
-impl Outside for World {
+impl TxnServices for World {
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>> {
         std::future::ready(Ok(self.next_id.fetch_add(1, Ordering::Relaxed))).boxed()
     }
@@ -57,7 +57,7 @@ impl Outside for World {
         &self,
         marker: Marker,
         partitions: TopicPartitions,
-    ) -> BoxFuture<'_, Result<MarkersLeft, Replaced>> {
+    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>> {
         let mut left = MarkersLeft::default();
         if self.is_deaf.load(Ordering::Relaxed) {
             left.unwritten = partitions;

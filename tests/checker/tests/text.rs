@@ -97,7 +97,7 @@ fn a_line_that_has_no_end_is_refused_before_it_fills_the_memory() {
 }
 
 #[test]
-fn an_end_must_say_of_what_where_two_are_under_way() {
+fn a_completion_must_name_its_invocation_if_two_are_running() {
     let mut history = History::default();
     for value in [1, 2] {
         history.line(0, Kind::Invoke, Function::Send, vec![super::history::send("a-0", value)]);

@@ -43,13 +43,13 @@ const CLASSIC: [Client; 3] = [
 const NEWEST: Client = Client { name: "newest", init: 5, add: 3, add_offsets: 4, commit: 5, end: 5, produce: 12 };
 
 /// A transactional id over a peer.
-struct Told<'a> {
+struct TxnSession<'a> {
     peer: &'a mut Peer,
     client: Client,
     id: TransactionalId,
 }
 
-impl Told<'_> {
+impl TxnSession<'_> {
     fn case(&self, api: &str, case: &str) -> String {
         format!("{api}, {}: {case}", self.client.name)
     }
@@ -166,7 +166,7 @@ impl Told<'_> {
 }
 
 /// Checks the partition's own producer validation, independently of the coordinator.
-fn judged_by_the_log(told: &mut Told<'_>) {
+fn judged_by_the_log(told: &mut TxnSession<'_>) {
     let producer = told.init("for partitions that do not know it", 60_000, NOBODY);
     told.fence(producer, 2);
     told.write_to("an old epoch, and a partition that was not added", producer, 2, 0);
@@ -180,7 +180,7 @@ fn judged_by_the_log(told: &mut Told<'_>) {
 }
 
 /// Partitions are added first, and the epoch stays.
-fn classic(told: &mut Told<'_>) {
+fn classic(told: &mut TxnSession<'_>) {
     let producer = told.init("the first", 60_000, NOBODY);
     told.describe("nothing yet");
     told.write("a partition that was not added", producer, 0);
@@ -219,7 +219,7 @@ fn classic(told: &mut Told<'_>) {
     told.describe("at last");
 }
 
-fn newest(told: &mut Told<'_>) {
+fn newest(told: &mut TxnSession<'_>) {
     let first = told.init("the first", 60_000, NOBODY);
     told.end("nothing to commit", first, true);
     let first = told.end("nothing to abort", first, false);
@@ -243,7 +243,7 @@ fn newest(told: &mut Told<'_>) {
     told.describe("at last");
 }
 
-fn refusals(told: &mut Told<'_>) {
+fn refusals(told: &mut TxnSession<'_>) {
     for timeout_ms in [0, -1, 900_001] {
         told.init(&format!("a timeout of {timeout_ms} ms"), timeout_ms, NOBODY);
     }
@@ -260,7 +260,7 @@ fn refusals(told: &mut Told<'_>) {
 fn among_brokers(peer: &mut Peer) {
     let id = |name: &str| TransactionalId(peer.text(name));
     let ids = [id("brokers"), id("nobody")];
-    let mut told = Told { peer, client: Client { name: "brokers", ..NEWEST }, id: ids[0].clone() };
+    let mut told = TxnSession { peer, client: Client { name: "brokers", ..NEWEST }, id: ids[0].clone() };
     let producer = told.init("the first", 60_000, NOBODY);
     for version in 4..=5 {
         for verify_only in [true, false, true] {
@@ -315,7 +315,7 @@ pub fn tell(peer: &mut Peer) {
     for client in CLASSIC.into_iter().chain([NEWEST, Client { name: "refusals", ..CLASSIC[1] }]) {
         let id = TransactionalId(peer.text(client.name));
         prepare(peer, &id);
-        let mut told = Told { peer, client, id };
+        let mut told = TxnSession { peer, client, id };
         match client.name {
             "newest" => newest(&mut told),
             "refusals" => refusals(&mut told),
@@ -334,7 +334,7 @@ pub fn repeat(peer: &mut Peer, case: &str) {
     create(peer, TOPIC, 1, &[]);
     let id = TransactionalId(peer.text("repeats"));
     prepare(peer, &id);
-    let mut told = Told { peer, client: Client { name: "apart", ..CLASSIC[1] }, id };
+    let mut told = TxnSession { peer, client: Client { name: "apart", ..CLASSIC[1] }, id };
     let producer = told.init("the first", 60_000, NOBODY);
     told.add("one", producer, &[(TOPIC, 0)]);
     told.write("the first", producer, 0);

@@ -98,7 +98,7 @@ fn a_one_way_cut_lets_the_other_way_pass() {
 }
 
 #[test]
-fn what_a_stall_held_arrives_when_it_heals() {
+fn stalled_bytes_arrive_after_the_link_heals() {
     let Pair { network, mut caller, mut callee, .. } = pair();
     network.set(1, 2, Condition::Stalled);
     caller.write_all(b"late").unwrap();
@@ -125,7 +125,7 @@ fn a_delay_moves_bytes_and_does_not_thin_them_out() {
 }
 
 #[test]
-fn a_cut_between_brokers_does_not_touch_who_is_none() {
+fn a_cut_between_brokers_does_not_affect_clients() {
     let network = Network::start();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let front = network.front(2);

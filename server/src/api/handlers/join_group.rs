@@ -14,7 +14,7 @@ use crate::{
         reply::{Handling, Reply},
         topic::text,
     },
-    group::{GroupError, JoinGroup, JoinRefused, Joined, JoinedMember},
+    group::{GroupError, JoinError, JoinGroup, JoinResponse, JoinedMember},
     metadata::Operation,
 };
 
@@ -49,7 +49,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: JoinGroupRequest
     let version = context.version;
     if request.group_id.is_empty() {
         let (error, member_id) = (GroupError::InvalidGroupId, request.member_id.to_string());
-        return Handling::ready(&refused(JoinRefused { error, member_id }, version), version);
+        return Handling::ready(&refused(JoinError { error, member_id }, version), version);
     }
     let (groups, join) = (context.broker.groups.clone(), join_group(context, request));
     Handling::Exclusive(Box::pin(async move {
@@ -81,7 +81,7 @@ fn join_group(context: &RequestContext, request: JoinGroupRequest) -> JoinGroup 
     }
 }
 
-fn joined(member: Joined, version: i16) -> JoinGroupResponse {
+fn joined(member: JoinResponse, version: i16) -> JoinGroupResponse {
     let members = member.members.into_iter().map(|JoinedMember { member_id, group_instance_id, metadata }| {
         JoinGroupResponseMember::default()
             .with_member_id(member_id.into())
@@ -99,7 +99,7 @@ fn joined(member: Joined, version: i16) -> JoinGroupResponse {
         .with_members(members.collect())
 }
 
-fn refused(JoinRefused { error, member_id }: JoinRefused, version: i16) -> JoinGroupResponse {
+fn refused(JoinError { error, member_id }: JoinError, version: i16) -> JoinGroupResponse {
     JoinGroupResponse::default()
         .with_error_code(error.error_code())
         .with_generation_id(-1)

@@ -13,7 +13,7 @@ use crate::{
         error_code::{ErrorCode, NONE},
         reply::{Handling, Reply},
     },
-    group::{GroupError, SyncGroup, Synced},
+    group::{GroupError, SyncGroup, SyncResponse},
     metadata::Operation,
 };
 
@@ -69,7 +69,7 @@ fn sync_group(request: SyncGroupRequest) -> SyncGroup {
     }
 }
 
-fn synced(Synced { protocol_type, protocol_name, assignment }: Synced) -> SyncGroupResponse {
+fn synced(SyncResponse { protocol_type, protocol_name, assignment }: SyncResponse) -> SyncGroupResponse {
     SyncGroupResponse::default()
         .with_error_code(NONE)
         .with_protocol_type(protocol_type.map(StrBytes::from))

@@ -6,7 +6,7 @@ pub use crate::coordinator::Now;
 use crate::group::{
     config::GroupConfig,
     error::GroupError,
-    message::{JoinRefused, Joined, Synced},
+    message::{JoinError, JoinResponse, SyncResponse},
     record::GroupMetadataValue,
 };
 
@@ -22,9 +22,9 @@ pub struct StoreId(pub u64);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// A JoinGroup response.
-    Join(Token, Result<Joined, JoinRefused>),
+    Join(Token, Result<JoinResponse, JoinError>),
     /// A SyncGroup response.
-    Sync(Token, Result<Synced, GroupError>),
+    Sync(Token, Result<SyncResponse, GroupError>),
 }
 
 /// A record to write. The caller reports the result to [`super::Group::stored`].
@@ -61,15 +61,15 @@ impl Step<'_> {
         self.now.mono_ms.saturating_add(u64::try_from(ms).unwrap_or(0))
     }
 
-    pub(super) fn join(&mut self, token: Token, answer: Result<Joined, JoinRefused>) {
+    pub(super) fn join(&mut self, token: Token, answer: Result<JoinResponse, JoinError>) {
         self.out.answers.push(Answer::Join(token, answer));
     }
 
     pub(super) fn refuse_join(&mut self, token: Token, error: GroupError, member_id: &str) {
-        self.join(token, Err(JoinRefused { error, member_id: member_id.to_owned() }));
+        self.join(token, Err(JoinError { error, member_id: member_id.to_owned() }));
     }
 
-    pub(super) fn sync(&mut self, token: Token, answer: Result<Synced, GroupError>) {
+    pub(super) fn sync(&mut self, token: Token, answer: Result<SyncResponse, GroupError>) {
         self.out.answers.push(Answer::Sync(token, answer));
     }
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::group::{
     error::GroupError,
-    message::{GroupState, JoinGroup, Joined, JoinedMember},
+    message::{GroupState, JoinGroup, JoinResponse, JoinedMember},
 };
 
 /// The timeout for a new member. It cannot send heartbeats until the rebalance gives it an id, so a dead one stays
@@ -266,8 +266,8 @@ impl Group {
         self.members.values().map(|member| member.as_joined(protocol)).collect()
     }
 
-    pub(super) fn joined(&self, member_id: &str, members: Vec<JoinedMember>) -> Joined {
-        Joined {
+    pub(super) fn joined(&self, member_id: &str, members: Vec<JoinedMember>) -> JoinResponse {
+        JoinResponse {
             generation_id: self.generation_id,
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol_name.clone(),

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::group::{
     error::GroupError,
-    message::{GroupState, Heartbeat, SyncGroup, Synced},
+    message::{GroupState, Heartbeat, SyncGroup, SyncResponse},
 };
 
 impl Group {
@@ -82,8 +82,8 @@ impl Group {
         }
     }
 
-    pub(super) fn synced(&self, member_id: &str) -> Synced {
-        Synced {
+    pub(super) fn synced(&self, member_id: &str) -> SyncResponse {
+        SyncResponse {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol_name.clone(),
             assignment: self.members.get(member_id).map(|member| member.assignment.clone()).unwrap_or_default(),

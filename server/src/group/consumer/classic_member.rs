@@ -14,7 +14,7 @@ use super::{
 use crate::group::{
     config::MigrationPolicy,
     error::GroupError,
-    message::{Heartbeat, JoinGroup, JoinRefused, Joined, LeavingMember, LeftMember, SyncGroup, Synced},
+    message::{Heartbeat, JoinError, JoinGroup, JoinResponse, LeavingMember, LeftMember, SyncGroup, SyncResponse},
     record::{ClassicMember, ConsumerMember, MemberState},
 };
 
@@ -22,17 +22,17 @@ impl Group {
     /// Handles JoinGroup. The response may be sent once the changes are committed.
     ///
     /// # Errors
-    /// See [`JoinRefused`]. The caller must then revert the changes.
+    /// See [`JoinError`]. The caller must then revert the changes.
     pub fn classic_join(
         &mut self,
         request: JoinGroup,
         new_id: impl FnOnce() -> String,
         step: &mut Step<'_>,
-    ) -> Result<Joined, JoinRefused> {
+    ) -> Result<JoinResponse, JoinError> {
         let is_unknown = request.member_id.is_empty();
         let member_id = if is_unknown { new_id() } else { request.member_id.clone() };
         let joined = self.join_as_classic(request, &member_id, is_unknown, step);
-        joined.map_err(|error| JoinRefused {
+        joined.map_err(|error| JoinError {
             error,
             member_id: if error == GroupError::MemberIdRequired { member_id } else { String::new() },
         })
@@ -44,12 +44,12 @@ impl Group {
         member_id: &str,
         is_unknown: bool,
         step: &mut Step<'_>,
-    ) -> Result<Joined, GroupError> {
+    ) -> Result<JoinResponse, GroupError> {
         let names = || request.protocols.iter().map(|(name, _)| name.as_str());
         if step.config.consumer.migration_policy == MigrationPolicy::Disabled {
             return Err(GroupError::InconsistentGroupProtocol);
         }
-        self.check_room(member_id, request.group_instance_id.as_deref(), step)?;
+        self.check_group_size(member_id, request.group_instance_id.as_deref(), step)?;
         let Some((protocol_name, metadata)) = request.protocols.first().cloned() else {
             return Err(GroupError::InconsistentGroupProtocol);
         };
@@ -84,7 +84,7 @@ impl Group {
             self.reconcile(&id, change.is_other, Some(&subscription.owned), step)?;
         }
         self.await_sync(&id, rebalance_timeout_ms, step);
-        Ok(Joined {
+        Ok(JoinResponse {
             generation_id: self.current(&id).epoch,
             protocol_type: Some(CONSUMER.to_owned()),
             protocol_name: Some(protocol_name),
@@ -147,7 +147,7 @@ impl Group {
     ///
     /// # Errors
     /// See [`GroupError`].
-    pub fn classic_sync(&mut self, request: SyncGroup, step: &Step<'_>) -> Result<Synced, GroupError> {
+    pub fn classic_sync(&mut self, request: SyncGroup, step: &Step<'_>) -> Result<SyncResponse, GroupError> {
         let SyncGroup { member_id, group_instance_id, generation_id, protocol_type, protocol_name, .. } = request;
         let (id, classic) = self.known_classic(&member_id, group_instance_id.as_deref(), generation_id)?;
         let (name, metadata) = classic.protocols.first().ok_or(GroupError::Unknown)?;
@@ -164,7 +164,7 @@ impl Group {
         let assignment = write_assignment(version, &partitions(&current.assigned), step.topics);
         self.touch(&id, step);
         self.deadlines.set(&id, |deadlines| deadlines.sync_ms = None);
-        Ok(Synced { protocol_type, protocol_name, assignment })
+        Ok(SyncResponse { protocol_type, protocol_name, assignment })
     }
 
     /// Handles a classic heartbeat.

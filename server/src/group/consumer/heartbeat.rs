@@ -10,7 +10,7 @@ use super::{
 };
 use crate::group::{
     error::GroupError,
-    record::{ConsumerGroupRecord, ConsumerMember, CurrentAssignment, Owned, Partitions},
+    record::{ConsumerGroupRecord, ConsumerMember, CurrentAssignment, OwnedPartitions, Partitions},
 };
 
 /// How a member's subscription has changed.
@@ -38,7 +38,7 @@ impl Group {
         if matches!(request.member_epoch, LEAVES | LEAVES_FOR_NOW) {
             return self.leave(request, step);
         }
-        self.check_room(&request.member_id, request.instance_id.as_deref(), step)?;
+        self.check_group_size(&request.member_id, request.instance_id.as_deref(), step)?;
         let joins = request.member_epoch == 0;
         let id = match joins {
             true => self.admit(&request.member_id, request.instance_id.as_deref(), false, step)?,
@@ -68,7 +68,7 @@ impl Group {
 
     /// Checks the group size limit for a new member. A restarted static member already counts under its old id
     /// (KAFKA-20601).
-    pub(super) fn check_room(
+    pub(super) fn check_group_size(
         &self,
         member_id: &str,
         instance_id: Option<&str>,
@@ -143,7 +143,7 @@ impl Group {
         if says_nothing && known.is_some_and(|known| is_same(known)) {
             return None;
         }
-        let known = known.map_or_else(unsaid, |known| (**known).clone());
+        let known = known.map_or_else(default_member, |known| (**known).clone());
         Some(ConsumerMember {
             instance_id: request.instance_id.or(known.instance_id),
             rack_id: request.rack_id.or(known.rack_id),
@@ -176,7 +176,7 @@ impl Group {
             Some(known) => known.topics != said.topics,
             None => !said.topics.is_empty(),
         };
-        let before = known.map_or_else(|| unsaid().regex, |known| known.regex.clone());
+        let before = known.map_or_else(|| default_member().regex, |known| known.regex.clone());
         let has_other_regex = before != said.regex;
         let is_resolved = match (said.regex(), before.is_some_and(|before| !before.is_empty())) {
             (Some(regex), _) if !self.tally.regexes.contains_key(regex) => {
@@ -199,16 +199,16 @@ impl Group {
 }
 
 /// The default metadata of a new member, as Kafka writes it.
-fn unsaid() -> ConsumerMember {
+fn default_member() -> ConsumerMember {
     ConsumerMember { regex: Some(String::new()), rebalance_timeout_ms: -1, ..ConsumerMember::default() }
 }
 
 /// The owned partitions without their epochs.
-pub(super) fn partitions(owned: &Owned) -> Partitions {
+pub(super) fn partitions(owned: &OwnedPartitions) -> Partitions {
     owned.iter().map(|(topic_id, partitions)| (*topic_id, partitions.keys().copied().collect())).collect()
 }
 
-fn is_within(owned: &Partitions, assigned: &Owned) -> bool {
+fn is_within(owned: &Partitions, assigned: &OwnedPartitions) -> bool {
     let has_all = |partitions: &std::collections::BTreeMap<i32, i32>, wanted: &std::collections::BTreeSet<i32>| {
         wanted.iter().all(|partition| partitions.contains_key(partition))
     };

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::group::{
     error::GroupError,
-    record::{ConsumerGroupRecord, CurrentAssignment, Owned},
+    record::{ConsumerGroupRecord, CurrentAssignment, OwnedPartitions},
 };
 
 impl Group {
@@ -46,7 +46,7 @@ impl Group {
         let away = CurrentAssignment {
             epoch: LEAVES_FOR_NOW,
             assigned: assigned.collect(),
-            revoking: Owned::new(),
+            revoking: OwnedPartitions::new(),
             ..current
         };
         self.put(ConsumerGroupRecord::Current(id.clone(), Some(away)), step);

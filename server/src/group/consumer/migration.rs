@@ -14,7 +14,7 @@ use crate::group::{
     config::GroupConfig,
     record::{
         ClassicMember, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, GroupEpoch, MemberState, MemberValue,
-        Owned, TargetEpoch,
+        OwnedPartitions, TargetEpoch,
     },
 };
 
@@ -54,7 +54,7 @@ impl Group {
     ) -> Option<()> {
         let subscription = Subscription::read(&member.subscription, step.topics)?;
         let target = read_assignment(&member.assignment, step.topics)?;
-        let assigned: Owned = target
+        let assigned: OwnedPartitions = target
             .iter()
             .map(|(topic_id, partitions)| (*topic_id, partitions.iter().map(|partition| (*partition, epoch)).collect()))
             .collect();
@@ -75,7 +75,7 @@ impl Group {
             previous_epoch: epoch,
             state: MemberState::Stable,
             assigned,
-            revoking: Owned::new(),
+            revoking: OwnedPartitions::new(),
         };
         self.put(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(said))), step);
         self.put(ConsumerGroupRecord::Target(id.clone(), Some(Arc::new(target))), step);

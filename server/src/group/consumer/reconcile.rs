@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::{effects::Step, group::Group};
 use crate::group::{
     error::GroupError,
-    record::{ConsumerGroupRecord, CurrentAssignment, MemberState, Owned, Partitions},
+    record::{ConsumerGroupRecord, CurrentAssignment, MemberState, OwnedPartitions, Partitions},
 };
 
 /// The input for reconciling one member.
@@ -74,7 +74,7 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Reconciliation<'_, 
     }
 
     /// Whether the member still owns any of these partitions. Without a report, assume that it does.
-    fn still_has(&self, revoking: &Owned) -> bool {
+    fn still_has(&self, revoking: &OwnedPartitions) -> bool {
         let has = |(topic_id, partitions): (&Uuid, &std::collections::BTreeSet<i32>)| {
             let revoking = revoking.get(topic_id);
             revoking.is_some_and(|revoking| partitions.iter().any(|partition| revoking.contains_key(partition)))
@@ -85,7 +85,7 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Reconciliation<'_, 
     /// Takes one step towards the target. Revocations come first. Free partitions are assigned with the new epoch, and
     /// the others once they are released.
     fn advance(&self, epoch: i32) -> CurrentAssignment {
-        let (mut assigned, mut revoking, mut is_waiting) = (Owned::new(), Owned::new(), false);
+        let (mut assigned, mut revoking, mut is_waiting) = (OwnedPartitions::new(), OwnedPartitions::new(), false);
         let is_target = |topic_id: &Uuid, partition: &i32| {
             self.target.get(topic_id).is_some_and(|partitions| partitions.contains(partition))
                 && (self.reads)(*topic_id)
@@ -114,12 +114,18 @@ impl<Reads: Fn(Uuid) -> bool, Free: Fn((Uuid, i32)) -> bool> Reconciliation<'_, 
             }
         }
         let state = if is_waiting { MemberState::UnreleasedPartitions } else { MemberState::Stable };
-        CurrentAssignment { epoch: self.target_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
+        CurrentAssignment {
+            epoch: self.target_epoch,
+            previous_epoch,
+            state,
+            assigned,
+            revoking: OwnedPartitions::new(),
+        }
     }
 
     /// Revokes the partitions of unsubscribed topics without waiting for a new target.
     fn give_up_topics(&self) -> Option<CurrentAssignment> {
-        let (assigned, given_up): (Owned, Owned) =
+        let (assigned, given_up): (OwnedPartitions, OwnedPartitions) =
             self.current.assigned.clone().into_iter().partition(|(topic_id, _)| (self.reads)(*topic_id));
         if given_up.is_empty() {
             return None;

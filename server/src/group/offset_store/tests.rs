@@ -9,7 +9,7 @@ fn value(offset: i64, commit_ms: i64, expire_ms: Option<i64>, topic_id: Uuid) ->
 }
 
 #[test]
-fn what_is_on_its_way_is_not_seen_and_not_forgotten() {
+fn a_pending_commit_is_tracked_but_not_visible() {
     let mut offsets = GroupOffsets::default();
     offsets.begin("t", 1);
     assert_eq!(offsets.fetch("t", Uuid::nil(), 1, false).offset, -1);
@@ -35,7 +35,7 @@ fn an_offset_is_of_one_topic_and_not_of_the_next_of_its_name() {
 }
 
 #[test]
-fn offsets_expire_by_retention_or_by_what_the_client_said() {
+fn offsets_expire_by_the_default_or_the_requested_retention() {
     let mut offsets = GroupOffsets::default();
     offsets.load("kept", 0, Some(value(1, 100, None, Uuid::nil())));
     offsets.load("t", 0, Some(value(1, 100, None, Uuid::nil())));

@@ -14,7 +14,7 @@ const TARGET: &str = "a member's target assignment";
 pub type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
 /// Partitions by topic, each with the epoch in which the member got it.
-pub type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
+pub type OwnedPartitions = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
 /// The reconciliation state of a member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -40,9 +40,9 @@ pub struct CurrentAssignment {
     /// The reconciliation state.
     pub state: MemberState,
     /// The assigned partitions.
-    pub assigned: Owned,
+    pub assigned: OwnedPartitions,
     /// The partitions that the member must revoke.
-    pub revoking: Owned,
+    pub revoking: OwnedPartitions,
 }
 
 impl MemberState {
@@ -87,8 +87,8 @@ impl CurrentAssignment {
 }
 
 /// Decodes owned partitions. Those without a stored epoch get the member epoch.
-fn decode_owned(reader: &mut Reader<'_>, member_epoch: i32) -> Result<Owned, RecordError> {
-    let mut owned = Owned::new();
+fn decode_owned(reader: &mut Reader<'_>, member_epoch: i32) -> Result<OwnedPartitions, RecordError> {
+    let mut owned = OwnedPartitions::new();
     for _ in 0..reader.count()? {
         let (topic_id, partitions) = (reader.uuid()?, reader.i32s()?);
         let mut epochs = Ok(Vec::new());
@@ -103,7 +103,7 @@ fn decode_owned(reader: &mut Reader<'_>, member_epoch: i32) -> Result<Owned, Rec
     Ok(owned)
 }
 
-fn encode_owned(owned: &Owned, writer: &mut Writer) -> Result<(), RecordError> {
+fn encode_owned(owned: &OwnedPartitions, writer: &mut Writer) -> Result<(), RecordError> {
     writer.count(owned.len(), "an assignment")?;
     for (topic_id, partitions) in owned {
         writer.uuid(*topic_id);

@@ -16,7 +16,7 @@ mod tests;
 pub use crate::coordinator::RecordError;
 pub use consumer_group::{ConsumerGroupRecord, GroupEpoch, ResolvedRegex, TargetEpoch};
 pub use consumer_member::{ClassicMember, ConsumerMember};
-pub use current_assignment::{CurrentAssignment, MemberState, Owned, Partitions};
+pub use current_assignment::{CurrentAssignment, MemberState, OwnedPartitions, Partitions};
 pub use group_metadata::{GroupMetadataValue, MemberValue};
 pub use key::RecordKey;
 pub use offset_commit::OffsetCommitValue;

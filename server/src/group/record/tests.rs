@@ -94,7 +94,7 @@ fn every_version_of_a_value_is_read() {
 }
 
 #[test]
-fn what_is_written_is_what_kafka_writes() {
+fn the_encoding_matches_kafkas() {
     assert_eq!(offset(4).encode(), Ok(hex(OFFSETS[4])));
     assert_eq!(offset(1).encode(), Ok(hex(OFFSETS[1])));
     let plain = OffsetCommitValue { metadata: String::new(), topic_id: Uuid::nil(), ..offset(4) };
@@ -162,7 +162,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_is_read_again(
+    fn written_values_round_trip(
         offset: i64, leader_epoch: i32, metadata in ".{0,40}", commit_ms: i64, expires: bool, id: u128,
     ) {
         let expire_ms = expires.then_some(77);

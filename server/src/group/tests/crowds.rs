@@ -1,13 +1,14 @@
 //! Tests groups with very many members or very large metadata.
 
 use super::*;
-use crate::group::{consumer::ConsumerHeartbeat, record::Partitions as Owned};
+use crate::group::{consumer::ConsumerHeartbeat, record::Partitions as OwnedPartitions};
 
 /// Joins and syncs classic members, and returns their results. The group uses Kafka's default initial delay, because
 /// joins can be far apart on a busy machine.
-async fn gather(fixture: &Fixture, members: usize) -> Vec<Result<Synced, GroupError>> {
+async fn gather(fixture: &Fixture, members: usize) -> Vec<Result<SyncResponse, GroupError>> {
     let requests = (0..members).map(|_| fixture.join("a", ""));
-    let joined: Vec<Joined> = futures_util::future::join_all(requests).await.into_iter().map(Result::unwrap).collect();
+    let joined: Vec<JoinResponse> =
+        futures_util::future::join_all(requests).await.into_iter().map(Result::unwrap).collect();
     let last = joined.iter().map(|joined| joined.generation_id).max().unwrap();
     assert!(joined.iter().all(|joined| joined.generation_id == last), "one generation");
     let leader = joined.iter().find(|joined| joined.member_id == joined.leader).unwrap();
@@ -32,7 +33,7 @@ async fn a_thousand_members_become_stable_and_ten_thousand_where_a_record_may_be
 }
 
 #[tokio::test]
-async fn a_group_that_no_record_holds_is_told_so() {
+async fn a_group_that_exceeds_the_record_size_gets_an_error() {
     let fixture = Fixture::new(GroupConfig { batch_bytes_max: 4096, ..GroupConfig::default() }).await;
     let synced = gather(&fixture, 100).await;
     assert!(synced.contains(&Err(GroupError::Unknown)), "the leader's assignment is not stored");
@@ -41,7 +42,7 @@ async fn a_group_that_no_record_holds_is_told_so() {
     assert_eq!(fixture.coordinator.describe("a").unwrap().state, GroupState::PreparingRebalance, "they may join again");
 }
 
-fn consumer(number: usize, member_epoch: i32, owned: Owned) -> ConsumerHeartbeat {
+fn consumer(number: usize, member_epoch: i32, owned: OwnedPartitions) -> ConsumerHeartbeat {
     let joins = member_epoch == 0;
     ConsumerHeartbeat {
         describable_topics: None,
@@ -61,13 +62,13 @@ fn consumer(number: usize, member_epoch: i32, owned: Owned) -> ConsumerHeartbeat
 }
 
 #[tokio::test]
-async fn ten_thousand_consumers_share_what_there_is() {
+async fn ten_thousand_consumers_share_the_partitions() {
     const MEMBERS: usize = 10_000;
     const AT_ONCE: usize = 500;
     const TOPIC_PARTITIONS: i32 = 100;
     let mut fixture = Fixture::new(quick()).await;
     fixture.create(Uuid::from_u128(60), "many", TOPIC_PARTITIONS);
-    let mut held = vec![(0, Owned::new()); MEMBERS];
+    let mut held = vec![(0, OwnedPartitions::new()); MEMBERS];
     let mut rounds = 0;
     while rounds == 0 || fixture.coordinator.describe_consumer_group("a").unwrap().state.name() != "Stable" {
         rounds += 1;
@@ -92,7 +93,7 @@ async fn ten_thousand_consumers_share_what_there_is() {
 }
 
 #[tokio::test]
-async fn members_that_say_too_much_are_refused_and_the_others_stay() {
+async fn oversized_member_metadata_is_rejected_and_other_members_stay() {
     let fixture = Fixture::new(quick()).await;
     let first = fixture.stable("a").await;
     let says = |bytes: usize| JoinGroup {

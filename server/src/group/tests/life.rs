@@ -25,7 +25,7 @@ async fn a_consumer_joins_commits_and_leaves() {
     assert_eq!(fixture.offset("a", "t"), 5);
     assert_eq!(fixture.offset("a", "other"), -1);
     assert_eq!(fixture.commit(simple("a", "t", 9)).await, Err(GroupError::UnknownMemberId), "the group has members");
-    let stale = Joined { generation_id: 0, ..joined.clone() };
+    let stale = JoinResponse { generation_id: 0, ..joined.clone() };
     assert_eq!(fixture.commit(by(&stale, simple("a", "t", 9))).await, Err(GroupError::IllegalGeneration));
     let described = fixture.coordinator.describe("a").unwrap();
     assert_eq!((described.state, described.protocol_name.as_str()), (GroupState::Stable, "range"));
@@ -66,15 +66,15 @@ async fn a_member_that_is_silent_is_out_without_anybody_asking() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_is_refused() {
+async fn invalid_requests_are_rejected() {
     let fixture = Fixture::new(GroupConfig { session_timeout_min_ms: 6000, ..quick() }).await;
     let refused = fixture.join("", "").await.unwrap_err();
     assert_eq!(refused.error, GroupError::InvalidGroupId);
     let short = JoinGroup { session_timeout_ms: 5999, ..join("a", "") };
     assert_eq!(fixture.coordinator.join(short).await.unwrap_err().error, GroupError::InvalidSessionTimeout);
     let refused = fixture.join("a", "c-1").await.unwrap_err();
-    assert_eq!(refused, JoinRefused { error: GroupError::UnknownMemberId, member_id: "c-1".to_owned() });
-    let nobody = Joined { member_id: "c-1".to_owned(), ..fixture.stable("b").await };
+    assert_eq!(refused, JoinError { error: GroupError::UnknownMemberId, member_id: "c-1".to_owned() });
+    let nobody = JoinResponse { member_id: "c-1".to_owned(), ..fixture.stable("b").await };
     assert_eq!(fixture.heartbeat("a", &nobody), Err(GroupError::UnknownMemberId));
     assert_eq!(fixture.sync("a", &nobody, &[]).await, Err(GroupError::UnknownMemberId));
     assert_eq!(fixture.commit(by(&nobody, simple("a", "t", 1))).await, Err(GroupError::GroupIdNotFound));

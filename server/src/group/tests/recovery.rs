@@ -21,7 +21,7 @@ async fn groups_and_offsets_survive_a_power_cut() {
 }
 
 #[tokio::test]
-async fn what_is_deleted_does_not_come_back() {
+async fn deletions_are_permanent() {
     let fixture = Fixture::new(quick()).await;
     for group in ["a", "b"] {
         fixture.commit(simple(group, "t", 3)).await.unwrap();
@@ -42,7 +42,7 @@ async fn what_is_deleted_does_not_come_back() {
 }
 
 #[tokio::test]
-async fn a_commit_before_a_deletion_goes_with_it_and_one_behind_it_stays() {
+async fn a_deletion_removes_earlier_commits_and_keeps_later_ones() {
     let fixture = Fixture::new(quick()).await;
     fixture.commit(simple("a", "u", 1)).await.unwrap();
     // All three are in the log before the first of them is settled.
@@ -90,7 +90,7 @@ async fn offsets_expire_once_nobody_uses_them() {
 }
 
 #[tokio::test]
-async fn without_its_topic_nobody_is_coordinated_and_who_waits_is_told() {
+async fn deleting_the_offsets_topic_fails_waiting_requests() {
     let mut fixture = Fixture::new(GroupConfig { initial_rebalance_delay_ms: 600_000, ..quick() }).await;
     let coordinator = fixture.coordinator.clone();
     let waiting = coordinator.join(join("a", ""));
@@ -156,7 +156,7 @@ async fn records_that_cannot_be_read_are_left_out() {
 }
 
 #[tokio::test]
-async fn damage_costs_what_lies_in_it_and_no_more() {
+async fn damage_loses_only_the_affected_records() {
     let fixture = Fixture::new(quick()).await;
     let topics: Vec<String> = (0..40).map(|number| format!("topic-{number}")).collect();
     for (topic, offset) in topics.iter().zip(1..) {

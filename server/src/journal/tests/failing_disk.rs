@@ -4,7 +4,7 @@ use super::*;
 
 /// After a failed sync, later processes still see data in the page cache that is not on disk.
 #[test]
-fn what_a_start_finds_after_a_failed_sync_outlives_the_power() {
+fn records_recovered_after_a_failed_sync_survive_a_power_cut() {
     let mut failures = 0;
     let faults = (1..60).flat_map(|nth| [(nth, Fault::Sync(nth)), (nth, Fault::SyncDir(nth))]);
     for (nth, fault) in faults {
@@ -32,7 +32,7 @@ fn what_a_start_finds_after_a_failed_sync_outlives_the_power() {
 }
 
 #[test]
-fn what_was_written_before_the_room_ended_holds_up_no_checkpoint() {
+fn records_written_before_the_disk_filled_do_not_block_a_checkpoint() {
     let disk = fresh();
     let shared: SharedDisk = Arc::new(disk.clone());
     let config = JournalConfig { inline_sync: false, ..config() };

@@ -65,7 +65,7 @@ fn a_whole_log_has_no_findings_and_its_segments_follow_each_other() {
 }
 
 #[test]
-fn damage_is_found_where_it_is_and_frames_behind_it_are_still_counted() {
+fn damage_is_located_and_later_frames_are_still_counted() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let base = a_log(&disk)[1];
     let whole = check_segment(&*disk, Path::new(DIR), base, false).unwrap();
@@ -103,7 +103,7 @@ fn bytes_outside_the_batches_own_checksum_are_held_against_the_index() {
 }
 
 #[test]
-fn a_bad_index_is_found_and_made_anew() {
+fn a_bad_index_is_found_and_rebuilt() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let bases = a_log(&disk);
     let (base, dir) = (bases[0], Path::new(DIR));

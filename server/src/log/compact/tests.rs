@@ -387,7 +387,7 @@ fn a_batch_that_keeps_its_records_is_kept_byte_for_byte() {
 }
 
 #[test]
-fn what_is_not_settled_or_too_young_stays() {
+fn unsettled_and_recent_records_are_kept() {
     let story = filled(4, 60);
     let (log, all) = (&story.log, settled(&story.log));
     let end = |config: &CompactionConfig, settled: SettledMark| {

@@ -46,7 +46,7 @@ impl ProducerStates {
 
 /// The batch holds different records, which would be lost if it were acknowledged as a duplicate.
 #[test]
-fn a_repeat_of_what_an_ended_transaction_had_is_refused() {
+fn a_duplicate_from_a_finished_transaction_is_rejected() {
     let mut states = ProducerStates::default();
     states.update(&within(9, 0, 0, 0), None, true);
     let repeat = SequenceCheck::Duplicate { base_offset: 0, last_offset: 0, timestamp: 1 };
@@ -130,7 +130,7 @@ fn a_marker_of_version_2_must_bump_the_epoch() {
 }
 
 #[test]
-fn a_coordinators_word_holds_until_the_next_marker() {
+fn a_verification_is_valid_until_the_next_marker() {
     let mut states = ProducerStates::default();
     let check = |states: &ProducerStates, verified| {
         states.check(&within(9, 1, 0, 9), None, &ProducerTerms { verified, ..TERMS })
@@ -168,7 +168,7 @@ fn a_transaction_of_version_2_begins_at_sequence_0() {
 
 /// Clients abort the transaction after the epoch error, but treat the state error as fatal.
 #[test]
-fn an_old_epoch_is_told_before_anything_is_said_of_the_transaction() {
+fn a_stale_epoch_is_reported_before_the_transaction_state() {
     let mut states = ProducerStates::default();
     let asked = states.verify(9, 1).unwrap();
     states.end(&ending(9, 2, 1, 0));
@@ -181,7 +181,7 @@ fn an_old_epoch_is_told_before_anything_is_said_of_the_transaction() {
 }
 
 #[test]
-fn readers_are_held_back_by_what_is_open_or_not_surely_ended() {
+fn open_and_unreplicated_transactions_hold_back_the_last_stable_offset() {
     let mut states = ProducerStates::default();
     states.update(&within(1, 0, 0, 0), None, true);
     states.update(&within(2, 0, 0, 1), None, true);
@@ -234,7 +234,7 @@ fn of(template: &BatchHeader, producer_id: i64, base_sequence: i32, offset: i64)
 }
 
 #[test]
-fn a_flood_of_fresh_ids_costs_those_who_are_silent_longest() {
+fn a_flood_of_new_ids_evicts_the_longest_idle_producers() {
     let (disk, mut states) = (MemoryDisk::new(), ProducerStates::default());
     let (template, flood) = (header(0, 0, 1, 0), 4 * IDLE_MAX as i64);
     states.update(&within(1, 0, 0, 0), None, true);
@@ -267,7 +267,7 @@ fn a_flood_of_fresh_ids_costs_those_who_are_silent_longest() {
 
 /// Each eviction scans all producers while the log is locked.
 #[test]
-fn room_for_fresh_ids_is_made_for_many_at_once() {
+fn producers_are_evicted_in_bulk() {
     let (mut states, template) = (ProducerStates::default(), header(0, 0, 1, 0));
     let flood = 10 * IDLE_MAX;
     let mut looked_at = 0;

@@ -121,7 +121,7 @@ impl Model {
         unless(fits, || format!("a reader is told {told:?}, not {needed:?}"))
     }
 
-    fn note(&mut self, appended: &Appended, kind: Kind) {
+    fn note(&mut self, appended: &AppendedFrame, kind: Kind) {
         let (index, base, next) = (appended.index, appended.base_offset, appended.last_offset + 1);
         self.frames.push(Known { index, base, next, kind });
     }

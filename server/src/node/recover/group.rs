@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::raft::{NodeId, Remains, ReplicaKey};
+use crate::raft::{NodeId, ReplicaKey, ReplicaSummary};
 
 /// One of a group's logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub struct Found {
     /// Whose directory it is in.
     pub broker_id: i32,
     /// How it stands.
-    pub remains: Remains,
+    pub remains: ReplicaSummary,
 }
 
 /// What becomes of a group.
@@ -63,7 +63,7 @@ impl RaftGroupReport {
 pub(super) fn longest(found: &[Found]) -> Option<&Found> {
     let usable = found.iter().filter(|found| found.remains.failure.is_none() && found.remains.last.is_some());
     usable.max_by_key(|found| {
-        let Remains { node, last, voters, damages, given_up, .. } = &found.remains;
+        let ReplicaSummary { node, last, voters, damages, given_up, .. } = &found.remains;
         let votes = node.is_some_and(|node| voters.iter().flatten().any(|voter| *voter == node));
         (*last, votes && !given_up, Reverse(*damages), Reverse(found.broker_id))
     })

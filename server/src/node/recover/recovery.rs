@@ -14,7 +14,7 @@ use crate::{
     node::{StartError, metadata_log},
     os::{clock::Clock, disk::SharedDisk, random::Random},
     partition::METADATA_LOG,
-    raft::{MetaProperties, NodeId, Remains, ReplicaKey, Sole, Storage, StorageConfig, random_incarnation},
+    raft::{MetaProperties, NodeId, ReplicaKey, ReplicaSummary, SoleVoter, Storage, StorageConfig, random_incarnation},
 };
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -24,7 +24,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 struct Opened {
     broker_id: i32,
     storage: Arc<Storage>,
-    remains: BTreeMap<ReplicaKey, Remains>,
+    remains: BTreeMap<ReplicaKey, ReplicaSummary>,
 }
 
 /// A cluster's directories, held so that no broker starts over them.
@@ -190,26 +190,26 @@ impl Recovery {
         remains.and_then(|remains| remains.node).unwrap_or_else(other)
     }
 
-    fn sole_metadata(&self, node: NodeId) -> Result<Sole, RecoverError> {
+    fn sole_metadata(&self, node: NodeId) -> Result<SoleVoter, RecoverError> {
         let epoch = match self.metadata.fate {
             Fate::Survives { epoch, .. } => epoch,
             _ => epoch_above(&self.metadata.found, 0),
         };
         let records = plan::records(&self.image, &self.partitions);
         if records.is_empty() {
-            return Ok(Sole { key: METADATA_LOG, node, epoch, batch: None });
+            return Ok(SoleVoter { key: METADATA_LOG, node, epoch, batch: None });
         }
         let (mut builder, now_ms) = (BatchBuilder::new(), Clock::system().wall_ms());
         records.iter().for_each(|record| builder.append_plain(now_ms, None, Some(&record.encode())));
         let batch = builder.build().map_err(|error| StartError::Metadata(error.to_string()))?;
-        Ok(Sole { key: METADATA_LOG, node, epoch, batch: Some(batch.to_vec()) })
+        Ok(SoleVoter { key: METADATA_LOG, node, epoch, batch: Some(batch.to_vec()) })
     }
 
-    fn soles_on(&self, broker: i32) -> Vec<Sole> {
+    fn soles_on(&self, broker: i32) -> Vec<SoleVoter> {
         let sole = |group: &RaftGroupReport| {
             let Fate::Survives { epoch, .. } = group.fate else { return None };
             let node = plan::survivor(&self.image, group).filter(|node| node.broker_id == broker)?;
-            Some(Sole { key: group.key, node: node.into(), epoch, batch: None })
+            Some(SoleVoter { key: group.key, node: node.into(), epoch, batch: None })
         };
         self.partitions.iter().filter_map(sole).collect()
     }

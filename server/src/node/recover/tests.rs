@@ -26,8 +26,8 @@ use crate::{
     },
     partition::METADATA_LOG,
     raft::{
-        Carrier, CarrierError, Condition, Lane, MetaProperties, NodeId, Proposed, RaftGroupTiming, RaftGroups, Remains,
-        Replica, ReplicaKey, ReplicaKind, Storage, StorageConfig, StorageError,
+        Carrier, CarrierError, Condition, Lane, MetaProperties, NodeId, ProposalOutcome, RaftGroupTiming, RaftGroups,
+        Replica, ReplicaKey, ReplicaKind, ReplicaSummary, Storage, StorageConfig, StorageError,
     },
 };
 
@@ -81,8 +81,8 @@ fn leading<'a>(replicas: impl IntoIterator<Item = &'a Arc<Replica>>) -> Option<A
 async fn write(replica: &Arc<Replica>, batch: Bytes) {
     let header = batch::verify(&batch).unwrap();
     match replica.propose(batch, &header, Condition::default(), 0).unwrap() {
-        Proposed::Appended(_) => {}
-        Proposed::Pending(proposal) => drop(proposal.committed().await.unwrap()),
+        ProposalOutcome::Appended(_) => {}
+        ProposalOutcome::Pending(proposal) => drop(proposal.committed().await.unwrap()),
     }
 }
 
@@ -221,14 +221,14 @@ async fn one_log_of_three_is_put_alone_whatever_step_is_the_last() {
 
 fn log(broker_id: i32, last: (i32, u64), end: i64, voters: &[i32]) -> Found {
     let node = |id: &i32| NodeId::new(*id, 0);
-    let remains = Remains {
+    let remains = ReplicaSummary {
         node: Some(node(&broker_id)),
         last: Some(last),
         log_end_offset: end,
         high_watermark: end,
         epoch: last.0,
         voters: vec![voters.iter().map(node).collect()],
-        ..Remains::default()
+        ..ReplicaSummary::default()
     };
     Found { broker_id, remains }
 }

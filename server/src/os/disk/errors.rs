@@ -12,7 +12,7 @@ pub fn lacks_descriptors(cause: &io::Error) -> bool {
 
 /// Whether an open or write ran out of disk space or file descriptors. For a sync, use [`lacks_descriptors`], because
 /// running out of space during a sync loses data.
-pub fn is_lack(cause: &io::Error) -> bool {
+pub fn is_shortage(cause: &io::Error) -> bool {
     matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || lacks_descriptors(cause)
 }
 

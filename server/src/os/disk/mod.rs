@@ -12,7 +12,7 @@ mod traits;
 
 #[cfg(any(test, feature = "test-hooks"))]
 pub use cut::CutDisk;
-pub use errors::{is_lack, is_unreadable, lacks_descriptors};
+pub use errors::{is_shortage, is_unreadable, lacks_descriptors};
 pub use memory::MemoryDisk;
 pub use name::with_ending;
 pub use real::{RealDisk, for_broker};

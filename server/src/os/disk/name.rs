@@ -15,7 +15,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_loses_its_end_only_where_there_is_no_room() {
+    fn a_name_is_shortened_only_if_it_is_too_long() {
         assert_eq!(with_ending("t-0", ".7-delete"), "t-0.7-delete");
         let (fits, long) = ("x".repeat(246), "x".repeat(247));
         assert_eq!(with_ending(&fits, ".7-delete"), format!("{fits}.7-delete"));

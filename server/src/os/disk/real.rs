@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_whole_file_system_is_synced_only_where_that_tells_of_failed_writes() {
+    fn syncfs_is_used_only_where_it_reports_failed_writes() {
         for (file_system, trusted) in [
             (0xef53, true),
             (0x5846_5342, true),

@@ -14,17 +14,17 @@ use tokio::sync::oneshot;
 
 use super::{
     config::LogId,
-    entry::{BatchCommand, Effect, Entry, Frame, Order, Payload},
+    entry::{BatchCommand, Effect, Entry, Frame, Payload, RaftCommand},
     member::{RaftMember, epoch_of},
     membership,
 };
 use crate::{
     journal::Completion,
-    log::{AppendError, Appended, InternalKind, Log, SequenceCheck, SequenceError},
+    log::{AppendError, AppendedFrame, InternalKind, Log, SequenceCheck, SequenceError},
     raft::{
         condition::Condition,
         error::ReplicaError,
-        replica::{Appending, Durability, LockedState, Replica},
+        replica::{BatchPosition, Durability, LockedState, Replica},
     },
 };
 
@@ -32,13 +32,13 @@ use crate::{
 type OnDurable = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Returns the result of the leader's append to the proposer.
-type AppendResponder = oneshot::Sender<Result<Appending, ReplicaError>>;
+type AppendResponder = oneshot::Sender<Result<BatchPosition, ReplicaError>>;
 
 /// An entry that has been appended to the log.
 struct AppendedEntry {
     id: LogId,
     frame: Frame,
-    appended: Appended,
+    appended: AppendedFrame,
     told: Option<AppendResponder>,
 }
 
@@ -105,8 +105,8 @@ impl Replica {
                 let more = iter::from_fn(|| next_frame(more));
                 self.store_frames(held, &id, iter::once((id, frame)).chain(more).collect())
             }
-            Payload::Order(Order::Batch(order)) => self.store_batch(held, id, *order),
-            Payload::Order(Order::LogStart(offset)) => {
+            Payload::RaftCommand(RaftCommand::Batch(order)) => self.store_batch(held, id, *order),
+            Payload::RaftCommand(RaftCommand::LogStart(offset)) => {
                 self.store_internal(held, id, InternalKind::Command, &Effect::log_start_payload(offset))
             }
             Payload::Membership(members) => {
@@ -202,7 +202,7 @@ impl Replica {
         }
         let log_start_offset = held.state.log().map_err(io::Error::other)?.log_start_offset();
         let (base_offset, last_offset) = (appended.base_offset, appended.last_offset);
-        tell(told, Ok(Appending { base_offset, last_offset, log_start_offset, duplicate_of: None }));
+        tell(told, Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: None }));
         Ok(())
     }
 
@@ -238,7 +238,7 @@ fn next_frame(entries: &mut Peekable<impl Iterator<Item = Entry>>) -> Option<(Lo
 }
 
 /// Appends frames, each with the index and epoch of its log id.
-fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appended>, AppendError> {
+fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<AppendedFrame>, AppendError> {
     let first = log.next_index();
     let mut stored = Vec::with_capacity(frames.len());
     for (next, (id, frame)) in (first..).zip(frames) {
@@ -257,7 +257,7 @@ fn judge(
     log: &Log,
     member: Option<&mut RaftMember>,
     order: &BatchCommand,
-) -> Result<(), Result<Appending, ReplicaError>> {
+) -> Result<(), Result<BatchPosition, ReplicaError>> {
     let end = log.log_end_offset();
     let terms = match order.condition {
         Condition::EndsAt(expected) => {
@@ -282,13 +282,13 @@ fn judge(
         }
         Ok(SequenceCheck::Duplicate { base_offset, last_offset, timestamp }) => {
             let log_start_offset = log.log_start_offset();
-            Err(Ok(Appending { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
+            Err(Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
         }
         Err(error) => Err(Err(error.into())),
     }
 }
 
-fn tell(told: Option<AppendResponder>, what: Result<Appending, ReplicaError>) {
+fn tell(told: Option<AppendResponder>, what: Result<BatchPosition, ReplicaError>) {
     if let Some(told) = told {
         // The proposer may have stopped waiting.
         let _ = told.send(what);

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_always_a_little_behind_is_in_sync_and_who_stands_still_is_not() {
+    fn a_slightly_lagging_follower_is_in_sync_and_a_stalled_one_is_not() {
         let mut caught_up = CatchUpTimes::default();
         for round in 0..100 {
             // The follower has the entries that were committed a second ago.
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_knows_nothing_of_who_was_in_sync() {
+    fn a_new_leader_starts_without_in_sync_state() {
         let mut caught_up = CatchUpTimes::default();
         note(&mut caught_up, 1, 0, 5, 5);
         assert!(caught_up.is_in_sync(NODE, 10, 100));

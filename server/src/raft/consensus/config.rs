@@ -5,7 +5,7 @@ use std::sync::Arc;
 use openraft::{Config, ConfigError, SnapshotPolicy, impls::leader_id_std};
 
 use super::{
-    entry::{Entry, Order, Payload},
+    entry::{Entry, Payload, RaftCommand},
     machine::Machine,
     proposal::ProposalResponder,
 };
@@ -16,7 +16,7 @@ use crate::raft::node_id::NodeId;
 pub struct RaftTypes;
 
 impl openraft::RaftTypeConfig for RaftTypes {
-    type D = Order;
+    type D = RaftCommand;
     type R = ();
     type NodeId = NodeId;
     type Node = openraft::EmptyNode;
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_keeps_acknowledged_records_safe_is_set() {
+    fn the_settings_that_protect_acknowledged_records_are_set() {
         let config = config(RaftGroupTiming::default()).unwrap();
         assert_eq!((config.enable_leader_restore, config.enable_pre_vote), (Some(false), Some(true)));
         assert_eq!((config.heartbeat_interval, config.heartbeat_min_interval), (500, Some(100)));

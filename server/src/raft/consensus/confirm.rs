@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_doubt_is_neither_voted_nor_acknowledged_on() {
+    fn an_unconfirmed_member_neither_votes_nor_acknowledges() {
         let (trust, last) = (Confirmation::new(false), |index| Some(LogId::new_term_index(2, index)));
         assert!(!trust.takes(VOTERS[1], 9) && !trust.votes_for(last(9).as_ref()));
         assert!(lock(&trust.callers).contains(&VOTERS[1]), "who calls is asked");

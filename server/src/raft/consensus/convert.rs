@@ -16,7 +16,7 @@ use crate::{
     journal::{Completion, JournalFailed, Record},
     log::InternalKind,
     raft::{
-        commit::Visible,
+        commit::VisibleData,
         error::ReplicaError,
         node_id::NodeId,
         replica::{Durability, LockedState, Replica},
@@ -168,6 +168,6 @@ impl Replica {
         let end = held.state.log().map_or(0, crate::log::Log::log_end_offset);
         drop(held);
         self.set_role(Role::Solo { epoch });
-        self.commit(end, Visible::default());
+        self.commit(end, VisibleData::default());
     }
 }

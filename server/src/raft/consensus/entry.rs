@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     log::{ALONE, IndexedFrame, InternalKind},
-    raft::{condition::Condition, error::ReplicaError, node_id::NodeId, replica::Appending},
+    raft::{condition::Condition, error::ReplicaError, node_id::NodeId, replica::BatchPosition},
 };
 
 /// The code of the command that advances the log start offset.
@@ -26,7 +26,7 @@ const COMMAND_LOG_START: u8 = 1;
 
 /// A command that is proposed to the leader.
 #[derive(Debug)]
-pub enum Order {
+pub enum RaftCommand {
     /// A client's batch.
     Batch(Box<BatchCommand>),
     /// Records below this offset may be deleted.
@@ -45,19 +45,19 @@ pub struct BatchCommand {
     /// Wall time of the proposal.
     pub now_ms: i64,
     /// Receives the result of the leader's local append.
-    pub appended: Option<oneshot::Sender<Result<Appending, ReplicaError>>>,
+    pub appended: Option<oneshot::Sender<Result<BatchPosition, ReplicaError>>>,
     /// Counts the batch as unappended until this is dropped.
     pub unappended: UnappendedGuard,
 }
 
-impl Order {
+impl RaftCommand {
     /// Whether the command must not run in a later epoch, because it was based on the log of the current one.
     pub fn is_of_its_epoch(&self) -> bool {
         matches!(self, Self::Batch(batch) if matches!(batch.condition, Condition::Decided(_)))
     }
 }
 
-impl fmt::Display for Order {
+impl fmt::Display for RaftCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Batch(order) => write!(f, "batch of {} bytes", order.batch.len()),
@@ -74,7 +74,7 @@ pub enum Payload {
     /// A membership change, as the leader proposes it.
     Membership(RaftMembership),
     /// A command, as the leader proposes it.
-    Order(Order),
+    RaftCommand(RaftCommand),
     /// A frame in its stored form.
     Frame(Frame),
 }
@@ -198,7 +198,7 @@ impl RaftEntry for Entry {
 }
 
 impl RaftPayload for Payload {
-    type D = Order;
+    type D = RaftCommand;
     type NodeId = NodeId;
     type Node = EmptyNode;
 
@@ -206,8 +206,8 @@ impl RaftPayload for Payload {
         Self::Blank
     }
 
-    fn with_normal(self, order: Order) -> Self {
-        Self::Order(order)
+    fn with_normal(self, order: RaftCommand) -> Self {
+        Self::RaftCommand(order)
     }
 
     fn with_membership(self, membership: RaftMembership) -> Self {
@@ -228,7 +228,7 @@ impl fmt::Display for Payload {
         match self {
             Self::Blank => f.write_str("blank"),
             Self::Membership(membership) => membership.fmt(f),
-            Self::Order(order) => order.fmt(f),
+            Self::RaftCommand(order) => order.fmt(f),
             Self::Frame(frame) => write!(f, "frame of {} bytes", frame.size),
         }
     }

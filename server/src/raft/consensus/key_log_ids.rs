@@ -87,7 +87,7 @@ mod tests {
     proptest! {
         /// The result is correct even if the epoch cache is wrong.
         #[test]
-        fn the_answer_is_what_the_log_says(
+        fn the_result_matches_the_log(
             runs in proptest::collection::vec((1..4, 1..6_u64), 1..8),
             first in 0..5_u64,
             known in proptest::collection::vec((0..100_usize, 0..3_u64, 0..20), 0..8),

@@ -11,7 +11,7 @@ use std::{
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver, raft::ClientWriteResult};
 use tokio::time::{Instant, timeout};
 
-use super::{config::RaftTypes, entry::Order, groups::RaftGroup, proposal::ProposalResponder};
+use super::{config::RaftTypes, entry::RaftCommand, groups::RaftGroup, proposal::ProposalResponder};
 use crate::{
     raft::error::ReplicaError,
     tasks::{self, TaskKind},
@@ -23,7 +23,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A command, its responder, and the epoch in which it was proposed.
-type QueuedProposal = (Order, ProposalResponder<ClientWriteResult<RaftTypes>>, i32);
+type QueuedProposal = (RaftCommand, ProposalResponder<ClientWriteResult<RaftTypes>>, i32);
 
 /// The waiting proposals in FIFO order.
 #[derive(Default)]
@@ -39,7 +39,7 @@ impl RaftGroup {
     /// Passes a command to openraft as soon as this leader may write, preserving the order of the calls.
     pub(super) fn propose(
         self: &Arc<Self>,
-        order: Order,
+        order: RaftCommand,
         answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: i32,
     ) -> Result<(), ReplicaError> {

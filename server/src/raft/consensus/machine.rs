@@ -98,6 +98,6 @@ fn frame_of(payload: Payload) -> Frame {
     match payload {
         Payload::Frame(frame) => frame,
         Payload::Membership(members) => Frame { effect: Effect::Membership(members), ..Frame::default() },
-        Payload::Blank | Payload::Order(_) => Frame::default(),
+        Payload::Blank | Payload::RaftCommand(_) => Frame::default(),
     }
 }

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_read_back_and_bad_words_do_not() {
+    fn a_membership_round_trips_and_invalid_bytes_are_rejected() {
         let id = |broker| NodeId::new(broker, 7);
         let joint = RaftMembership::new_with_defaults(
             vec![[id(1), id(2)].into(), [id(2), id(3), id(-1)].into()],

@@ -352,7 +352,7 @@ pub(super) fn read_account(bytes: Bytes) -> Result<LogEndReport, Malformed> {
 
 /// The request that starts a snapshot transfer.
 #[derive(Debug)]
-pub(super) struct Begin {
+pub(super) struct SnapshotStart {
     pub vote: Vote,
     pub meta: SnapshotMeta,
     pub log_start_offset: i64,
@@ -376,7 +376,7 @@ pub(super) struct Chunk {
     pub bytes: Bytes,
 }
 
-pub(super) fn begin(head: Head, begin: &Begin) -> Vec<Bytes> {
+pub(super) fn begin(head: Head, begin: &SnapshotStart) -> Vec<Bytes> {
     let mut out = head.encode(256);
     put_vote(&mut out, &begin.vote);
     put_log_id(&mut out, begin.meta.last_log_id.as_ref());
@@ -395,7 +395,7 @@ pub(super) fn begin(head: Head, begin: &Begin) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_begin(fields: &mut Fields) -> Result<Begin, Malformed> {
+pub(super) fn read_begin(fields: &mut Fields) -> Result<SnapshotStart, Malformed> {
     let (vote, last_log_id, members_id) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let len = fields.u32()? as usize;
     let words = fields.bytes(len)?;
@@ -414,7 +414,7 @@ pub(super) fn read_begin(fields: &mut Fields) -> Result<Begin, Malformed> {
         return Err(Malformed("the snapshot is empty or has a later term than its leader"));
     }
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(members_id, members) };
-    Ok(Begin { vote, meta, log_start_offset, files })
+    Ok(SnapshotStart { vote, meta, log_start_offset, files })
 }
 
 pub(super) fn begin_answer(answer: BeginResponse) -> Bytes {

@@ -61,7 +61,7 @@ pub(super) use groups::RaftGroup;
 pub use groups::{RaftGroupError, RaftGroups};
 pub(super) use member::{RaftMember, RecoveredMember};
 pub(super) use membership::{encode as encode_membership, of_voters};
-pub use proposal::{Proposal, Proposed};
+pub use proposal::{Proposal, ProposalOutcome};
 pub(super) use purge::purge_for_compaction;
 pub use serve::ServeError;
 pub(super) use snapshot::replace_dir;

@@ -24,7 +24,7 @@ use super::{
     catch_up_limits::CatchUpLimits,
     config::{LogId, RaftTypes, Vote},
     entry::Payload,
-    message::{self, Begin, BeginResponse, Chunk, Head, Kind, Malformed},
+    message::{self, BeginResponse, Chunk, Head, Kind, Malformed, SnapshotStart},
     snapshot::Snapshot,
     store::REQUEST_BYTES_MAX,
     transfer::streaming,
@@ -203,7 +203,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
 
 /// The three requests that carry a snapshot.
 impl Peer {
-    pub(super) async fn begin_snapshot(&self, begin: &Begin, within: Duration) -> StreamResult<BeginResponse> {
+    pub(super) async fn begin_snapshot(&self, begin: &SnapshotStart, within: Duration) -> StreamResult<BeginResponse> {
         let answer = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
         message::read_begin_answer(answer).map_err(malformed_stream)
     }

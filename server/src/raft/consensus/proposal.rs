@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::{
     config::RaftTypes,
-    entry::{BatchCommand, Order},
+    entry::{BatchCommand, RaftCommand},
     groups::RaftGroup,
     pending::{ProposalPermit, UnappendedGuard},
 };
@@ -27,16 +27,16 @@ use crate::{
     raft::{
         condition::Condition,
         error::ReplicaError,
-        replica::{Appending, Replica},
+        replica::{BatchPosition, Replica},
         role::Role,
     },
 };
 
 /// The immediate result of proposing a batch.
 #[derive(Debug)]
-pub enum Proposed {
+pub enum ProposalOutcome {
     /// The batch is in the log.
-    Appended(Appending),
+    Appended(BatchPosition),
     /// The Raft group is still processing the batch.
     Pending(Proposal),
 }
@@ -60,10 +60,10 @@ impl<T: Send + 'static> Responder<RaftTypes, T> for ProposalResponder<T> {
 #[must_use = "the proposal reports whether the batch was accepted"]
 pub struct Proposal {
     replica: Arc<Replica>,
-    appended: oneshot::Receiver<Result<Appending, ReplicaError>>,
+    appended: oneshot::Receiver<Result<BatchPosition, ReplicaError>>,
     answer: oneshot::Receiver<ClientWriteResult<RaftTypes>>,
     /// The result of the leader's append, once received.
-    known: Option<Appending>,
+    known: Option<BatchPosition>,
 }
 
 impl Replica {
@@ -79,7 +79,7 @@ impl Replica {
         header: &BatchHeader,
         condition: Condition,
         now_ms: i64,
-    ) -> Result<Proposed, ReplicaError> {
+    ) -> Result<ProposalOutcome, ReplicaError> {
         if matches!(self.role(), Role::Solo { .. }) {
             let appended = match condition {
                 Condition::EndsAt(end) => self.append_at(&batch, header, end, now_ms),
@@ -87,7 +87,7 @@ impl Replica {
                     self.append_under(&batch, header, &terms, now_ms)
                 }
             };
-            return appended.map(Proposed::Appended);
+            return appended.map(ProposalOutcome::Appended);
         }
         let group = self.leading_group()?;
         // While other proposals are unappended, the final state of the log is unknown, so only the append can check the
@@ -95,7 +95,7 @@ impl Replica {
         if group.pending.all_appended()
             && let Some(duplicate) = self.check_early(&batch, header, condition)?
         {
-            return Ok(Proposed::Appended(duplicate));
+            return Ok(ProposalOutcome::Appended(duplicate));
         }
         let admitted = ProposalPermit::new(&group.pending, batch.len() as u64)?;
         let (to_appended, appended) = oneshot::channel();
@@ -103,7 +103,7 @@ impl Replica {
         let unappended = UnappendedGuard::new(&group.pending);
         let order = BatchCommand { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
         let (to, epoch) = (ProposalResponder { to, _admitted: Some(admitted) }, self.role().epoch());
-        let sent = group.propose(Order::Batch(Box::new(order)), to, epoch);
+        let sent = group.propose(RaftCommand::Batch(Box::new(order)), to, epoch);
         if let Err(ReplicaError::Storage(reason)) = &sent
             && self.group.load().as_ref().is_some_and(|now| Arc::ptr_eq(now, &group))
         {
@@ -112,7 +112,7 @@ impl Replica {
             self.group_ends(&std::io::Error::other(reason.clone()));
         }
         sent?;
-        Ok(Proposed::Pending(Proposal { replica: Arc::clone(self), appended, answer, known: None }))
+        Ok(ProposalOutcome::Pending(Proposal { replica: Arc::clone(self), appended, answer, known: None }))
     }
 
     /// The running group, if this replica leads it.
@@ -129,7 +129,7 @@ impl Replica {
         batch: &[u8],
         header: &BatchHeader,
         condition: Condition,
-    ) -> Result<Option<Appending>, ReplicaError> {
+    ) -> Result<Option<BatchPosition>, ReplicaError> {
         let held = self.read();
         let log = held.state.log()?;
         let terms = match condition {
@@ -143,7 +143,7 @@ impl Replica {
         match log.check_producer(batch, header, &terms)? {
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } if last_offset < self.high_watermark() => {
                 let log_start_offset = log.log_start_offset();
-                Ok(Some(Appending { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
+                Ok(Some(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: Some(timestamp) }))
             }
             _ => Ok(None),
         }
@@ -171,7 +171,7 @@ impl Replica {
             start
         };
         let (to, _) = oneshot::channel();
-        group.propose(Order::LogStart(start), ProposalResponder { to, _admitted: None }, self.role().epoch())?;
+        group.propose(RaftCommand::LogStart(start), ProposalResponder { to, _admitted: None }, self.role().epoch())?;
         Ok((start, receiver))
     }
 }
@@ -181,7 +181,7 @@ impl RaftGroup {
     /// given, openraft rejects the command in any other epoch.
     pub(super) fn send(
         &self,
-        order: Order,
+        order: RaftCommand,
         answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: Option<i32>,
     ) -> Result<(), ReplicaError> {
@@ -203,7 +203,7 @@ impl Proposal {
     ///
     /// # Errors
     /// Fails if the append rejected the batch or the leadership was lost. The batch is then not in the log.
-    pub async fn appended(&mut self) -> Result<Appending, ReplicaError> {
+    pub async fn appended(&mut self) -> Result<BatchPosition, ReplicaError> {
         if let Some(known) = self.known {
             return Ok(known);
         }
@@ -224,7 +224,7 @@ impl Proposal {
     /// # Errors
     /// Fails like [`Self::appended`], or with [`ReplicaError::NotLeader`] after the append. In that case the next
     /// leader decides whether the batch is committed.
-    pub async fn committed(self) -> Result<Appending, ReplicaError> {
+    pub async fn committed(self) -> Result<BatchPosition, ReplicaError> {
         self.committed_at().await.map(|(appended, _)| appended)
     }
 
@@ -232,7 +232,7 @@ impl Proposal {
     ///
     /// # Errors
     /// See [`Self::committed`].
-    pub async fn committed_at(mut self) -> Result<(Appending, u64), ReplicaError> {
+    pub async fn committed_at(mut self) -> Result<(BatchPosition, u64), ReplicaError> {
         let appended = self.appended().await?;
         match self.answer.await {
             Ok(Ok(written)) => Ok((appended, written.log_id.index)),

@@ -135,7 +135,7 @@ mod tests {
     use super::{super::membership::of_voters, *};
 
     #[test]
-    fn only_who_was_needed_for_every_commit_and_has_lost_all_others_remains() {
+    fn only_a_member_of_every_majority_may_continue_alone() {
         let node = |broker| NodeId::new(broker, 0);
         let list = |brokers: &[i32]| brokers.iter().copied().map(node).collect::<BTreeSet<_>>();
         let joint = |lists: &[&[i32]]| {

@@ -14,7 +14,7 @@ use tidemark_record::BatchHeader;
 use super::{groups::RaftGroup, member::RaftMember};
 use crate::{
     log::{IndexedFrame, LogError},
-    os::disk::is_lack,
+    os::disk::is_shortage,
     raft::{
         error::ReplicaError,
         replica::{LockedState, Replica, State},
@@ -66,7 +66,7 @@ impl Replica {
 
     /// Handles a failed read of the log. Any failure other than a shortage of resources counts as damage.
     pub(super) fn cannot_read(self: &Arc<Self>, error: LogError) -> io::Error {
-        if !matches!(&error, LogError::Io { cause, .. } if is_lack(cause)) {
+        if !matches!(&error, LogError::Io { cause, .. } if is_shortage(cause)) {
             self.give_up(&mut self.write(), &error.to_string());
         }
         let error = io::Error::other(error);
@@ -89,7 +89,7 @@ impl Replica {
                 };
                 log.quarantined().iter().find(holds).map(|(from, to)| format!("offsets {from}..{to} are damaged"))
             }
-            Err(error) => (!error.is_lack()).then(|| error.to_string()),
+            Err(error) => (!error.is_shortage()).then(|| error.to_string()),
         }
     }
 

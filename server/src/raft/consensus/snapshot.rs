@@ -22,7 +22,7 @@ use crate::{
     log::{Log, LogIdentity, PinnedFile},
     os::disk::{Disk, OpenMode, SharedDisk, lacks_descriptors, with_ending},
     raft::{
-        commit::Visible,
+        commit::VisibleData,
         replica::{LockedState, Replica, State},
         storage::directory::Shared,
     },
@@ -147,7 +147,7 @@ impl Replica {
         let snapshot = match (log.quarantined().first(), pinned) {
             (Some((from, to)), _) => damaged(format!("offsets {from}..{to} are damaged")),
             (None, Ok(files)) => Snapshot::Pinned(PinnedLog { files, log_start_offset, of: Arc::clone(&of) }),
-            (None, Err(error)) if error.is_lack() => Snapshot::Withheld(Withheld::Lacking(error.to_string())),
+            (None, Err(error)) if error.is_shortage() => Snapshot::Withheld(Withheld::Lacking(error.to_string())),
             (None, Err(error)) if member.is_sole_voter() => damaged(error.to_string()),
             (None, Err(error)) => {
                 drop(held);
@@ -195,7 +195,7 @@ impl Replica {
             tracing::warn!(dir = %to_delete.display(), %error, "failed to delete the replaced log; the next startup will remove it");
         }
         // The snapshot may contain a transaction marker.
-        self.commit(high_watermark, Visible { bytes: 0, ends_transaction: true });
+        self.commit(high_watermark, VisibleData { bytes: 0, ends_transaction: true });
         Ok(())
     }
 

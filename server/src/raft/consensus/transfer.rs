@@ -27,7 +27,7 @@ use super::{
     carrier::CarrierError,
     config::{LogId, RaftTypes, Vote},
     groups::RaftGroup,
-    message::{Begin, BeginResponse, Chunk, Malformed},
+    message::{BeginResponse, Chunk, Malformed, SnapshotStart},
     peer::Peer,
     serve::ServeError,
     snapshot::{PinnedLog, ReceivedLog, Snapshot, SnapshotMeta, StagingDir, Withheld},
@@ -94,7 +94,7 @@ impl Peer {
         let PinnedLog { files, log_start_offset, of } = pinned;
         let named = files.iter().map(|file| (file.name.clone(), file.len)).collect();
         let last = meta.last_log_id;
-        let begin = Begin { vote, meta, log_start_offset, files: named };
+        let begin = SnapshotStart { vote, meta, log_start_offset, files: named };
         if let BeginResponse::HigherVote(vote) = self.begin_snapshot(&begin, CHUNK_TIMEOUT).await? {
             return Ok(SnapshotResponse::new(vote));
         }
@@ -193,7 +193,7 @@ impl Drop for Download {
 }
 
 impl Download {
-    fn begin(replica: &Replica, from: NodeId, begin: Begin) -> Result<Self, ServeError> {
+    fn begin(replica: &Replica, from: NodeId, begin: SnapshotStart) -> Result<Self, ServeError> {
         if begin.meta.last_log_id.is_none() {
             return Err(Malformed("the snapshot has no last log id").into());
         }
@@ -208,7 +208,7 @@ impl Download {
         };
         let files: io::Result<Vec<DownloadFile>> = begin.files.iter().map(open).collect();
         let files = files.map_err(failed)?;
-        let Begin { meta, log_start_offset, .. } = begin;
+        let SnapshotStart { meta, log_start_offset, .. } = begin;
         Ok(Self { from: from.broker(), meta, log_start_offset, staging, files, finished: false })
     }
 
@@ -221,7 +221,7 @@ impl Download {
         if piece.last != self.meta.last_log_id || piece.offset != file.received || len > file.len - file.received {
             return Err(ServeError::Stopped("a snapshot chunk is out of order".to_owned()));
         }
-        replica.check_room(piece.bytes.len()).map_err(failed)?;
+        replica.check_free_space(piece.bytes.len()).map_err(failed)?;
         file.file.write_all_at(&[IoSlice::new(&piece.bytes)], piece.offset).map_err(failed)?;
         file.file.start_writeback(piece.offset, len);
         file.received += len;
@@ -246,7 +246,7 @@ impl RaftGroup {
         &self,
         replica: &Replica,
         from: NodeId,
-        begin: Begin,
+        begin: SnapshotStart,
     ) -> Result<BeginResponse, ServeError> {
         let known = replica.read().member.as_ref().and_then(|member| member.vote);
         if let Some(known) = known.filter(|known| *known > begin.vote) {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_sent_back_once_and_a_crowd_is_let_in() {
+    fn each_batch_is_rejected_once_unless_the_set_overflows() {
         let header = |sequence| {
             let mut builder = BatchBuilder::new().producer(7, 0, sequence);
             builder.append_plain(0, None, Some(b"value"));

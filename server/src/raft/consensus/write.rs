@@ -19,7 +19,7 @@ use crate::{
     journal::{Completion, JournalError, JournalFailed, Lsn, Record},
     log::LogError,
     raft::{
-        commit::Visible,
+        commit::VisibleData,
         error::ReplicaError,
         node_id::NodeId,
         replica::{LockedState, Replica, State},
@@ -47,7 +47,7 @@ impl Replica {
     /// damaged log is given up, and any other I/O error stops the broker.
     fn failed_unchanged(&self, held: &mut LockedState, error: &LogError) -> io::Error {
         match error {
-            _ if error.is_lack() => {}
+            _ if error.is_shortage() => {}
             LogError::Io { .. } => _ = self.fail(&mut held.state, &error.to_string()),
             _ => self.give_up(held, &error.to_string()),
         }
@@ -57,7 +57,7 @@ impl Replica {
     /// Handles an error that left the log partially changed. After a shortage of disk space or file descriptors, the
     /// member is replaced. Any other error stops the broker, and recovery restores the log from the journal.
     fn failed_partway(&self, held: &mut LockedState, error: &LogError) -> io::Error {
-        if error.is_lack() {
+        if error.is_shortage() {
             self.give_up(held, &error.to_string());
         }
         if matches!(held.state, State::Open(_)) {
@@ -190,7 +190,7 @@ impl Replica {
             member.purged = member.purged.max(Some(*upto));
         }
         match held.state.log_mut().map_err(io::Error::other)?.delete_purged_segments(upto.index) {
-            Err(error) if error.is_lack() => {
+            Err(error) if error.is_shortage() => {
                 tracing::warn!(%error, "cannot delete the segments below the log start offset yet");
                 Ok(())
             }
@@ -230,7 +230,7 @@ impl Replica {
         let LockedState { state, member: Some(member) } = &mut *held else {
             return Err(io::Error::other("the replica is not a member of a Raft group"));
         };
-        let (mut visible, mut log_start, mut left) = (Visible::default(), None, false);
+        let (mut visible, mut log_start, mut left) = (VisibleData::default(), None, false);
         let mut high_watermark = member.high_watermark();
         for (id, frame) in frames {
             high_watermark = high_watermark.max(frame.next_offset);

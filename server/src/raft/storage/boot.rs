@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_not_whole_says_nothing_good() {
+    fn an_incomplete_file_counts_as_a_power_cut() {
         let (disk, dir) = (SimDisk::new(), Path::new(DIR));
         disk.create_dir_all(dir).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();

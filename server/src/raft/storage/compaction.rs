@@ -196,7 +196,7 @@ impl Replica {
 
     /// Handles a failed sync or rename. It is fatal unless disk space or file descriptors merely ran out.
     fn names_failed(&self, error: LogError) -> CompactionError {
-        if !error.is_lack() {
+        if !error.is_shortage() {
             self.fail(&mut self.write().state, &error.to_string());
         }
         error.into()
@@ -218,7 +218,7 @@ impl Storage {
         let (storage, replica) = (self.clone(), replica.clone());
         let runtime = tokio::runtime::Handle::current();
         let run = move || {
-            thread::step_back();
+            thread::lower_priority();
             let give_up = |replica: &Replica, next_index: u64| {
                 runtime.block_on(purge_for_compaction(replica, next_index - 1)).map_err(|reason| {
                     tracing::warn!(reason, "postponed compaction because Raft could not purge the entries");
@@ -260,7 +260,7 @@ impl Storage {
         let mut any = false;
         // Several passes are needed if the map cannot hold all keys.
         while let Some(plan) = replica.plan_compaction(order)? {
-            replica.check_room(plan.space_needed_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
+            replica.check_free_space(plan.space_needed_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
             self.checkpoint_twice()?;
             if replica.read().member.is_some() {
                 give_up(replica, plan.next_index())?;
@@ -326,7 +326,7 @@ impl Storage {
                 replica.scrub_segment(segment);
                 error
             }
-            CompactionError::Log(error) if !error.is_lack() => {
+            CompactionError::Log(error) if !error.is_shortage() => {
                 replica.fail(&mut replica.write().state, &error.to_string());
                 error.into()
             }

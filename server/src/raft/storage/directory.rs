@@ -176,7 +176,7 @@ impl Shared {
         })
     }
 
-    pub fn check_room(&self, bytes: usize) -> Result<(), ReplicaError> {
+    pub fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
         // The bytes are written to both the journal and the segment.
         if self.free_space.take(2 * bytes as u64) {
             return Ok(());

@@ -14,7 +14,7 @@ use crate::raft::{
 
 /// The state of one replica on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Remains {
+pub struct ReplicaSummary {
     /// The Raft node id, or `None` for a solo replica.
     pub node: Option<NodeId>,
     /// The leader epoch and Raft index of the last frame, or `None` for an empty log.
@@ -39,7 +39,7 @@ pub struct Remains {
 
 /// A log that becomes its group's only voter.
 #[derive(Debug, Clone)]
-pub struct Sole {
+pub struct SoleVoter {
     /// The partition.
     pub key: ReplicaKey,
     /// The member's node id from now on.
@@ -52,7 +52,7 @@ pub struct Sole {
 
 impl Storage {
     /// The state of every replica in this directory.
-    pub fn remains(&self) -> Vec<(ReplicaKey, Remains)> {
+    pub fn remains(&self) -> Vec<(ReplicaKey, ReplicaSummary)> {
         self.list().by_id.values().map(|entry| (entry.key, remains(entry))).collect()
     }
 
@@ -84,15 +84,15 @@ impl Storage {
     ///
     /// # Errors
     /// Fails if a member does not exist, or on an I/O error.
-    pub fn make_sole(&self, logs: &[Sole]) -> Result<(), StorageError> {
-        let found = |log: &Sole| {
+    pub fn make_sole(&self, logs: &[SoleVoter]) -> Result<(), StorageError> {
+        let found = |log: &SoleVoter| {
             let list = self.list();
             list.by_id.values().find(|entry| entry.key == log.key).map(|entry| entry.replica.clone())
         };
         let refused =
             |cause: ReplicaError| StorageError::Io { path: self.dir().into(), cause: std::io::Error::other(cause) };
         let logs = logs.iter().map(|log| Ok((log, found(log).ok_or(ReplicaError::Deleted)?)));
-        let logs: Vec<(&Sole, Arc<Replica>)> = logs.collect::<Result<_, ReplicaError>>().map_err(refused)?;
+        let logs: Vec<(&SoleVoter, Arc<Replica>)> = logs.collect::<Result<_, ReplicaError>>().map_err(refused)?;
         for (log, replica) in logs.iter().filter(|(log, replica)| replica.node() != Some(log.node)) {
             replica.forget_group();
             // The journal is synced below, so the receiver is not needed.
@@ -117,14 +117,14 @@ impl Storage {
     }
 }
 
-fn remains(entry: &Entry) -> Remains {
+fn remains(entry: &Entry) -> ReplicaSummary {
     let (replica, kept) = (&entry.replica, entry.last.member.as_ref().map(|member| &member.kept));
     let node = replica.node();
     let known = kept.and_then(|kept| kept.committed).map_or(0, |(_, _, offset)| offset);
     let (high_watermark, voters) = (replica.high_watermark().max(known), consensus::voters(replica));
     let look = replica.look(|log| {
         let last = log.next_index().checked_sub(1).map(|index| (log.last_leader_epoch(), index));
-        Remains {
+        ReplicaSummary {
             node,
             last: last.filter(|(epoch, _)| *epoch >= 0),
             log_start_offset: log.log_start_offset(),
@@ -139,6 +139,6 @@ fn remains(entry: &Entry) -> Remains {
     });
     look.unwrap_or_else(|failure| {
         let (epoch, failure) = (replica.leader_epoch(), Some(failure.to_string()));
-        Remains { node, high_watermark: known, epoch, failure, ..Remains::default() }
+        ReplicaSummary { node, high_watermark: known, epoch, failure, ..ReplicaSummary::default() }
     })
 }

@@ -80,7 +80,7 @@ fn bytes_of(round: i64) -> Vec<u8> {
     builder.build().unwrap().to_vec()
 }
 
-fn append(replica: &Arc<Replica>, round: i64) -> Result<Appending, ReplicaError> {
+fn append(replica: &Arc<Replica>, round: i64) -> Result<BatchPosition, ReplicaError> {
     let bytes = bytes_of(round);
     replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0)
 }
@@ -114,7 +114,7 @@ impl Replica {
         batch: &[u8],
         header: &BatchHeader,
         now_ms: i64,
-    ) -> Result<Appending, ReplicaError> {
+    ) -> Result<BatchPosition, ReplicaError> {
         self.append_under(batch, header, &ProducerTerms::default(), now_ms)
     }
 }
@@ -123,7 +123,7 @@ impl Replica {
 struct Heard(AtomicI64);
 
 impl CommitListener for Heard {
-    fn on_commit(&self, high_watermark: i64, _: Visible) {
+    fn on_commit(&self, high_watermark: i64, _: VisibleData) {
         self.0.fetch_max(high_watermark, Ordering::SeqCst);
     }
     fn on_failure(&self) {}
@@ -153,7 +153,7 @@ fn run(disk: &SimDisk) -> (i64, i64) {
 }
 
 #[test]
-fn what_was_committed_survives_a_power_cut_at_every_step_and_what_was_written_survives_kill() {
+fn committed_batches_survive_a_power_cut_and_written_ones_a_kill_at_every_step() {
     let whole = fresh();
     assert_eq!(run(&whole), (30, 30));
     for step in fresh().steps() + 1..=whole.steps() {
@@ -256,7 +256,7 @@ fn write_caching_survives_kill_and_keeps_what_was_flushed() {
 }
 
 #[test]
-fn a_rotten_checkpoint_cuts_no_log_that_bypassed_the_journal() {
+fn a_corrupt_checkpoint_cuts_no_log_that_bypassed_the_journal() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -340,7 +340,7 @@ fn a_log_start_that_the_full_journal_does_not_take_does_not_move() {
 }
 
 #[test]
-fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_mended_from_segments() {
+fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_repaired_from_segments() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -364,7 +364,7 @@ fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_mended_from_segments(
 }
 
 #[test]
-fn rot_in_the_journal_is_mended_from_the_segments() {
+fn corruption_in_the_journal_is_repaired_from_the_segments() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -390,7 +390,7 @@ fn rot_in_the_journal_is_mended_from_the_segments() {
 }
 
 #[test]
-fn directories_of_nobody_are_set_aside_and_never_deleted() {
+fn unowned_directories_are_renamed_and_never_deleted() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let stray = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -409,7 +409,7 @@ fn directories_of_nobody_are_set_aside_and_never_deleted() {
 
 /// Every startup recreates the replicas that were deleted since the last checkpoint.
 #[test]
-fn what_is_set_aside_again_and_again_never_stands_in_its_own_way() {
+fn repeatedly_renamed_directories_never_collide() {
     let dir = tempfile::tempdir().unwrap();
     let config = StorageConfig { dir: dir.path().join("d"), ..config() };
     let open = |seed| {

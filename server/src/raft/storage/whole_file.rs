@@ -3,7 +3,7 @@
 use std::{io::IoSlice, path::Path};
 
 use crate::{
-    os::disk::{OpenMode, SharedDisk, is_lack, lacks_descriptors},
+    os::disk::{OpenMode, SharedDisk, is_shortage, lacks_descriptors},
     raft::error::StorageError,
 };
 
@@ -14,7 +14,7 @@ pub(in crate::raft) fn replace(disk: &SharedDisk, path: &Path, bytes: &[u8]) -> 
         file.write_all_at(&[IoSlice::new(bytes)], 0)?;
         file.sync_data()
     });
-    written.map_err(|cause| match is_lack(&cause) && !lacks_descriptors(&cause) {
+    written.map_err(|cause| match is_shortage(&cause) && !lacks_descriptors(&cause) {
         true => StorageError::Full { path: temporary.clone(), cause },
         false => StorageError::Io { path: temporary.clone(), cause },
     })?;

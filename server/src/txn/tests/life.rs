@@ -26,7 +26,7 @@ async fn a_transaction_ends_in_every_partition_and_its_producer_goes_on() {
 }
 
 #[tokio::test]
-async fn what_is_decided_survives_a_power_cut_and_is_carried_out() {
+async fn a_decided_transaction_completes_after_a_power_cut() {
     let fixture = Fixture::new(TxnConfig::default()).await;
     let (committed, open) = (fixture.take("a").await, fixture.take("b").await);
     fixture.add("a", committed, "t").await.unwrap();
@@ -46,7 +46,7 @@ async fn what_is_decided_survives_a_power_cut_and_is_carried_out() {
 }
 
 #[tokio::test]
-async fn another_producer_aborts_what_is_open_and_fences_who_had_it() {
+async fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
     let fixture = Fixture::new(TxnConfig::default()).await;
     let first = fixture.take("a").await;
     fixture.add("a", first, "t").await.unwrap();
@@ -62,7 +62,7 @@ async fn another_producer_aborts_what_is_open_and_fences_who_had_it() {
 }
 
 #[tokio::test]
-async fn what_takes_too_long_is_aborted_and_its_producer_may_come_back() {
+async fn a_timed_out_transaction_is_aborted_and_its_producer_can_recover() {
     let fixture = Fixture::new(TxnConfig { abort_interval_ms: 10, ..TxnConfig::default() }).await;
     let producer = fixture.take("a").await;
     fixture.add("a", producer, "t").await.unwrap();
@@ -95,7 +95,7 @@ async fn ids_expire_unless_a_transaction_is_open() {
 }
 
 #[tokio::test]
-async fn a_flood_of_ids_makes_room_for_itself() {
+async fn a_flood_of_ids_evicts_idle_ones() {
     let fixture = Fixture::new(TxnConfig { shard_bytes_max: 100_000, ..TxnConfig::default() }).await;
     let used = fixture.take("a").await;
     fixture.add("a", used, "t").await.unwrap();

@@ -258,7 +258,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_a_producer_was_told_is_what_readers_see(
+    fn consumers_see_the_outcome_that_the_producer_received(
         ops in proptest::collection::vec(op(), 1..60),
         level in prop_oneof![Just(0_i16), Just(2)],
         epoch in prop_oneof![3 => Just(0_i16), 1 => i16::MAX - 12..i16::MAX - 1],

@@ -112,7 +112,7 @@ fn a_session_without_a_heartbeat_ends() {
 }
 
 #[test]
-fn who_waits_need_not_send_heartbeats() {
+fn a_waiting_member_needs_no_heartbeats() {
     let (mut rig, ids) = Rig::stable(2);
     let token = rig.send_join(join(&ids[0]));
     for _ in 0..11 {
@@ -149,7 +149,7 @@ fn members_that_do_not_ask_for_their_assignment_are_out() {
 }
 
 #[test]
-fn a_member_that_is_told_to_come_again_counts_before_it_does() {
+fn a_pending_member_counts_before_it_rejoins() {
     let mut rig = Rig::new();
     let known = |id: &str| JoinGroup { requires_known_member_id: true, ..join(id) };
     let refused = rig.send_join(known(""));
@@ -172,7 +172,7 @@ fn a_member_that_is_told_to_come_again_counts_before_it_does() {
 }
 
 #[test]
-fn what_a_member_says_again_changes_nothing_and_what_is_new_rebalances() {
+fn only_changed_member_metadata_triggers_a_rebalance() {
     let (mut rig, ids) = Rig::stable(2);
     let token = rig.send_join(join(&ids[1]));
     let joined = rig.joined(token).unwrap();
@@ -190,7 +190,7 @@ fn what_a_member_says_again_changes_nothing_and_what_is_new_rebalances() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused() {
+fn mismatched_requests_are_rejected() {
     let (mut rig, ids) = Rig::stable(1);
     let other_type = JoinGroup { protocol_type: "connect".to_owned(), ..join("") };
     let none_common = JoinGroup { protocols: vec![("sticky".to_owned(), Bytes::new())], ..join("") };

@@ -6,7 +6,7 @@ use crate::group::{
     classic::{Answer, Effects, Group, Now, Step, Store, Token},
     config::GroupConfig,
     error::GroupError,
-    message::{GroupState, Heartbeat, JoinGroup, JoinRefused, Joined, LeavingMember, SyncGroup, Synced},
+    message::{GroupState, Heartbeat, JoinError, JoinGroup, JoinResponse, LeavingMember, SyncGroup, SyncResponse},
 };
 
 pub const NOW: i64 = 1_800_000_000_000;
@@ -76,7 +76,7 @@ impl Rig {
     }
 
     /// The answer to a join, which must be there.
-    pub fn joined(&mut self, token: Token) -> Result<Joined, JoinRefused> {
+    pub fn joined(&mut self, token: Token) -> Result<JoinResponse, JoinError> {
         let is_it = |answer: &Answer| matches!(answer, Answer::Join(to, _) if *to == token);
         match self.take(is_it) {
             Some(Answer::Join(_, answer)) => answer,
@@ -85,7 +85,7 @@ impl Rig {
     }
 
     /// The answer to a sync, which must be there.
-    pub fn synced(&mut self, token: Token) -> Result<Synced, GroupError> {
+    pub fn synced(&mut self, token: Token) -> Result<SyncResponse, GroupError> {
         let is_it = |answer: &Answer| matches!(answer, Answer::Sync(to, _) if *to == token);
         match self.take(is_it) {
             Some(Answer::Sync(_, answer)) => answer,

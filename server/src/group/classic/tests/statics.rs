@@ -67,7 +67,7 @@ fn a_leader_that_comes_back_is_told_to_assign_nothing() {
 }
 
 #[test]
-fn what_cannot_be_written_is_taken_back() {
+fn a_failed_write_is_reverted() {
     let (mut rig, [old, dynamic]) = stable();
     let before = rig.group.described();
     let token = rig.send_join(JoinGroup { session_timeout_ms: 7000, ..static_join("i") });
@@ -135,7 +135,7 @@ fn it_leaves_by_its_name() {
 }
 
 #[test]
-fn one_that_changes_what_the_group_speaks_rebalances() {
+fn a_change_of_the_selected_protocol_triggers_a_rebalance() {
     let (mut rig, [_, dynamic]) = stable();
     let token = rig.send_join(JoinGroup { protocols: vec![("rr".to_owned(), Bytes::new())], ..static_join("i") });
     assert_eq!(rig.state(), GroupState::PreparingRebalance);

@@ -32,7 +32,7 @@ fn one_gives_back_before_another_gets_it() {
 }
 
 #[test]
-fn what_was_just_given_back_can_return_at_once() {
+fn a_revoked_partition_can_be_reassigned_at_once() {
     let mut rig = Rig::new(&[("t", 4)]);
     rig.join("a", &["t"]);
     rig.join("b", &["t"]);
@@ -128,7 +128,7 @@ fn silent_members_are_out() {
 }
 
 #[test]
-fn who_does_not_give_back_in_time_is_out() {
+fn a_member_that_does_not_revoke_in_time_is_removed() {
     let mut rig = Rig::new(&[("t", 2)]);
     rig.join("a", &["t"]);
     let b = rig.join("b", &["t"]);
@@ -200,7 +200,7 @@ fn regular_expressions_are_matched_here() {
 }
 
 #[test]
-fn who_unsubscribes_gives_back_at_once() {
+fn unsubscribing_revokes_partitions_at_once() {
     let mut rig = Rig::new(&[("t", 1), ("u", 1)]);
     rig.config.consumer.times.assignment_interval_ms = 1000;
     rig.join("a", &["t", "u"]);

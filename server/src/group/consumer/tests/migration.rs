@@ -8,7 +8,7 @@ use crate::group::{
     config::MigrationPolicy,
     consumer::{ConsumerHeartbeat, Group, LEAVES, message::ConsumerGroupState},
     error::GroupError,
-    message::{GroupState, Heartbeat, JoinGroup, JoinRefused, Joined, LeavingMember, SyncGroup, Synced},
+    message::{GroupState, Heartbeat, JoinError, JoinGroup, JoinResponse, LeavingMember, SyncGroup, SyncResponse},
     record::Partitions,
 };
 
@@ -51,7 +51,7 @@ fn classic_join(member_id: &str, owned: &[i32]) -> JoinGroup {
 }
 
 impl Rig {
-    fn classic_join(&mut self, request: JoinGroup) -> Result<Joined, JoinRefused> {
+    fn classic_join(&mut self, request: JoinGroup) -> Result<JoinResponse, JoinError> {
         let mut refused = None;
         let joined = self.step(|group, step| {
             group.classic_join(request, || "new".to_owned(), step).map_err(|refusal| refused.insert(refusal).error)
@@ -59,7 +59,7 @@ impl Rig {
         joined.map_err(|_| refused.unwrap())
     }
 
-    fn classic_sync(&mut self, member_id: &str, generation_id: i32) -> Result<Synced, GroupError> {
+    fn classic_sync(&mut self, member_id: &str, generation_id: i32) -> Result<SyncResponse, GroupError> {
         let request = SyncGroup {
             group_id: "g".to_owned(),
             generation_id,

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::group::record::{ClassicMember, MemberState, Owned, RecordKey};
+use crate::group::record::{ClassicMember, MemberState, OwnedPartitions, RecordKey};
 
 const NOW: i64 = 1_700_000_000_000;
 const TOPIC: Uuid = Uuid::from_u128(1 << 64 | 2);
@@ -38,9 +38,9 @@ fn member(is_classic: bool) -> ConsumerMember {
 }
 
 fn current(state: MemberState, assigned: &[(i32, i32)], revoking: &[(i32, i32)]) -> CurrentAssignment {
-    let owned = |partitions: &[(i32, i32)]| -> Owned {
+    let owned = |partitions: &[(i32, i32)]| -> OwnedPartitions {
         let partitions: BTreeMap<i32, i32> = partitions.iter().copied().collect();
-        if partitions.is_empty() { Owned::new() } else { Owned::from([(TOPIC, partitions)]) }
+        if partitions.is_empty() { OwnedPartitions::new() } else { OwnedPartitions::from([(TOPIC, partitions)]) }
     };
     CurrentAssignment { epoch: 7, previous_epoch: 6, state, assigned: owned(assigned), revoking: owned(revoking) }
 }
@@ -130,7 +130,7 @@ fn an_assignment_without_epochs_is_of_the_members_own() {
 }
 
 #[test]
-fn what_is_deleted_has_no_value() {
+fn a_tombstone_has_no_value() {
     for (record, key, _) in written() {
         let (_, deleted) = read(&hex(key), None).unwrap();
         assert_eq!(deleted.encode("g").unwrap(), (hex(key), None), "{record:?}");

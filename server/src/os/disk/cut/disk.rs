@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_synced_goes_with_the_process() {
+    fn unsynced_data_is_lost_with_the_process() {
         let home = tempfile::tempdir().unwrap();
         let root = home.path().join("data");
         let disk = CutDisk::over(&root, None).unwrap();

@@ -57,7 +57,7 @@ fn a_failed_sync_loses_the_pages_though_reads_still_show_them() {
 
 /// The next process sees the page cache as it is, and its syncs find nothing to write.
 #[test]
-fn what_a_failed_sync_lost_stays_lost_until_it_is_written_again() {
+fn data_lost_by_a_failed_sync_stays_lost_until_rewritten() {
     let disk = SimDisk::new();
     let file = put(&disk, "/a", b"abcd", true);
     file.write_all_at(&[IoSlice::new(b"BCDEFG")], 1).unwrap();
@@ -111,7 +111,7 @@ fn planned_errors_come_when_planned() {
 }
 
 #[test]
-fn a_lost_block_is_mended_by_a_write_of_all_of_it() {
+fn a_lost_block_is_repaired_by_a_write_of_all_of_it() {
     let disk = SimDisk::new();
     put(&disk, "/a", &[1; 10_000], true);
     disk.fail(Fault::Block("/a".into(), 5_000));

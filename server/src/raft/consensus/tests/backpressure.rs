@@ -14,10 +14,10 @@ use super::{cluster::*, *};
 use crate::{
     log::{FrameBytes, Log},
     raft::{
-        Condition, Proposed,
+        Condition, ProposalOutcome,
         consensus::{
             batch_cache::BatchCache,
-            entry::{BatchCommand, Entry, Order, Payload},
+            entry::{BatchCommand, Entry, Payload, RaftCommand},
             member::log_id,
             pending::UnappendedGuard,
             store::LogStore,
@@ -26,7 +26,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn there_is_room_again_once_less_is_on_its_way() {
+async fn capacity_returns_when_pending_proposals_commit() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let replica = cluster.replica(leader);
@@ -37,8 +37,8 @@ async fn there_is_room_again_once_less_is_on_its_way() {
     let mut on_their_way = Vec::new();
     while replica.has_capacity() {
         match replica.propose(one.clone(), &header, Condition::default(), 0).unwrap() {
-            Proposed::Pending(proposal) => on_their_way.push(proposal),
-            Proposed::Appended(done) => panic!("{done:?} without a majority"),
+            ProposalOutcome::Pending(proposal) => on_their_way.push(proposal),
+            ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
         }
     }
     assert!(replica.wait_for_capacity().now_or_never().is_none());
@@ -50,7 +50,7 @@ async fn there_is_room_again_once_less_is_on_its_way() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_proposed_without_a_lease_keeps_its_turn() {
+async fn proposals_without_a_lease_keep_their_order() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let replica = cluster.replica(leader);
@@ -63,8 +63,8 @@ async fn what_is_proposed_without_a_lease_keeps_its_turn() {
         let one = bytes_of(round);
         let header = batch::verify(&one).unwrap();
         match replica.propose(one, &header, Condition::default(), 0).unwrap() {
-            Proposed::Pending(proposal) => proposals.push(proposal.committed()),
-            Proposed::Appended(done) => panic!("{done:?} without a majority"),
+            ProposalOutcome::Pending(proposal) => proposals.push(proposal.committed()),
+            ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
         }
         if round == 25 {
             others().for_each(|broker| cluster.net.hang(broker, leader, false));
@@ -77,7 +77,7 @@ async fn what_is_proposed_without_a_lease_keeps_its_turn() {
 
 /// A rejected batch would be resent after its producer's later batches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
+async fn queued_proposals_survive_the_reelection_of_their_leader() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let replica = cluster.replica(leader);
@@ -92,8 +92,8 @@ async fn what_waits_for_a_lease_is_taken_by_the_same_leader_of_a_later_term() {
     let one = bytes_of(7);
     let header = batch::verify(&one).unwrap();
     let proposal = match replica.propose(one, &header, Condition::default(), 0).unwrap() {
-        Proposed::Pending(proposal) => proposal,
-        Proposed::Appended(done) => panic!("{done:?} without a majority"),
+        ProposalOutcome::Pending(proposal) => proposal,
+        ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
     };
     // A candidate whose vote requests are lost: the leader learns its term, and must be elected again.
     let candidate = others[0];
@@ -132,7 +132,7 @@ async fn one_request_carries_little_of_a_long_log_and_any_batch() {
 
 /// Followers get the same bytes from the leader's cache as from its log.
 #[tokio::test]
-async fn what_is_not_applied_is_sent_from_memory() {
+async fn unapplied_batches_are_sent_from_memory() {
     let storage = open_storage(Arc::new(fresh()), 1);
     let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
     let first = replica.look(Log::next_index).unwrap();
@@ -141,7 +141,7 @@ async fn what_is_not_applied_is_sent_from_memory() {
         let (header, condition) = (batch::verify(&batch).unwrap(), Condition::default());
         let (appended, unappended) = (Some(oneshot::channel().0), UnappendedGuard::new(&Arc::default()));
         let order = BatchCommand { batch, header, condition, now_ms: 0, appended, unappended };
-        Entry::new(log_id(1, first + round as u64), Payload::Order(Order::Batch(Box::new(order))))
+        Entry::new(log_id(1, first + round as u64), Payload::RaftCommand(RaftCommand::Batch(Box::new(order))))
     });
     replica.append_entries(orders, Box::new(|_| ())).unwrap();
     let read = replica.look(|log| log.frames(first, first + 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();

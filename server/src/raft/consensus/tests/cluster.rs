@@ -23,8 +23,8 @@ use crate::{
     log::{FrameBytes, IndexedFrame, Log},
     os::disk::RealDisk,
     raft::{
-        Appending, Carrier, CarrierError, CommitListener, Condition, Lane, Proposed, RaftGroupTiming, RaftGroups,
-        ReplicaError, Role, Visible,
+        BatchPosition, Carrier, CarrierError, CommitListener, Condition, Lane, ProposalOutcome, RaftGroupTiming,
+        RaftGroups, ReplicaError, Role, VisibleData,
     },
 };
 
@@ -66,7 +66,7 @@ impl Net {
 
     /// Proposes a batch to the leader, if there is one, and waits briefly for the commit. Returns `None` if the outcome
     /// is unknown. Responses from killed brokers are ignored.
-    pub async fn propose(&self, batch: &Bytes) -> Option<Result<Appending, ReplicaError>> {
+    pub async fn propose(&self, batch: &Bytes) -> Option<Result<BatchPosition, ReplicaError>> {
         let leads = |(_, (_, _, replica)): &(&i32, &Started)| replica.role().leads();
         let leader = lock(&self.brokers)
             .iter()
@@ -76,8 +76,8 @@ impl Net {
         let (broker, start, replica) = leader?;
         let header = batch::verify(batch).unwrap();
         let answer = match replica.propose(batch.clone(), &header, Condition::default(), 0) {
-            Ok(Proposed::Appended(appended)) => Ok(appended),
-            Ok(Proposed::Pending(proposal)) => {
+            Ok(ProposalOutcome::Appended(appended)) => Ok(appended),
+            Ok(ProposalOutcome::Pending(proposal)) => {
                 tokio::time::timeout(Duration::from_millis(1500), proposal.committed()).await.ok()?
             }
             Err(error) => Err(error),
@@ -168,7 +168,7 @@ pub struct Heard {
 }
 
 impl CommitListener for Heard {
-    fn on_commit(&self, high_watermark: i64, _: Visible) {
+    fn on_commit(&self, high_watermark: i64, _: VisibleData) {
         self.high_watermark.send_modify(|known| *known = (*known).max(high_watermark));
     }
     fn on_failure(&self) {}
@@ -306,17 +306,17 @@ impl Cluster {
     }
 
     /// Proposes one batch on a broker and waits for the commit. Responses from killed brokers are ignored.
-    pub async fn write(&self, broker: i32, round: i64) -> Result<Appending, ReplicaError> {
+    pub async fn write(&self, broker: i32, round: i64) -> Result<BatchPosition, ReplicaError> {
         let bytes = bytes_of(round);
         let header = batch::verify(&bytes).unwrap();
         match self.replica(broker).propose(bytes, &header, Condition::default(), 0)? {
-            Proposed::Appended(appended) => Ok(appended),
-            Proposed::Pending(proposal) => proposal.committed().await,
+            ProposalOutcome::Appended(appended) => Ok(appended),
+            ProposalOutcome::Pending(proposal) => proposal.committed().await,
         }
     }
 
     /// Writes one batch to the current leader, retrying until it is committed.
-    pub async fn write_somewhere(&self, round: i64) -> Appending {
+    pub async fn write_somewhere(&self, round: i64) -> BatchPosition {
         let deadline = Instant::now() + SOON;
         loop {
             let leader = self.leader().await;

@@ -6,7 +6,7 @@ use std::{io::IoSlice, path::PathBuf, time::Duration};
 use super::{cluster::*, crash::records, members::agree, *};
 use crate::{
     os::disk::OpenMode,
-    raft::{NodeId, Role, Sole},
+    raft::{NodeId, Role, SoleVoter},
 };
 
 /// The newest journal file.
@@ -82,7 +82,7 @@ async fn a_torn_tail_is_known_until_it_is_confirmed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_member_needs_nobody() {
+async fn a_single_member_needs_no_peers() {
     let mut cluster = Cluster::of(1).await;
     cluster.write(1, 0).await.unwrap();
     cluster.write(1, 1).await.unwrap();
@@ -127,7 +127,7 @@ async fn a_torn_member_that_an_operator_makes_the_only_voter_is_confirmed() {
     let storage = open_storage(Arc::new(cluster.disks[&1].clone()), 1);
     assert!(is_unconfirmed(&storage));
     let epoch = storage.replicas()[0].1.leader_epoch() + 9;
-    storage.make_sole(&[Sole { key: KEY, node: node(1), epoch, batch: None }]).unwrap();
+    storage.make_sole(&[SoleVoter { key: KEY, node: node(1), epoch, batch: None }]).unwrap();
     storage.close().unwrap();
     cluster.disks.insert(1, cluster.disks[&1].process_killed());
     cluster.start(1).await;
@@ -156,7 +156,7 @@ async fn a_leader_confirms_and_refills_a_torn_member() {
 /// Two of three members acknowledge an entry. One goes down, and the other's copy is corrupted so that it looks like a
 /// torn write. That member and the third must not elect a leader that lacks the entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rot_that_looks_like_a_torn_write_loses_nothing() {
+async fn corruption_that_looks_like_a_torn_write_loses_nothing() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let (second, third) = (leader % 3 + 1, (leader + 1) % 3 + 1);

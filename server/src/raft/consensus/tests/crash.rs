@@ -163,7 +163,7 @@ async fn a_member_whose_votes_may_be_lost_does_not_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_taken_back_does_not_come_back() {
+async fn truncated_frames_do_not_reappear() {
     let disk = fresh();
     let storage = open_inline(&disk).unwrap();
     let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
@@ -187,7 +187,7 @@ async fn what_was_taken_back_does_not_come_back() {
 
 /// An isolated leader writes a checkpoint, and truncates some of the checkpointed frames when it rejoins.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_comes_back_that_took_back_what_a_checkpoint_has() {
+async fn a_member_recovers_after_truncating_checkpointed_frames() {
     let cluster = source().await;
     let all = cluster.replica(9).look(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     for (kept, appended) in [(60, 0), (60, 5), (33, 0), (33, 5), (33, 80), (3, 40)] {
@@ -274,7 +274,7 @@ pub fn records(disk: &SimDisk, path: &Path) -> Vec<(usize, u64, usize)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_of_the_journal_takes_the_votes_of_those_whom_it_concerns() {
+async fn journal_damage_gives_up_only_the_affected_members() {
     let disk = fresh();
     let storage = open_inline(&disk).unwrap();
     let (voters, keys) = ([node(1), node(2)], [KEY, (KEY.0, 1), (KEY.0, 2)]);
@@ -308,8 +308,8 @@ async fn damage_of_the_journal_takes_the_votes_of_those_whom_it_concerns() {
                 let mut failed: Vec<i32> = Vec::new();
                 for ((_, partition), replica) in storage.replicas() {
                     assert!(matches!(replica.role(), Role::Follower { .. }) || replica.has_failed(), "{about}");
-                    nameless += usize::from(replica.is_nameless());
-                    assert!(replica.is_nameless() || replica.node() == Some(node(1)), "{about}");
+                    nameless += usize::from(replica.has_lost_node_id());
+                    assert!(replica.has_lost_node_id() || replica.node() == Some(node(1)), "{about}");
                     failed.extend(replica.has_failed().then_some(partition));
                 }
                 failed.sort_unstable();
@@ -451,7 +451,7 @@ fn caching(disk: &SimDisk, voters: &[NodeId]) -> Arc<Storage> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_end_of_the_machine_takes_the_vote_of_who_acknowledges_from_the_page_cache() {
+async fn only_a_power_cut_gives_up_a_write_caching_member() {
     let distrusted = |disk: &SimDisk| {
         let storage = open_inline(disk).unwrap();
         let (_, replica) = storage.replicas().pop().unwrap();
@@ -475,7 +475,7 @@ async fn only_the_end_of_the_machine_takes_the_vote_of_who_acknowledges_from_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_lost_cached_entries_is_filled_under_another_name_while_most_others_have_them() {
+async fn a_replica_that_lost_cached_entries_is_refilled_as_a_new_incarnation() {
     let mut cluster = Cluster::of(3).await;
     for broker in cluster.running.values() {
         broker.storage.set_write_caching(std::slice::from_ref(&broker.replica), true).unwrap();

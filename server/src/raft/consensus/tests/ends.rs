@@ -42,7 +42,7 @@ async fn write_until_down(cluster: &Cluster, broker: i32, mut rounds: i64) -> i6
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_disk_was_full_goes_on_once_there_is_room() {
+async fn a_member_whose_disk_was_full_goes_on_once_there_is_space() {
     let cluster = Cluster::of(3).await;
     let mut rounds = 0;
     // Test a follower first and then the leader.
@@ -68,7 +68,7 @@ async fn a_member_whose_disk_was_full_goes_on_once_there_is_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_member_took_before_it_ended_is_durable_when_it_is_counted() {
+async fn entries_are_durable_before_a_restarted_member_counts_them() {
     let cluster = Cluster::of(3).await;
     let follower = cluster.leader().await % 3 + 1;
     // Let the vote become durable before syncs are blocked.
@@ -104,7 +104,7 @@ async fn a_member_without_descriptors_goes_on_once_there_are_some() {
 
 /// The partition serves its undamaged records. A new replica must wait until the damaged range is deleted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_only_voter_is_not_given_up_for_what_a_learner_cannot_be_sent() {
+async fn a_sole_voter_with_unreplicable_damage_is_not_given_up() {
     let mut cluster = Cluster::of(1).await;
     for round in 0..40 {
         cluster.write(1, round).await.unwrap();

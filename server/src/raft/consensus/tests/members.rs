@@ -11,7 +11,7 @@ use crate::{
     log::SequenceError,
     os::disk::sim::Fault,
     raft::{
-        Appending, Condition, Proposed, ReplicaError, Role, SpreadError,
+        BatchPosition, Condition, ProposalOutcome, ReplicaError, Role, SpreadError,
         consensus::{
             entry::{Entry, Payload},
             member::log_id,
@@ -169,7 +169,7 @@ async fn all_may_lose_power_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_loses_what_no_majority_has_and_says_so() {
+async fn an_isolated_leader_loses_uncommitted_entries_and_reports_it() {
     let cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
     cluster.write(old, 1).await.unwrap();
@@ -202,7 +202,7 @@ async fn the_leadership_is_handed_over() {
         let broker = &cluster.running[&leader];
         broker.groups.transfer(&broker.replica, node(next)).await.unwrap();
         assert_eq!(cluster.leader().await, next);
-        let done: Appending = cluster.write(next, 10 + round).await.unwrap();
+        let done: BatchPosition = cluster.write(next, 10 + round).await.unwrap();
         end = end.max(done.last_offset + 1);
     }
     assert_eq!(agree(&cluster, end).await, [0, 10, 1, 11, 2, 12, 3, 13]);
@@ -281,7 +281,7 @@ pub async fn move_start(cluster: &Cluster, to: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_member_moves_its_log_start_and_gives_up_what_lies_below() {
+async fn every_member_advances_its_log_start_and_purges() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     for round in 0..100 {
@@ -398,7 +398,7 @@ async fn an_unknown_producer_that_does_not_begin_at_0_is_sent_back_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_more_than_a_majority_shall_have_is_waited_for() {
+async fn a_write_can_wait_for_more_than_a_majority() {
     let cluster = Cluster::of(3).await;
     let at = cluster.leader().await;
     let (leader, other) = (&cluster.running[&at], at % 3 + 1);
@@ -407,8 +407,8 @@ async fn what_more_than_a_majority_shall_have_is_waited_for() {
         let bytes = bytes_of(round);
         let header = tidemark_record::batch::verify(&bytes).unwrap();
         match leader.replica.propose(bytes, &header, Condition::default(), 0).unwrap() {
-            Proposed::Pending(proposal) => proposal.committed_at().await.unwrap().1,
-            Proposed::Appended(_) => panic!("a group has others to ask"),
+            ProposalOutcome::Pending(proposal) => proposal.committed_at().await.unwrap().1,
+            ProposalOutcome::Appended(_) => panic!("a group has others to ask"),
         }
     };
     until("all are in sync", || in_sync(60_000) == 3).await;
@@ -449,7 +449,7 @@ async fn a_leader_knows_where_a_member_ends_that_lags_and_since_when() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_came_from_the_leader_may_be_given_up_before_a_checkpoint_knows_it() {
+async fn an_installed_snapshot_may_be_purged_before_a_checkpoint() {
     let (mut cluster, late) = one_too_far_behind().await;
     agree(&cluster, 300).await;
     for round in 100..200 {

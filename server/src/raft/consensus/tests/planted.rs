@@ -11,18 +11,20 @@ use crate::os::planted::{Bug, VARIABLE};
 fn finder(bug: Bug) -> &'static str {
     match bug {
         Bug::AckBeforeSync | Bug::DirectoryNotSynced => {
-            "raft::storage::tests::what_was_committed_survives_a_power_cut_at_every_step_and_what_was_written_survives_kill"
+            "raft::storage::tests::committed_batches_survive_a_power_cut_and_written_ones_a_kill_at_every_step"
         }
         Bug::VoteBeforeSync => "raft::consensus::tests::traps::a_vote_does_not_overtake_an_entry",
-        Bug::TruncationNotJournaled => "raft::consensus::tests::crash::what_was_taken_back_does_not_come_back",
-        Bug::DamageTakenForTheEnd => "journal::tests::rot_below_a_synced_mark_is_damage_and_never_a_clean_end",
-        Bug::TornTailTrusted => "raft::consensus::tests::confirm::rot_that_looks_like_a_torn_write_loses_nothing",
+        Bug::TruncationNotJournaled => "raft::consensus::tests::crash::truncated_frames_do_not_reappear",
+        Bug::DamageTakenForTheEnd => "journal::tests::corruption_below_a_synced_mark_is_damage_and_never_a_clean_end",
+        Bug::TornTailTrusted => {
+            "raft::consensus::tests::confirm::corruption_that_looks_like_a_torn_write_loses_nothing"
+        }
         Bug::OldIncarnationRejoins => {
             "raft::consensus::tests::crash::a_member_whose_votes_may_be_lost_does_not_come_back"
         }
         Bug::LeaderRestored => "raft::consensus::tests::traps::a_leader_that_restarts_does_not_go_on_in_its_term",
         Bug::LostEntriesNotMended => {
-            "raft::consensus::tests::traps::a_follower_that_lost_what_it_acknowledged_is_mended"
+            "raft::consensus::tests::traps::a_follower_that_lost_what_it_acknowledged_is_repaired"
         }
         Bug::SnapshotNotSynced => {
             "raft::consensus::tests::crash::a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hits"

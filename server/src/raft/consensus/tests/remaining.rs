@@ -63,7 +63,7 @@ async fn the_last_of_two_goes_on_and_has_company_again() {
 
 /// A membership change that the loss interrupted does not block the survivor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_was_about_to_be_replaced_is_not_waited_for() {
+async fn a_member_that_was_being_replaced_is_not_waited_for() {
     let (mut cluster, gone, stays) = pair(false).await;
     cluster.kill(gone, SimDisk::process_killed).await;
     let again = NodeId::new(gone, 2);

@@ -37,7 +37,7 @@ fn follower(disk: &SimDisk, source: &Replica) -> (Arc<Storage>, Arc<Replica>) {
 
 /// openraft continues after the snapshot's last frame, and the leader may rely on entries acknowledged there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_goes_on_behind_a_snapshot_keeps_what_it_has() {
+async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
     let source = source().await;
     let sent = source.replica(9).take_snapshot().unwrap();
     for round in 60..70 {
@@ -96,7 +96,7 @@ async fn a_log_with_a_damaged_range_is_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rot_that_a_new_member_finds_is_set_aside_where_it_lies() {
+async fn corruption_found_by_a_new_member_is_quarantined_at_the_source() {
     let mut cluster = Cluster::of(1).await;
     for round in 0..100 {
         cluster.write(1, round).await.unwrap();

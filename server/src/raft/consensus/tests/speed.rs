@@ -7,7 +7,7 @@ use tidemark_record::{BatchBuilder, batch};
 use tokio::time::Instant;
 
 use super::cluster::*;
-use crate::raft::{Condition, Proposed};
+use crate::raft::{Condition, ProposalOutcome};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
@@ -29,8 +29,8 @@ async fn proposals_a_second() {
                 let (one, began) = (one.clone(), Instant::now());
                 async move {
                     match replica.propose(one, &header, Condition::default(), 0).unwrap() {
-                        Proposed::Pending(proposal) => drop(proposal.committed().await.unwrap()),
-                        Proposed::Appended(_) => {}
+                        ProposalOutcome::Pending(proposal) => drop(proposal.committed().await.unwrap()),
+                        ProposalOutcome::Appended(_) => {}
                     }
                     began.elapsed()
                 }

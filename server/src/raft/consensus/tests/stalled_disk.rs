@@ -21,12 +21,12 @@ use crate::{
 };
 
 #[tokio::test]
-async fn whoever_waits_for_the_disk_lets_others_go_on() {
+async fn a_member_waiting_for_the_disk_blocks_no_other() {
     wait_for_the_disk(false).await;
 }
 
 #[tokio::test]
-async fn so_does_whoever_waits_under_write_caching() {
+async fn a_write_caching_member_waiting_for_the_disk_blocks_no_other() {
     wait_for_the_disk(true).await;
 }
 

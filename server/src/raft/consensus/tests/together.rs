@@ -20,7 +20,7 @@ fn entries(source: &Replica, from: u64) -> Vec<Entry> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_room_claims_no_frame_that_a_start_would_not_find() {
+async fn a_member_with_a_full_disk_claims_only_recoverable_frames() {
     let source = source().await;
     let source = source.replica(9);
     let last = entries(source, 0).last().unwrap().log_id().index;

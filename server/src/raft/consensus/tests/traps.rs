@@ -90,7 +90,7 @@ async fn a_vote_does_not_overtake_an_entry() {
 
 /// Pitfall 3: a follower that lost acknowledged entries must receive them again, possibly as a new member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_lost_what_it_acknowledged_is_mended() {
+async fn a_follower_that_lost_what_it_acknowledged_is_repaired() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;

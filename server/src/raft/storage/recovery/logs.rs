@@ -11,7 +11,7 @@ use super::{Rebuild, RecoveredReplica};
 use crate::{
     journal::{InstalledSnapshot, Lsn, ReplicaCheckpoint, ReplicaId},
     log::{Extent, Log, LogConfig, LogEnd, LogError, LogIdentity, OpenReport},
-    os::disk::is_lack,
+    os::disk::is_shortage,
     raft::{
         consensus::{RecoveredMember, names_members, replace_dir},
         error::StorageError,
@@ -105,7 +105,7 @@ impl Rebuild<'_> {
     pub(super) fn refuse(&self, dir: &str, error: LogError) -> Result<State, StorageError> {
         match error {
             LogError::NewerVersion { .. } => Err(error.into()),
-            LogError::Io { path, cause } if is_lack(&cause) => Err(StorageError::Unreadable { path, cause }),
+            LogError::Io { path, cause } if is_shortage(&cause) => Err(StorageError::Unreadable { path, cause }),
             error => {
                 tracing::error!(log = dir, %error, "log cannot be served; other partitions are not affected");
                 Ok(State::Failed(error.to_string().into()))

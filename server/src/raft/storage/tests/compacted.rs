@@ -222,7 +222,7 @@ fn a_full_disk_puts_compaction_off() {
     storage.checkpoint().unwrap();
     disk.fail(Fault::Open(".log.cleaned", 28));
     let failed = compact(&storage, &replica, &order(0, 1 << 20)).unwrap_err();
-    assert!(matches!(failed, CompactionError::Log(ref error) if error.is_lack()), "{failed}");
+    assert!(matches!(failed, CompactionError::Log(ref error) if error.is_shortage()), "{failed}");
     assert!(append(&replica, 60).is_ok(), "the broker goes on");
     disk.mend();
     assert!(compact(&storage, &replica, &order(0, 1 << 20)).unwrap());
@@ -231,7 +231,7 @@ fn a_full_disk_puts_compaction_off() {
 }
 
 #[test]
-fn a_pass_is_as_slow_as_it_is_told_and_ends_with_the_storage() {
+fn a_pass_is_throttled_and_stops_with_the_storage() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();

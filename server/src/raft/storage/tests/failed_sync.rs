@@ -16,7 +16,7 @@ fn found_and_left(disk: &SimDisk, about: &str) -> Vec<i64> {
 }
 
 #[test]
-fn what_was_journaled_is_synced_before_it_is_served() {
+fn journaled_records_are_synced_before_they_are_served() {
     for synced in [0, 1, 5, 28] {
         let disk = fresh();
         let storage = open(&disk).unwrap();
@@ -34,7 +34,7 @@ fn what_was_journaled_is_synced_before_it_is_served() {
 }
 
 #[test]
-fn what_bypassed_the_journal_is_synced_before_it_is_served() {
+fn unjournaled_records_are_synced_before_they_are_served() {
     for nth in 1..6 {
         let disk = fresh();
         let storage = open(&disk).unwrap();
@@ -49,7 +49,7 @@ fn what_bypassed_the_journal_is_synced_before_it_is_served() {
 }
 
 #[test]
-fn what_stood_in_for_a_damaged_journal_is_synced_before_it_is_served() {
+fn segments_that_replace_a_damaged_journal_are_synced_before_they_are_served() {
     let journal = Path::new(DIR).join("journal/00000000000000000001.journal");
     for nth in 1..12 {
         let disk = fresh();

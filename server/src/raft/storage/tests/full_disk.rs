@@ -14,7 +14,7 @@ fn still_runs(storage: &Storage) {
 }
 
 #[test]
-fn a_checkpoint_that_finds_no_room_is_put_off() {
+fn a_checkpoint_on_a_full_disk_is_postponed() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -36,7 +36,7 @@ fn a_checkpoint_that_finds_no_room_is_put_off() {
 }
 
 #[test]
-fn the_last_room_is_for_what_makes_room_and_for_a_start() {
+fn the_reserve_allows_freeing_space_and_starting() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -77,7 +77,7 @@ async fn a_full_journal_is_freed_by_a_checkpoint() {
 }
 
 #[test]
-fn a_clean_stop_without_room_loses_nothing() {
+fn a_clean_stop_without_space_loses_nothing() {
     for free in [0, 300, 1000, 3000] {
         let disk = fresh();
         let storage = open(&disk).unwrap();

@@ -84,7 +84,7 @@ fn it_is_refused_alone_and_has_all_its_records_once_it_is_there_again() {
 }
 
 #[test]
-fn the_journal_keeps_its_records_for_a_while_and_the_segments_what_they_hold() {
+fn journal_records_are_kept_for_a_while_and_segments_permanently() {
     let config = StorageConfig { checkpoint_bytes: 10_000, ..config() };
     let disk = fresh();
     written(&disk);

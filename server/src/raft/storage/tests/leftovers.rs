@@ -70,7 +70,7 @@ fn directories_that_an_older_release_renamed_go_too() {
 }
 
 #[test]
-fn one_that_cannot_be_removed_stops_nobody() {
+fn an_undeletable_directory_does_not_stop_the_broker() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();

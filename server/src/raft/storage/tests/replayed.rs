@@ -55,7 +55,7 @@ fn a_topic_with_small_segments_has_the_same_ones_after_a_crash() {
 }
 
 #[test]
-fn bytes_that_the_power_brought_back_behind_a_sealed_segment_are_cut_off() {
+fn stale_bytes_after_a_sealed_segment_are_truncated() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -88,7 +88,7 @@ fn bytes_that_the_power_brought_back_behind_a_sealed_segment_are_cut_off() {
 }
 
 #[test]
-fn what_a_start_cut_off_does_not_come_back_once_entries_bypass_the_journal() {
+fn truncated_frames_stay_gone_after_write_caching_is_enabled() {
     let mut came_near = 0;
     for seed in 0..64 {
         let disk = fresh();
@@ -114,7 +114,7 @@ fn what_a_start_cut_off_does_not_come_back_once_entries_bypass_the_journal() {
 }
 
 #[test]
-fn what_a_start_cut_off_does_not_come_back_while_entries_bypass_the_journal() {
+fn truncated_frames_stay_gone_under_write_caching() {
     let files = |disk: &SimDisk| segments(disk).iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
     let mut came_near = 0;
     for seed in 0..300 {
@@ -158,7 +158,7 @@ fn produce(replica: &Arc<Replica>, sequence: i32) {
 }
 
 #[test]
-fn what_producers_wrote_past_the_journal_is_known_after_the_log_start_has_passed_it() {
+fn unjournaled_producer_state_survives_a_log_start_change() {
     for switched_off in [false, true] {
         let disk = fresh();
         let storage = open(&disk).unwrap();

@@ -180,7 +180,7 @@ fn spoil(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
 }
 
 #[test]
-fn rot_anywhere_is_mended_or_told() {
+fn corruption_anywhere_is_repaired_or_reported() {
     let mut refused = 0;
     for seed in seeds(SEEDS) {
         let disk = fresh();

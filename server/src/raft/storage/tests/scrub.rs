@@ -51,7 +51,7 @@ pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> 
 }
 
 #[test]
-fn any_rotten_byte_of_a_sealed_segment_is_found_and_served_around() {
+fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let config = LogConfig { index_interval_bytes: 600, ..log_config() };
@@ -88,7 +88,7 @@ fn any_rotten_byte_of_a_sealed_segment_is_found_and_served_around() {
 }
 
 #[test]
-fn a_segment_that_changed_under_the_scrub_is_not_taken_for_rot() {
+fn a_segment_that_changed_under_the_scrub_is_not_taken_for_corruption() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -107,7 +107,7 @@ fn a_segment_that_changed_under_the_scrub_is_not_taken_for_rot() {
 }
 
 #[test]
-fn rot_outside_a_batch_checksum_is_met_by_whoever_reads_there() {
+fn a_read_detects_corruption_outside_the_batch_checksum() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage
