@@ -1,53 +1,53 @@
-# What one does every day. `just` lists it.
+# Common development commands. Run `just` to list them.
 
 _default:
     @just --list
 
-# Format, lint, and the tests that need nothing but Rust
+# Check formatting and lints, and run the tests that need only Rust
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets --features differential -- -D warnings
     cargo test --workspace
 
-# One suite or one test: `just test single_broker`, `just test wire bombs`
+# Run one suite or test: `just test single_broker`, `just test wire bombs`
 test suite="architecture" name="":
     cargo test --test {{suite}} {{name}}
 
-# The same requests to Tidemark and Apache Kafka; STORY narrows it down
+# Compare the responses of Tidemark and Apache Kafka; STORY selects one scenario
 differential story="":
     STORY={{story}} cargo test --features differential --test differential -- --nocapture
 
-# Kafka's dump tool and ours over the same segments
+# Compare Kafka's dump tool with Tidemark's on the same segments
 dump-log:
     cargo test --features differential --test dump_log
 
-# Producers that go on while the broker is killed and stopped
+# Kill and stop a broker while producers write
 crash seed="1" endings="60":
     CRASH_SEED={{seed}} CRASH_ENDINGS={{endings}} cargo test --test single_broker -- crash::acknowledged --nocapture
 
-# Faults under load to three brokers, judged by the checker; histories are left in DIR. STORY takes others: `one_broker`, or
-# `three_brokers::transactions`, which goes on until FAULTS_TRANSACTIONS=COUNT are committed. With DISK `cut`, kill -9 is a power
-# cut. In the environment, FAULTS_RATE=RECORDS is what each of four producers sends a second, and FAULTS_HOLD=SECONDS lets brokers
-# of a run that failed live so long
+# Histories are kept in DIR. STORY can also be `one_broker`, or `three_brokers::transactions`, which runs until
+# FAULTS_TRANSACTIONS transactions are committed. With DISK `cut`, kill -9 acts like a power cut. FAULTS_RATE sets the
+# records per second of each of the four producers, and FAULTS_HOLD keeps the brokers of a failed run for that many seconds.
+# Inject faults into three brokers under load and check the history
 faults seconds="120" seed="1" dir="/tmp" story="three_brokers::a_mix" disk="kept":
     FAULTS_SECONDS={{seconds}} FAULTS_SEED={{seed}} FAULTS_DIR={{dir}} FAULTS_DISK={{disk}} cargo test --test faults -- --include-ignored --nocapture {{story}}
 
-# The verdict on histories
+# Check recorded histories
 verdict +histories:
     cargo run -p tests --bin check -- {{histories}}
 
-# Foreign clients against a running broker
+# Run third-party clients against a running broker
 compat bootstrap="127.0.0.1:9092" *clients="":
     bash tests/compat/run {{bootstrap}} {{clients}}
 
-# Fuzz targets, from a seed
+# Run the fuzz targets with a seed
 fuzz seconds="60" seed="1":
     cargo test --test fuzz --profile long -- --seconds {{seconds}} --seed {{seed}}
 
-# Benches, one file per question
+# Run the benchmarks
 bench *args="":
     cargo bench {{args}}
 
-# What continuous integration runs
+# Run the same checks as CI
 ci:
     bash .ci/run

@@ -12,13 +12,13 @@ use super::{Failure, server::Node};
 /// The server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The least there is, answering from the page cache.
+    /// The baseline that acknowledges from the page cache.
     Floor,
-    /// The least there is with a sync before each answer.
+    /// The baseline that syncs before each acknowledgement.
     SyncedFloor,
-    /// The least there is with a sync on two of three before each answer.
+    /// The baseline that syncs on two of three nodes before each acknowledgement.
     ReplicatedFloor,
-    /// Ours.
+    /// Tidemark.
     Tidemark,
     /// Apache Kafka.
     Kafka,
@@ -36,7 +36,7 @@ impl Kind {
         }
     }
 
-    /// Whether others are compared with it.
+    /// Whether this server is a baseline.
     pub fn is_floor(self) -> bool {
         matches!(self, Self::Floor | Self::SyncedFloor | Self::ReplicatedFloor)
     }

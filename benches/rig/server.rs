@@ -19,12 +19,12 @@ use super::{
 /// How long a server may take to open its port.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// One process of it.
+/// One process of a server.
 #[derive(Debug)]
 pub(super) struct Node {
     /// The port on loopback.
     pub port: u16,
-    /// Where the others of its cluster find it.
+    /// The port for other nodes of the cluster.
     pub peer_port: u16,
     pub dir: PathBuf,
     /// The key and certificate of a TLS listener. Only a single node can have one; it uses `peer_port`.
@@ -54,7 +54,7 @@ impl Server {
         Self::start_nodes(kind, 1, options)
     }
 
-    /// Starts so many that replicate, with no data, and waits until their ports are open.
+    /// Starts an empty cluster of `nodes` nodes and waits until their ports are open.
     pub fn start_nodes(kind: Kind, nodes: usize, options: &Options) -> Result<Self, Failure> {
         Self::create(kind, nodes, None, options)
     }
@@ -181,7 +181,7 @@ impl Server {
         addresses.join(",")
     }
 
-    /// Asks it to end, and waits.
+    /// Stops the server gracefully and waits for it.
     pub fn stop(&mut self) -> Result<(), Failure> {
         if self.kind == Kind::Kafka {
             self.nodes.iter_mut().for_each(|node| node.pid = 0);
@@ -233,7 +233,7 @@ fn log_of(node: &Node) -> PathBuf {
     machine::data_dir().join(format!("{}.log", node.port))
 }
 
-/// All different: none is given back before the last one is there.
+/// Finds distinct free ports by holding them all open at once.
 fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
     let bound = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let listeners = (0..count).map(|_| bound()).collect::<Result<Vec<_>, _>>()?;

@@ -23,7 +23,7 @@
 //! [`Checker::finish`], when all offsets are known. Only `read`, `segments` and `main` do I/O.
 
 mod anomaly;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod checker;
 mod complete;
 mod consumed;

@@ -32,7 +32,7 @@ mod frame;
 mod header_check;
 mod index;
 mod leader_epoch;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod log;
 mod open;
 mod open_transactions;
