@@ -1,11 +1,10 @@
-//! Addresses as people write them. Not here: names that a resolver has to look up.
+//! Parses and formats `HOST:PORT` addresses, without resolving names.
 
 use std::net::IpAddr;
 
-/// Where Kafka clients connect unless somebody says otherwise.
 const KAFKA_PORT: u16 = 9092;
 
-/// `HOST:PORT`, or a host alone, which gets Kafka's usual port. Nothing stays nothing.
+/// Parses `HOST:PORT`, or a host alone, which gets the port 9092. Empty text stays empty.
 pub(crate) fn with_port(text: &str) -> Result<String, String> {
     let text = text.trim();
     if text.is_empty() {
@@ -15,7 +14,7 @@ pub(crate) fn with_port(text: &str) -> Result<String, String> {
         return Err(format!("`{text}` is a URL: write HOST:PORT, such as localhost:{KAFKA_PORT}"));
     }
     let (host, port) = match text.rsplit_once(':') {
-        // a bare IPv6 address has colons and no port
+        // A bare IPv6 address has colons but no port.
         Some((rest, _)) if rest.contains(':') && !text.starts_with('[') => (format!("[{text}]"), None),
         Some((host, port)) if !text.ends_with(']') => (host.to_owned(), Some(port)),
         _ => (text.to_owned(), None),
@@ -29,7 +28,7 @@ pub(crate) fn with_port(text: &str) -> Result<String, String> {
     match port.map(str::parse::<u16>) {
         None => Ok(format!("{host}:{KAFKA_PORT}")),
         Some(Ok(port @ 1..)) => Ok(format!("{host}:{port}")),
-        Some(_) => Err(format!("`{text}` has no port between 1 and 65535 behind the colon")),
+        Some(_) => Err(format!("`{text}` has no port between 1 and 65535 after the colon")),
     }
 }
 
@@ -63,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_one_that_is() {
+    fn an_invalid_address_is_rejected_with_an_example() {
         for (text, said) in [
             ("http://localhost:8080", "a URL"),
             (":9092", "write localhost:9092"),

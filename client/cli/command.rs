@@ -1,4 +1,4 @@
-//! The first word behind `tidemark`. What each command takes stands with the command.
+//! The subcommands of `tidemark`. Each one defines its arguments in its own module.
 
 use clap::{CommandFactory, Parser, Subcommand};
 
@@ -24,7 +24,7 @@ use crate::{
 const EXAMPLES: &str = "\
 First steps, in two terminals:
   tidemark server                               a broker on 127.0.0.1:9092, with HTTP on 127.0.0.1:8080
-  echo 'hello' | tidemark produce greetings     writes one record, and makes the topic
+  echo 'hello' | tidemark produce greetings     writes one record, and creates the topic
   tidemark consume greetings                    reads it back
   tidemark consume greetings --from -1h --json  the last hour, with keys, times and offsets
   tidemark COMMAND --help                       more examples, for every command";
@@ -39,30 +39,27 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs a broker, until Ctrl-C
     Server(Server),
     /// Runs the HTTP bridge in front of any Kafka-compatible cluster, until Ctrl-C
     Bridge(StandaloneBridge),
     /// Creates, lists, describes, changes and deletes topics
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// Writes records: a message, or one per line of stdin or a file
     Produce(Produce),
-    /// Reads records by offset or time, forwards, backwards or as they come, alone or in a group
     Consume(Consume),
     /// Lists, describes, resets and deletes consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Lists and describes transactions, and ends those that nobody ends
+    /// Lists, describes and aborts transactions
     #[command(subcommand)]
     Txn(TxnCommand),
-    /// Runs a cluster on this machine; shows and changes any cluster
+    /// Runs a local cluster, and inspects or changes any cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Copies topics to another cluster, at the same offsets
     #[command(subcommand)]
     Mirror(MirrorCommand),
-    /// Moves partitions to other brokers, and chooses who leads them
+    /// Moves partitions between brokers and elects their leaders
     #[command(subcommand)]
     Partition(PartitionCommand),
     /// Creates and renews the certificates of a secure cluster
@@ -77,15 +74,13 @@ enum Command {
     /// Limits the throughput of users, clients and IP addresses
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Looks into log files of a stopped broker, and mends them
+    /// Inspects and repairs the log files of a stopped broker
     #[command(subcommand)]
     Log(LogCommand),
-    /// Prints a script that completes commands and flags in a shell
     Completion(Completion),
 }
 
 impl Cli {
-    /// Does what was asked for.
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self.command {
             Command::Server(server) => server.run(),
@@ -123,7 +118,7 @@ mod tests {
             let prints = command.get_arguments().any(|one| one.get_long() == Some("json") && one.get_id() == "json");
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             let objects: Vec<_> = help.lines().map(str::trim).filter(|line| line.starts_with('{')).collect();
-            // what `produce` and `consume` take and print are records, which have a form of their own
+            // For `produce` and `consume`, `--json` selects the format of records.
             let is_about_records = ["produce", "consume"].contains(&command.get_name());
             assert!(!prints || is_about_records || !objects.is_empty(), "{} shows no object", command.get_name());
             for object in objects {
@@ -140,7 +135,7 @@ mod tests {
         fn check(command: &clap::Command) {
             let has_json = command.get_arguments().any(|one| one.get_long() == Some("json"));
             let is_leaf = !command.has_subcommands();
-            // a completion script is no result, and a mirror runs until Ctrl-C: its results are those of `mirror status`
+            // A completion script is not a result, and `mirror status` reports on a running mirror.
             let has_none = ["completion", "run"].contains(&command.get_name());
             assert!(!is_leaf || has_json || has_none, "{}", command.get_name());
             command.get_subcommands().for_each(check);

@@ -1,5 +1,4 @@
-//! `tidemark completion`: what a shell needs to complete commands and flags. Not here: names of topics and groups, which a broker would
-//! have to be asked for at every key.
+//! `tidemark completion`. Topic and group names are not completed, because that would need a request on each key press.
 
 use std::io::Write;
 
@@ -10,11 +9,11 @@ use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  source <(tidemark completion bash)                                     for this bash; in ~/.bashrc for every one
+  source <(tidemark completion bash)                                     add it to ~/.bashrc to keep it
   tidemark completion zsh > \"${fpath[1]}/_tidemark\"                      for every new zsh
   tidemark completion fish > ~/.config/fish/completions/tidemark.fish    for every fish";
 
-/// Prints a script that completes commands and flags in a shell
+/// Prints a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Completion {
@@ -31,14 +30,13 @@ enum Shell {
 }
 
 impl Completion {
-    /// For all commands of the program.
     pub(crate) fn run(&self, mut program: clap::Command) -> Result<(), Failure> {
         let shell = match self.shell {
             Shell::Bash => aot::Shell::Bash,
             Shell::Zsh => aot::Shell::Zsh,
             Shell::Fish => aot::Shell::Fish,
         };
-        // the generator panics where it cannot write, as into a pipe that nobody reads any more
+        // The generator panics on write errors such as a closed pipe, so it writes to a buffer.
         let mut script = Vec::new();
         generate(shell, &mut program, "tidemark", &mut script);
         let mut out = output::stdout();

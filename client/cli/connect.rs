@@ -1,4 +1,4 @@
-//! How commands reach a cluster, and the runtime they run in.
+//! Connects commands to a cluster, and provides their async runtime.
 
 use std::{future::Future, pin::pin, time::Duration};
 
@@ -8,10 +8,11 @@ use tokio::time::timeout;
 
 use crate::{address, client_file::ClientFile, failure::Failure, logging, output};
 
-/// Where the cluster is.
+/// The options that select a cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Bootstrap {
-    /// Brokers to ask first; one that answers is enough. Without a port: 9092 [default: 127.0.0.1:9092]
+    /// The brokers to connect to first; one reachable broker is enough, and the port defaults to 9092 [default:
+    /// 127.0.0.1:9092]
     #[arg(
         long,
         short,
@@ -26,15 +27,14 @@ pub(crate) struct Bootstrap {
     client_config: Option<ClientFile>,
 }
 
-/// Asked where nobody says where.
-const NEAREST: &str = "127.0.0.1:9092";
-/// How long one of several brokers may take to say what it has: the others' answers wait for it.
+const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
+/// The timeout for each broker when a command queries all of them, since the slowest one delays the output.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
-/// How long a person is left without a word.
+/// How long a connection attempt may take before the user sees a message.
 const QUIET_MAX: Duration = Duration::from_secs(2);
 
 impl Bootstrap {
-    /// For commands that name several clusters.
+    /// Uses the given addresses, for commands that have their own options for them.
     pub(crate) fn of(bootstrap: Vec<String>) -> Self {
         Self { bootstrap, client_config: None }
     }
@@ -44,22 +44,21 @@ impl Bootstrap {
         Self { client_config, ..self }
     }
 
-    /// A client of the cluster.
     pub(crate) async fn client(&self) -> Result<Client, Failure> {
         reach(self.config(), || None).await
     }
 
-    /// Whether somebody said where.
+    /// Returns whether an address was given by an option, a variable or the client file.
     pub(crate) fn is_given(&self) -> bool {
         self.given().next().is_some()
     }
 
-    /// Whether all that was said is in a list such as this one.
+    /// Returns whether all addresses are in the comma-separated list.
     pub(crate) fn is_among(&self, addresses: &str) -> bool {
         self.addresses().all(|address| addresses.split(',').any(|other| other == address))
     }
 
-    /// An empty variable in the environment says nothing.
+    /// An empty environment variable counts as unset.
     fn given(&self) -> impl Iterator<Item = &str> {
         let addresses = match &self.client_config {
             Some(file) if self.bootstrap.iter().all(String::is_empty) => file.bootstrap(),
@@ -69,32 +68,31 @@ impl Bootstrap {
     }
 
     fn addresses(&self) -> impl Iterator<Item = &str> {
-        self.given().chain((!self.is_given()).then_some(NEAREST))
+        self.given().chain((!self.is_given()).then_some(DEFAULT_ADDRESS))
     }
 
-    /// Settings of a client of the cluster.
     pub(crate) fn config(&self) -> ClientConfig {
         let bootstrap = self.addresses().map(str::to_owned).collect();
         ClientConfig { bootstrap, ..self.client_config.clone().unwrap_or_default().config() }
     }
 }
 
-/// A client of a cluster for a person who waits for it. Where nobody listens, or whoever does is no broker, that is said at once; a
-/// broker that does not answer yet is waited for, and that is said, too. `hopeless` may know better that it never will.
-pub(crate) async fn reach(config: ClientConfig, hopeless: impl Fn() -> Option<Failure>) -> Result<Client, Failure> {
+/// Connects for an interactive user. A closed port or another protocol fails at once. If a broker is slow to respond,
+/// this prints a message and waits, unless `diagnose` returns a reason to give up.
+pub(crate) async fn reach(config: ClientConfig, diagnose: impl Fn() -> Option<Failure>) -> Result<Client, Failure> {
     let addresses = config.bootstrap.join(", ");
     let mut first = pin!(Client::connect_once(config.clone()));
-    let answered = match timeout(QUIET_MAX, &mut first).await {
-        Ok(answered) => answered,
+    let result = match timeout(QUIET_MAX, &mut first).await {
+        Ok(result) => result,
         Err(_) => {
-            if let Some(failure) = hopeless() {
+            if let Some(failure) = diagnose() {
                 return Err(failure);
             }
-            output::note(&format!("{addresses}: connected, and there is no answer yet; waiting for one"));
+            output::note(&format!("{addresses}: connected; waiting for a response"));
             first.await
         }
     };
-    match answered {
+    match result {
         Ok(client) => Ok(client),
         Err(error @ (ClientError::Disconnected { .. } | ClientError::Timeout { .. } | ClientError::Kafka { .. }))
             if error.retryable() =>
@@ -106,7 +104,7 @@ pub(crate) async fn reach(config: ClientConfig, hopeless: impl Fn() -> Option<Fa
     }
 }
 
-/// Runs a client command to its end. Two threads: one packs or unpacks records while the other moves bytes.
+/// Runs a client command on two threads, so that compression and I/O overlap.
 pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     logging::for_commands()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -115,7 +113,7 @@ pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Resul
         .build()
         .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
     let result = runtime.block_on(command);
-    // a thread that waits for stdin would be waited for without end
+    // A normal shutdown would wait forever for a thread that is blocked on stdin.
     runtime.shutdown_background();
     result
 }

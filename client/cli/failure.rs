@@ -1,4 +1,4 @@
-//! How a command ends badly: what stderr says, and the exit code. The only mapping from errors to either.
+//! The only mapping from errors to messages on stderr and to exit codes.
 
 use std::{fmt, io, process::ExitCode};
 
@@ -7,12 +7,12 @@ use tidemark_mirror::StoreError;
 
 use crate::output;
 
-/// A use or configuration that cannot work, or a request that failed.
+/// Invalid arguments or settings, or a failed request.
 const EXIT_FAILURE: u8 = 1;
 /// A write or a sync failed while the broker ran (EX_IOERR of sysexits).
 pub(crate) const EXIT_DISK: u8 = 74;
 
-/// Why a command did not do what was asked for.
+/// The error of a command.
 #[derive(Debug)]
 pub(crate) struct Failure {
     code: u8,
@@ -22,31 +22,31 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// Exit code 1, with a message that names the thing and the cause.
+    /// Creates a failure with exit code 1. The message should name the subject and the cause.
     pub(crate) fn new(message: impl fmt::Display) -> Self {
         Self { code: EXIT_FAILURE, message: message.to_string(), next: None, quiet: false }
     }
 
-    /// Adds what to do next.
+    /// Adds the next step for the user.
     #[must_use]
     pub(crate) fn next(mut self, next: impl Into<String>) -> Self {
         self.next = Some(next.into());
         self
     }
 
-    /// Another exit code.
+    /// Sets the exit code.
     #[must_use]
     pub(crate) fn code(mut self, code: u8) -> Self {
         self.code = code;
         self
     }
 
-    /// Exit code 1 for something that the command has said already.
+    /// Creates a silent failure with exit code 1, for errors that were already printed.
     pub(crate) fn said() -> Self {
         Self { code: EXIT_FAILURE, message: String::new(), next: None, quiet: true }
     }
 
-    /// Tells it on stderr.
+    /// Prints the failure to stderr and returns its exit code.
     pub(crate) fn report(&self) -> ExitCode {
         if !self.quiet {
             output::note(&self.to_string());
@@ -62,14 +62,14 @@ impl fmt::Display for Failure {
     }
 }
 
-/// What to try after an error of the broker.
+/// Returns the next step for an error code of the broker.
 fn advice(error: &KafkaError) -> Option<&'static str> {
     Some(match error.code {
-        KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows what there is",
+        KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows the topics",
         KafkaError::MESSAGE_TOO_LARGE => {
             "raise the topic's limit: `tidemark topic config set TOPIC max.message.bytes=N`"
         }
-        KafkaError::GROUP_ID_NOT_FOUND => "`tidemark group list` shows what there is",
+        KafkaError::GROUP_ID_NOT_FOUND => "`tidemark group list` shows the consumer groups",
         KafkaError::INVALID_REPLICATION_FACTOR => {
             "ask for as many replicas as there are brokers, or fewer (`--replication-factor 1`), or start more brokers; \
             `tidemark cluster status` shows those that run"
@@ -107,7 +107,7 @@ impl From<ClientError> for Failure {
                 failure.next("put the client's settings into a file and pass it with --client-config FILE")
             }
             ClientError::Malformed { .. } => failure.next(
-                "name the Kafka port: `tidemark server` prints it behind `listening kafka=`, and it is 9092 unless changed",
+                "name the Kafka port: `tidemark server` prints it after `listening kafka=`, and it is 9092 unless changed",
             ),
             ClientError::Timeout { .. } => failure.next(
                 "a broker answers once more than half of its cluster's voters are up, and its log says what it waits for; if their disks are lost: `tidemark cluster recover`",
@@ -138,7 +138,7 @@ impl From<ConsumeError> for Failure {
     fn from(error: ConsumeError) -> Self {
         match error {
             ConsumeError::Read(error) => error.into(),
-            ConsumeError::NoOffset { .. } => Self::new(error).next("say where a new group begins: --from earliest"),
+            ConsumeError::NoOffset { .. } => Self::new(error).next("choose where a new group starts: --from earliest"),
         }
     }
 }
@@ -155,6 +155,13 @@ impl From<StoreError> for Failure {
 impl From<ProduceError> for Failure {
     fn from(error: ProduceError) -> Self {
         match error {
+            // Brokers deny a producer id with this code if the principal may not write any topic.
+            ProduceError::Client(error)
+                if error.kafka_error().is_some_and(|error| error.code == KafkaError::CLUSTER_AUTHORIZATION_FAILED) =>
+            {
+                Self::new("this user may not write to any topic (CLUSTER_AUTHORIZATION_FAILED)")
+                    .next("an administrator can allow it: `tidemark acl allow USER produce TOPIC`")
+            }
             ProduceError::Client(error) => error.into(),
             other => {
                 let failure = Self::new(&other);
@@ -168,7 +175,7 @@ impl From<ProduceError> for Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// Of stdout: a reader that went away, such as `head`, is no failure.
+    /// Converts an error of stdout. A closed pipe, as with `head`, is not a failure.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self { code: 0, message: String::new(), next: None, quiet: true };
@@ -192,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_went_away_is_no_failure() {
+    fn a_closed_pipe_is_not_a_failure() {
         let failure = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert!(failure.quiet && failure.code == 0);
     }

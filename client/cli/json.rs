@@ -1,6 +1,6 @@
-//! Records as JSON lines, as `consume --json` writes them, without losing a byte. Not here: reading them (`produce::json_line`).
+//! Formats records as JSON for `consume --json`, without losing any bytes. `produce::json_line` parses them.
 //!
-//! Bytes that are UTF-8 are strings; others are `{"base64": "…"}`; Kafka's null is `null`.
+//! Valid UTF-8 becomes a string, other bytes become `{"base64": "…"}`, and Kafka's null becomes `null`.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
@@ -10,7 +10,6 @@ use crate::time;
 
 const BASE64: &str = "base64";
 
-/// Bytes, or null, as JSON.
 pub(crate) fn bytes(bytes: Option<&[u8]>) -> Value {
     match bytes.map(std::str::from_utf8) {
         None => Value::Null,
@@ -19,7 +18,6 @@ pub(crate) fn bytes(bytes: Option<&[u8]>) -> Value {
     }
 }
 
-/// One record with its place.
 pub(crate) fn record(topic: &str, partition: i32, record: &Record) -> Value {
     let headers: Vec<_> = record
         .headers

@@ -1,4 +1,4 @@
-//! What goes to stderr beside messages for people: tracing events, as text or JSON.
+//! Writes tracing events to stderr, as text or JSON.
 
 use tidemark_server::api::{Levels, Loggers, ROOT};
 use tracing_subscriber::{
@@ -18,17 +18,17 @@ const ENV: &str = "TIDEMARK_LOG";
 /// How events are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Readable lines.
     #[default]
     Text,
     /// One object per line.
     Json,
 }
 
-/// Shows events of a running broker, whose levels can be changed.
+/// Sets up logging for a broker. The result changes the levels at run time.
 pub(crate) fn for_server(filter: &str, format: LogFormat) -> Result<Loggers, Failure> {
-    // openraft logs each step at the level of our events, and the end of a deleted Raft group as errors. Whoever asks openraft for
-    // something logs its failure. A filter that names openraft shows its events.
+    // openraft logs every step at the info level and reports a deleted Raft group as an error, while its callers
+    // already log real failures. Its events are therefore hidden unless the filter names openraft.
     let whole = if filter.contains("openraft") { filter.to_owned() } else { format!("{filter},openraft=off") };
     let shown: Targets = whole.parse().map_err(|cause| {
         Failure::new(format!("--log {filter}: {cause}"))
@@ -45,12 +45,12 @@ pub(crate) fn for_server(filter: &str, format: LogFormat) -> Result<Loggers, Fai
     installed.map_err(|cause| Failure::new(format!("logging could not start: {cause}")))?;
     Ok(Loggers::new(levels, move |levels| {
         if let Err(error) = handle.reload(targets(levels)) {
-            tracing::error!(%error, "levels of loggers stay as they are");
+            tracing::error!(%error, "cannot change the log levels");
         }
     }))
 }
 
-/// What a filter says, by target.
+/// Returns the level of each target in a filter.
 fn levels(shown: &Targets) -> Levels {
     let root = (ROOT.to_owned(), shown.default_level().unwrap_or(LevelFilter::OFF));
     shown.iter().map(|(target, level)| (target.to_owned(), level)).chain([root]).collect()
@@ -62,7 +62,7 @@ fn targets(levels: &Levels) -> Targets {
     Targets::new().with_default(root).with_targets(others.map(|(target, level)| (target.clone(), *level)))
 }
 
-/// Shows events of other commands, if the environment asks for them.
+/// Sets up logging for other commands if `TIDEMARK_LOG` is set.
 pub(crate) fn for_commands() -> Result<(), Failure> {
     match std::env::var(ENV) {
         Ok(filter) if !filter.is_empty() => for_server(&filter, LogFormat::Text).map(drop),

@@ -1,7 +1,7 @@
-//! `tidemark`: the command line. One file or folder per command; this one only reads the arguments and says how it ended.
+//! The `tidemark` program, with one file or folder per command.
 //!
-//! Commands that look at a cluster are clients of it and work against any Kafka-compatible broker; `server` assembles the
-//! broker; `log` reads files. Not here: anything that another program could not do through the crates' public doors.
+//! Most commands are Kafka clients and work with any compatible broker. `server` assembles the broker, and `log` and
+//! `cert` work on files. All of them use only the public APIs of the other crates.
 
 mod acl;
 mod address;
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
             Err(failure) => failure.report(),
         },
         Err(said) => {
-            // help that nobody reads any more is no failure
+            // A closed pipe while printing help is not a failure.
             let _ = said.print();
             if said.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
         }

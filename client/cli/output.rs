@@ -1,4 +1,4 @@
-//! Standard output, buffered; and whether somebody watches.
+//! Prints results, tables and messages.
 
 use std::{
     io::{self, BufWriter, IsTerminal, Stdout, Write},
@@ -9,46 +9,40 @@ use serde_json::Value;
 
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// Stdout behind a buffer that is flushed by hand.
+/// Returns buffered stdout. The caller must flush it.
 pub(crate) fn stdout() -> BufWriter<Stdout> {
     BufWriter::with_capacity(BUFFER_BYTES, io::stdout())
 }
 
-/// A line on stdout.
-///
-/// # Errors
-/// Nobody reads stdout any more.
+/// Prints a line to stdout. This fails if stdout is closed.
 pub(crate) fn say(line: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{line}")
 }
 
-/// What a command did, on stdout: a line for a person, or an object for a program.
-///
-/// # Errors
-/// Nobody reads stdout any more.
+/// Prints a command's result to stdout as JSON or as text.
 pub(crate) fn result(as_json: bool, object: &Value, text: &str) -> io::Result<()> {
     if as_json { say(&object.to_string()) } else { say(text) }
 }
 
-/// Tells a person something.
+/// A function that prints one line.
 pub(crate) type Say = fn(&str) -> io::Result<()>;
 
-/// How progress is told: on stdout, or on stderr where stdout is for a program.
+/// Returns the printer for progress messages: stdout, or stderr if stdout carries JSON.
 pub(crate) fn aside(as_json: bool) -> Say {
     if as_json { |line| writeln!(io::stderr(), "{line}").or(Ok(())) } else { say }
 }
 
-/// A line on stderr for a person; if nobody can see it, nothing is lost.
+/// Prints a line to stderr and ignores errors.
 pub(crate) fn note(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Whether a progress bar on stderr would be seen and not disturb what goes to stdout.
+/// Returns whether a progress bar on stderr would be visible without mixing with stdout.
 pub(crate) fn progress_is_seen() -> bool {
     io::stderr().is_terminal() && !io::stdout().is_terminal()
 }
 
-/// Brokers as people write them: `1,2,3`.
+/// Formats broker ids as `1,2,3`.
 pub(crate) fn ids(brokers: &[i32]) -> String {
     brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }

@@ -1,15 +1,15 @@
-//! Places in a partition as `--from` and `--to` name them. Not here: asking a broker where they are.
+//! Parses the positions of `--from` and `--to`. `consume::range` and `group::plan` resolve them to offsets.
 
 use std::str::FromStr;
 
 use crate::time::Moment;
 
-/// A place in every partition.
+/// A position that can be resolved in any partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Position {
-    /// The first record there is.
+    /// The first available record.
     Earliest,
-    /// Behind the last record there is.
+    /// The end of the log.
     Latest,
     /// The record at this offset.
     Offset(i64),
@@ -28,7 +28,7 @@ impl FromStr for Position {
         }
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         if is_number(text) {
-            return text.parse().map(Self::Offset).map_err(|_| format!("`{text}` is above every offset"));
+            return text.parse().map(Self::Offset).map_err(|_| format!("`{text}` is too large for an offset"));
         }
         if let Some(count) = text.strip_prefix('-').filter(|count| is_number(count)) {
             return Err(format!(
@@ -39,7 +39,7 @@ impl FromStr for Position {
             return Moment::parse(text).map(Self::Time);
         }
         Err(format!(
-            "`{text}` is no position: write earliest, latest, an OFFSET, a date such as @2026-11-23T10:00:00Z, or 1h for an hour ago"
+            "`{text}` is not a position: write earliest, latest, an OFFSET, a date such as @2026-11-23T10:00:00Z, or 1h for an hour ago"
         ))
     }
 }

@@ -1,10 +1,9 @@
-//! A bar on a terminal that says how far a command is. Not here: what is counted.
+//! Progress bars for the terminal.
 
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// Redraws a second, at most.
 const DRAWS_PER_S: u8 = 10;
 
 /// What a bar counts.
@@ -12,11 +11,11 @@ const DRAWS_PER_S: u8 = 10;
 pub(crate) enum Unit {
     /// Bytes of a file.
     Bytes,
-    /// Offsets, as near to records as can be known before they are read.
+    /// Offsets, which approximate the number of records before they are read.
     Records,
 }
 
-/// A bar up to `total`, or a count that grows where the total is unknown. Nothing at all unless `shown`.
+/// Creates a bar up to `total`, or a counter if the total is unknown. It is hidden unless `shown` is set.
 pub(crate) fn bar(shown: bool, total: Option<u64>, unit: Unit) -> ProgressBar {
     if !shown {
         return ProgressBar::hidden();
@@ -30,7 +29,7 @@ pub(crate) fn bar(shown: bool, total: Option<u64>, unit: Unit) -> ProgressBar {
         Some(_) => format!("{{wide_bar}} {counts} {{msg}} eta {{eta}}"),
         None => format!("{{spinner}} {grows} {{msg}}"),
     };
-    // the templates are ours, and tested
+    // The templates are fixed and tested, so the fallback is not expected to be used.
     bar.set_style(ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar()));
     bar.enable_steady_tick(Duration::from_millis(200));
     bar
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_template_is_one() {
+    fn all_templates_are_valid() {
         for template in [
             "{wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {msg} eta {eta}",
             "{spinner} {human_pos} {per_sec} {msg}",

@@ -1,10 +1,10 @@
-//! What became of several things, each by its name. Not here: tables.
+//! Prints the outcomes of an operation on several named resources.
 
 use tidemark_client::admin::Outcomes;
 
 use crate::{failure::Failure, output};
 
-/// Prints what became of each thing; the command fails if any of them did.
+/// Prints each outcome, and fails if any of them is an error.
 pub(crate) fn report<T>(outcomes: Outcomes<T>, done: impl Fn(&str, &T) -> String) -> Result<(), Failure> {
     let mut failed = false;
     for (name, outcome) in outcomes {

@@ -1,6 +1,7 @@
-//! What stands between key and value, as it is typed on a command line.
+//! The value of `--key-separator`.
 
-/// Text in which `\t` is a tab and `\0` a zero byte, which a shell does not pass on. Everything else stands for itself.
+/// Text in which `\t` is a tab and `\0` a zero byte, since those are hard to pass from a shell. There are no other
+/// escapes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Separator(pub String);
 
@@ -10,10 +11,7 @@ impl From<&str> for Separator {
     }
 }
 
-/// One that lines can be cut at.
-///
-/// # Errors
-/// It is empty.
+/// Parses a separator for splitting lines, which must not be empty.
 pub(crate) fn to_cut(text: &str) -> Result<Separator, String> {
     if text.is_empty() { Err("it needs at least one character".to_owned()) } else { Ok(text.into()) }
 }

@@ -1,11 +1,11 @@
-//! Points in time as people write them, and as they are shown. Not here: what a point in time selects.
+//! Parses and formats times and durations.
 
 use std::time::Duration;
 
 use jiff::{Timestamp, civil, tz::TimeZone};
 use tidemark_client::timestamp;
 
-/// A point in time, absolute or counted back from now. Milliseconds since 1970.
+/// An absolute or relative point in time, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moment {
     /// Since 1970.
@@ -15,7 +15,7 @@ pub(crate) enum Moment {
 }
 
 impl Moment {
-    /// Since 1970, given that it is `now_ms`.
+    /// Returns milliseconds since 1970.
     pub(crate) fn resolve(self, now_ms: i64) -> i64 {
         match self {
             Self::At(ms) => ms,
@@ -23,7 +23,7 @@ impl Moment {
         }
     }
 
-    /// A time to look for: `@` and a date or a number of milliseconds or seconds since 1970, a date alone, or how long ago it is,
+    /// Parses a search time: a date, `@` with a date or with milliseconds or seconds since 1970, or a time ago such as
     /// `1h30m` or `-1h30m`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if let Some(absolute) = text.strip_prefix('@') {
@@ -34,41 +34,40 @@ impl Moment {
         if let Some(back) = text.strip_prefix('-') {
             return span_ms(back).map(Self::Ago);
         }
-        // a date has a hyphen or a colon, and no span has
+        // Only dates contain a hyphen or a colon.
         if text.contains(['-', ':']) { date(text).map(Self::At) } else { span_ms(text).map(Self::Ago) }
     }
 }
 
-/// The timestamp of a record that is to be stored: a date, or milliseconds since 1970.
+/// Parses the timestamp of a new record: a date, or milliseconds since 1970.
 pub(crate) fn of_record(text: &str) -> Result<i64, String> {
     let stored = |number| timestamp::for_record(number).map_err(|cause| cause.to_string());
     number(text).map_or_else(|| date(text), |number| number.and_then(stored))
 }
 
-/// A text of digits; None: it is none.
+/// Parses a number. Returns `None` if the text is not all digits.
 fn number(text: &str) -> Option<Result<i64, String>> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     digits.then(|| text.parse().map_err(|_| format!("`{text}` milliseconds are out of range")))
 }
 
-/// `2026-11-23T10:00:00Z`, with an offset, without one (UTC), or a date alone.
+/// Parses a date with an optional time and offset, such as `2026-11-23T10:00:00Z`. The default zone is UTC.
 fn date(text: &str) -> Result<i64, String> {
     if let Ok(timestamp) = text.parse::<Timestamp>() {
         return Ok(timestamp.as_millisecond());
     }
     let civil = text.parse::<civil::DateTime>().map_err(|cause| {
-        format!("`{text}` is no time ({cause}): write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
+        format!("`{text}` is not a time ({cause}): write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
     })?;
     let zoned = civil.to_zoned(TimeZone::UTC).map_err(|cause| format!("`{text}` is out of range ({cause})"))?;
     Ok(zoned.timestamp().as_millisecond())
 }
 
-/// How long: `90s`, `1h30m`, `2d`.
+/// Parses a duration such as `90s`, `1h30m` or `2d`.
 pub(crate) fn span(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_millis(span_ms(text)?.unsigned_abs()))
 }
 
-/// `90s`, `1h30m`, `2d`: numbers, each with a unit.
 fn span_ms(text: &str) -> Result<i64, String> {
     let wrong = |why: &str| format!("`{text}` {why}: write a number and a unit, such as 90s, 15m, 1h30m, 2d or 1w");
     let mut total: i64 = 0;
@@ -95,7 +94,7 @@ fn span_ms(text: &str) -> Result<i64, String> {
     if text.is_empty() { Err(wrong("has no number before its unit")) } else { Ok(total) }
 }
 
-/// UTC, with milliseconds; empty where there is none.
+/// Formats a timestamp in UTC with milliseconds. A negative or invalid timestamp gives an empty string.
 pub(crate) fn shown(timestamp_ms: i64) -> String {
     match Timestamp::from_millisecond(timestamp_ms) {
         Ok(timestamp) if timestamp_ms >= 0 => format!("{timestamp:.3}"),
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused_with_an_example() {
+    fn an_invalid_time_is_rejected_with_an_example() {
         for text in [
             "",
             "@",

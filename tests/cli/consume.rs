@@ -1,4 +1,4 @@
-//! Records out: ranges by offset and time, both ways, several partitions, following, and a reader that goes away.
+//! `tidemark consume`: ranges by offset and time, reverse order, several partitions, `--follow` and a closed stdout.
 
 use std::{
     collections::BTreeMap,
@@ -11,17 +11,17 @@ use serde_json::Value;
 
 use crate::{broker, command, tidemark, tidemark_with};
 
-/// Ten records, a minute apart, in the one partition of `t`.
+/// Starts a broker whose topic `t` has one partition with ten records, a minute apart.
 fn ten() -> Broker {
     let broker = broker().start();
     let lines: String =
         (0..10).map(|i| format!("{{\"value\":\"v{i}\",\"timestamp\":{}}}\n", 1_000_000 + i * 60_000)).collect();
-    tidemark_with(&broker, &["produce", "t", "--json"], &lines).fine();
+    tidemark_with(&broker, &["produce", "t", "--json"], &lines).success();
     broker
 }
 
 fn values(broker: &Broker, options: &[&str]) -> String {
-    tidemark(broker, &[&["consume", "t"], options].concat()).fine().trim_end().replace('\n', " ")
+    tidemark(broker, &[&["consume", "t"], options].concat()).success().trim_end().replace('\n', " ")
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn ranges_are_cut_by_offset_and_by_time() {
 }
 
 #[test]
-fn backwards_is_the_same_range_turned_round() {
+fn reverse_reads_the_same_range_backwards() {
     let broker = ten();
     assert_eq!(values(&broker, &["--reverse", "--max", "3"]), "v9 v8 v7");
     assert_eq!(values(&broker, &["-r", "--from", "2", "--to", "5"]), "v4 v3 v2");
@@ -51,36 +51,36 @@ fn backwards_is_the_same_range_turned_round() {
 #[test]
 fn several_partitions_are_merged_by_time_and_none_is_skipped_or_repeated() {
     let broker = broker().start();
-    tidemark(&broker, &["topic", "create", "t", "-p", "3"]).fine();
+    tidemark(&broker, &["topic", "create", "t", "-p", "3"]).success();
     for partition in 0..3 {
         let line = |i: i64| {
             format!("{{\"value\":\"{partition}-{i}\",\"timestamp\":{}}}\n", 1_000_000 + i * 30 + partition * 10)
         };
         let lines: String = (0..2000).map(line).collect();
-        tidemark_with(&broker, &["produce", "t", "--json", "-p", &partition.to_string()], &lines).fine();
+        tidemark_with(&broker, &["produce", "t", "--json", "-p", &partition.to_string()], &lines).success();
     }
     let expected: Vec<_> = (0..2000).flat_map(|i| (0..3).map(move |partition| format!("{partition}-{i}"))).collect();
-    let read = tidemark(&broker, &["consume", "t"]).fine();
+    let read = tidemark(&broker, &["consume", "t"]).success();
     assert!(read.lines().eq(expected.iter()), "forwards");
-    let read = tidemark(&broker, &["consume", "t", "--reverse"]).fine();
+    let read = tidemark(&broker, &["consume", "t", "--reverse"]).success();
     assert!(read.lines().eq(expected.iter().rev()), "backwards");
-    let one = tidemark(&broker, &["consume", "t", "-p", "1", "--from", "1990"]).fine();
+    let one = tidemark(&broker, &["consume", "t", "-p", "1", "--from", "1990"]).success();
     assert!(one.lines().eq((1990..2000).map(|i| format!("1-{i}"))), "{one}");
 }
 
 #[test]
-fn following_shows_what_is_there_and_what_comes() {
+fn follow_prints_existing_and_new_records() {
     let broker = broker().start();
-    tidemark(&broker, &["topic", "create", "t", "-p", "2"]).fine();
-    tidemark_with(&broker, &["produce", "t", "-p", "0"], "old\n").fine();
+    tidemark(&broker, &["topic", "create", "t", "-p", "2"]).success();
+    tidemark_with(&broker, &["produce", "t", "-p", "0"], "old\n").success();
     let mut follower = command(&["consume", "t", "--from", "earliest", "--follow", "--max", "3", "--json"]);
     let mut follower = follower.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).spawn().unwrap();
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
     let mut next = || serde_json::from_str::<Value>(&lines.next().unwrap().unwrap()).unwrap();
     assert_eq!(next()["value"], "old");
-    tidemark_with(&broker, &["produce", "t", "-p", "1"], "new\n").fine();
+    tidemark_with(&broker, &["produce", "t", "-p", "1"], "new\n").success();
     assert_eq!(next()["value"], "new", "long before the broker's wait is over");
-    tidemark_with(&broker, &["produce", "t", "-p", "0"], "newer\n").fine();
+    tidemark_with(&broker, &["produce", "t", "-p", "0"], "newer\n").success();
     let last = next();
     assert_eq!((&last["value"], &last["offset"]), (&Value::from("newer"), &Value::from(1)));
     assert!(follower.wait().unwrap().success());
@@ -89,13 +89,13 @@ fn following_shows_what_is_there_and_what_comes() {
 #[test]
 fn the_last_records_of_all_partitions_come_oldest_first() {
     let broker = broker().start();
-    tidemark(&broker, &["topic", "create", "t", "-p", "3"]).fine();
+    tidemark(&broker, &["topic", "create", "t", "-p", "3"]).success();
     for partition in 0..2 {
         let line = |i: i64| {
             format!("{{\"value\":\"{partition}-{i}\",\"timestamp\":{}}}\n", 1_000_000 + i * 30 + partition * 10)
         };
         let lines: String = (0..1000).map(line).collect();
-        tidemark_with(&broker, &["produce", "t", "--json", "-p", &partition.to_string()], &lines).fine();
+        tidemark_with(&broker, &["produce", "t", "--json", "-p", &partition.to_string()], &lines).success();
     }
     let last = |options: &[&str]| values(&broker, &[&["--last"], options].concat());
     assert_eq!(last(&["3"]), "1-998 0-999 1-999");
@@ -108,7 +108,7 @@ fn the_last_records_of_all_partitions_come_oldest_first() {
     let mut old: Vec<_> = lines.by_ref().take(2).collect();
     old.sort();
     assert_eq!(old, ["0-999", "1-999"]);
-    tidemark(&broker, &["produce", "t", "new"]).fine();
+    tidemark(&broker, &["produce", "t", "new"]).success();
     assert_eq!(lines.next().unwrap(), "new");
     follower.kill().unwrap();
     follower.wait().unwrap();
@@ -117,28 +117,28 @@ fn the_last_records_of_all_partitions_come_oldest_first() {
 #[test]
 fn partitions_that_are_added_are_followed_too() {
     let broker = broker().start();
-    tidemark(&broker, &["topic", "create", "t"]).fine();
+    tidemark(&broker, &["topic", "create", "t"]).success();
     let mut follower = command(&["consume", "t", "--follow"]);
     let mut follower = follower.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).spawn().unwrap();
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines().map(Result::unwrap);
-    // the follower is there when it shows a record
+    // The first printed record proves that the command is following.
     let first = std::thread::spawn(move || (lines.next().unwrap(), lines));
     while !first.is_finished() {
-        tidemark(&broker, &["produce", "t", "first"]).fine();
+        tidemark(&broker, &["produce", "t", "first"]).success();
     }
     let (_, mut lines) = first.join().unwrap();
-    tidemark(&broker, &["topic", "alter", "t", "-p", "2"]).fine();
-    tidemark(&broker, &["produce", "t", "second", "-p", "1"]).fine();
+    tidemark(&broker, &["topic", "alter", "t", "-p", "2"]).success();
+    tidemark(&broker, &["produce", "t", "second", "-p", "1"]).success();
     assert!(lines.any(|line| line == "second"));
     follower.kill().unwrap();
     follower.wait().unwrap();
 }
 
 #[test]
-fn times_are_written_as_people_do_and_an_empty_range_is_told() {
+fn common_time_formats_work_and_an_empty_range_is_explained() {
     let broker = broker().start();
-    tidemark(&broker, &["produce", "t", "old", "--timestamp", "-3h"]).fine();
-    tidemark(&broker, &["produce", "t", "new"]).fine();
+    tidemark(&broker, &["produce", "t", "old", "--timestamp", "-3h"]).success();
+    tidemark(&broker, &["produce", "t", "new"]).success();
     assert_eq!((values(&broker, &["--from", "1h"]), values(&broker, &["--from", "2h"])), ("new".into(), "new".into()));
     assert_eq!(values(&broker, &["--from", "2026-01-01"]), "old new");
     let hour_ago = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() - 3600;
@@ -150,14 +150,14 @@ fn times_are_written_as_people_do_and_an_empty_range_is_told() {
         empty.err.contains("topic t has no records from 20") && empty.err.contains("the newest is from 20"),
         "{empty:?}"
     );
-    assert_eq!(empty.fine(), "");
+    assert_eq!(empty.success(), "");
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_failure() {
+fn a_closed_pipe_is_not_a_failure() {
     let broker = broker().start();
     let lines: String = (0..100_000).map(|i| format!("{i}\n")).collect();
-    tidemark_with(&broker, &["produce", "t"], &lines).fine();
+    tidemark_with(&broker, &["produce", "t"], &lines).success();
     let mut consumer = command(&["consume", "t"]);
     consumer.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).stderr(Stdio::piped());
     let mut consumer = consumer.spawn().unwrap();
@@ -169,7 +169,7 @@ fn a_reader_that_goes_away_is_no_failure() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told() {
+fn invalid_reads_are_reported() {
     let broker = ten();
     let run = |options: &[&str]| tidemark(&broker, &[&["consume", "t"], options].concat()).failed();
     assert!(run(&["--from", "yesterday"]).contains("@2026-11-23T10:00:00Z"));
@@ -179,11 +179,11 @@ fn what_cannot_be_read_is_told() {
     assert!(tidemark(&broker, &["consume", "nope"]).failed().contains("topic list"));
     let gone = tidemark(&broker, &["consume", "t", "--from", "50"]);
     assert!(gone.err.contains("ends at offset 10"), "{gone:?}");
-    assert_eq!(gone.fine(), "");
+    assert_eq!(gone.success(), "");
 }
 
 #[test]
-fn a_template_says_what_is_shown() {
+fn a_template_formats_each_record() {
     let broker = ten();
     let shown = values(&broker, &["-o", r"{topic}/{partition}@{offset}\t{time}", "--max", "1"]);
     assert_eq!(shown, "t/0@0\t1970-01-01T00:16:40.000Z");

@@ -1,18 +1,18 @@
-//! `tidemark log`: over a stopped broker's files, whole and damaged.
+//! `tidemark log` on the intact and damaged files of a stopped broker.
 
 use std::{fs::OpenOptions, os::unix::fs::FileExt, path::Path};
 
 use harness::Broker;
 use serde_json::Value;
 
-use crate::{alone, broker, tidemark, tidemark_with};
+use crate::{broker, tidemark, tidemark_with, without_broker};
 
-/// 60,000 records of one topic in several segments, in a directory of the caller's.
+/// Starts a broker in `data` and writes 60,000 records into several segments of one topic.
 fn filled(data: &Path) -> Broker {
     let broker = broker().data(data).start();
-    tidemark(&broker, &["topic", "create", "t", "--config", "segment.bytes=1048576"]).fine();
+    tidemark(&broker, &["topic", "create", "t", "--config", "segment.bytes=1048576"]).success();
     let lines: String = (0..60_000).map(|i| format!("record number {i:>20}\n")).collect();
-    tidemark_with(&broker, &["produce", "t"], &lines).fine();
+    tidemark_with(&broker, &["produce", "t"], &lines).success();
     broker
 }
 
@@ -30,14 +30,14 @@ fn a_running_broker_refuses_and_its_files_are_whole_after_any_end() {
     let mut broker = filled(&data);
     let data = data.to_str().unwrap();
     for words in [&["log", "verify", data][..], &["log", "dump", data], &["log", "repair", data, "--yes"]] {
-        assert!(alone(words).failed().contains("in use by a running broker"), "{words:?}");
+        assert!(without_broker(words).failed().contains("in use by a running broker"), "{words:?}");
     }
     broker.kill();
-    let said = alone(&["log", "verify", data]).fine();
-    assert!(said.contains("60000 records, offsets 0 to 60000"), "{said}");
+    let printed = without_broker(&["log", "verify", data]).success();
+    assert!(printed.contains("60000 records, offsets 0 to 60000"), "{printed}");
     let mut broker = broker.restart();
     broker.terminate();
-    assert!(!alone(&["log", "verify", data]).fine().contains("BAD"));
+    assert!(!without_broker(&["log", "verify", data]).success().contains("BAD"));
 }
 
 #[test]
@@ -45,8 +45,10 @@ fn a_dump_shows_every_record_once() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     filled(&data).terminate();
-    let said = alone(&["log", "dump", data.join("t-0").to_str().unwrap(), "--records", "--internal", "--json"]).fine();
-    let frames: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let printed =
+        without_broker(&["log", "dump", data.join("t-0").to_str().unwrap(), "--records", "--internal", "--json"])
+            .success();
+    let frames: Vec<Value> = printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(frames[0]["kind"], "segment header");
     let offsets = frames
         .iter()
@@ -65,37 +67,37 @@ fn damage_is_named_left_alone_and_dropped_only_when_told_so() {
     filled(&data).terminate();
     let (segment, data) = (data.join("t-0/00000000000000000000.log"), data.to_str().unwrap());
     flip(&segment, 500_000);
-    let said = alone(&["log", "verify", data]);
-    assert!(said.out.contains("BAD 00000000000000000000.log at "), "{said:?}");
-    assert!(said.failed().contains("log repair"));
+    let printed = without_broker(&["log", "verify", data]);
+    assert!(printed.out.contains("BAD 00000000000000000000.log at "), "{printed:?}");
+    assert!(printed.failed().contains("log repair"));
     let before = std::fs::read(&segment).unwrap();
-    assert_eq!(alone(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage stays\n");
-    assert!(alone(&["log", "repair", data, "--drop-damaged"]).fine().contains("nothing was changed"));
+    assert_eq!(without_broker(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage stays\n");
+    assert!(without_broker(&["log", "repair", data, "--drop-damaged"]).success().contains("nothing was changed"));
     assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without being told so");
-    alone(&["log", "repair", data, "--drop-damaged", "--yes"]).fine();
-    let said = alone(&["log", "verify", data]).fine();
+    without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
+    let printed = without_broker(&["log", "verify", data]).success();
     let broker = broker().data(data).start();
-    let left = tidemark(&broker, &["consume", "t"]).fine();
+    let left = tidemark(&broker, &["consume", "t"]).success();
     let count = left.lines().count();
     assert!(left.lines().enumerate().all(|(i, line)| line == format!("record number {i:>20}")));
-    assert!(count > 1000 && said.contains(&format!("{count} records, offsets 0 to {count}")), "{count}: {said}");
-    let next = tidemark_with(&broker, &["produce", "t"], "more\n").fine();
+    assert!(count > 1000 && printed.contains(&format!("{count} records, offsets 0 to {count}")), "{count}: {printed}");
+    let next = tidemark_with(&broker, &["produce", "t"], "more\n").success();
     assert!(next.contains(&format!("offset {count}")), "{next}");
 }
 
 #[test]
-fn a_lost_index_is_made_anew_and_loses_nothing() {
+fn a_lost_index_is_rebuilt_without_data_loss() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     filled(&data).terminate();
     std::fs::remove_file(data.join("t-0/00000000000000000000.index")).unwrap();
     let data = data.to_str().unwrap();
-    assert!(alone(&["log", "verify", data]).failed().contains("not whole"));
-    assert!(alone(&["log", "repair", data, "--yes"]).fine().contains("made anew"));
-    assert!(alone(&["log", "verify", data]).fine().contains("60000 records"));
+    assert!(without_broker(&["log", "verify", data]).failed().contains("is damaged"));
+    assert!(without_broker(&["log", "repair", data, "--yes"]).success().contains("is rebuilt"));
+    assert!(without_broker(&["log", "verify", data]).success().contains("60000 records"));
     let broker = broker().data(data).start();
     assert_eq!(
-        tidemark(&broker, &["consume", "t", "--from", "59999"]).fine(),
+        tidemark(&broker, &["consume", "t", "--from", "59999"]).success(),
         format!("record number {:>20}\n", 59_999)
     );
 }
@@ -115,10 +117,10 @@ fn a_copy_with_a_torn_tail_is_cut() {
     let last = OpenOptions::new().write(true).open(segments.iter().max().unwrap()).unwrap();
     last.set_len(last.metadata().unwrap().len() - 5).unwrap();
     let copy = copy.to_str().unwrap();
-    assert!(alone(&["log", "verify", copy]).out.contains("after the last good frame"));
-    let part = alone(&["log", "repair", data.join("t-0").to_str().unwrap()]).failed();
+    assert!(without_broker(&["log", "verify", copy]).out.contains("after the last good frame"));
+    let part = without_broker(&["log", "repair", data.join("t-0").to_str().unwrap()]).failed();
     assert!(part.contains("part of a data directory"), "{part}");
-    alone(&["log", "repair", copy, "--yes"]).fine();
-    let said = alone(&["log", "verify", copy]).fine();
-    assert!(said.contains(": ok") && !said.contains("60000 records"), "{said}");
+    without_broker(&["log", "repair", copy, "--yes"]).success();
+    let printed = without_broker(&["log", "verify", copy]).success();
+    assert!(printed.contains(": ok") && !printed.contains("60000 records"), "{printed}");
 }

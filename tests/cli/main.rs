@@ -1,10 +1,10 @@
-//! The command line as a person uses it: the real binary against a real broker, and over its files once that has stopped.
+//! Runs the real binary's commands against a real broker, and on the files of a stopped one.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test stands outside the seams"
+    reason = "tests use real clocks, files and processes"
 )]
 
 mod consume;
@@ -23,20 +23,19 @@ use std::{
 
 use harness::Broker;
 
-/// The binary under test.
 fn broker() -> harness::BrokerOptions {
     harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
 }
 
-/// What a command printed, and how it ended.
+/// The output and exit code of a command.
 #[derive(Debug)]
-struct Said {
+struct Outcome {
     code: Option<i32>,
     out: String,
     err: String,
 }
 
-impl Said {
+impl Outcome {
     fn of(output: Output) -> Self {
         Self {
             code: output.status.code(),
@@ -45,13 +44,13 @@ impl Said {
         }
     }
 
-    /// Stdout of a command that must have worked.
-    fn fine(self) -> String {
+    /// Asserts success and returns stdout.
+    fn success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.out
     }
 
-    /// Stderr of a command that must have failed with exit code 1.
+    /// Asserts exit code 1 and returns stderr.
     fn failed(self) -> String {
         assert_eq!(self.code, Some(1), "{self:?}");
         self.err
@@ -66,28 +65,28 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 /// Runs a command that needs no broker.
-fn alone(arguments: &[&str]) -> Said {
-    Said::of(command(arguments).output().expect("the binary"))
+fn without_broker(arguments: &[&str]) -> Outcome {
+    Outcome::of(command(arguments).output().expect("the binary"))
 }
 
 /// Runs a client command against a broker.
-fn tidemark(broker: &Broker, arguments: &[&str]) -> Said {
+fn tidemark(broker: &Broker, arguments: &[&str]) -> Outcome {
     let address = broker.kafka().to_string();
-    Said::of(command(arguments).env("TIDEMARK_BOOTSTRAP", address).output().expect("the binary"))
+    Outcome::of(command(arguments).env("TIDEMARK_BOOTSTRAP", address).output().expect("the binary"))
 }
 
-/// The same with something on stdin.
-fn tidemark_with(broker: &Broker, arguments: &[&str], stdin: &str) -> Said {
+/// Runs a client command with the given input.
+fn tidemark_with(broker: &Broker, arguments: &[&str], stdin: &str) -> Outcome {
     let mut command = command(arguments);
     command.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).stdin(Stdio::piped());
     let mut child = command.spawn().expect("the binary");
     let mut pipe = child.stdin.take().expect("piped");
     let text = stdin.to_owned();
     let writer = std::thread::spawn(move || {
-        // a command that fails does not read to the end
+        // A command that fails may not read all of its input.
         let _ = pipe.write_all(text.as_bytes());
     });
     let output = child.wait_with_output().expect("the binary");
     writer.join().expect("the writer");
-    Said::of(output)
+    Outcome::of(output)
 }

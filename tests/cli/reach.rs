@@ -1,25 +1,28 @@
-//! What a person is told who names the wrong place.
+//! The errors for a wrong address or broker id.
 
 use std::{io::Read, net::TcpListener, thread};
 
-use crate::{alone, broker, tidemark};
+use crate::{broker, tidemark, without_broker};
 
 #[test]
-fn the_http_port_is_no_kafka_port_and_that_is_said_at_once() {
+fn connecting_to_the_http_port_fails_at_once() {
     let broker = broker().http().start();
     let http = broker.http().unwrap().to_string();
     for command in [&["topic", "list"][..], &["cluster", "status"], &["consume", "t"]] {
-        let said = alone(&[command, &["--bootstrap", &http]].concat()).failed();
-        assert!(said.contains("an HTTP server answers there") && said.contains("name the Kafka port"), "{said}");
+        let printed = without_broker(&[command, &["--bootstrap", &http]].concat()).failed();
+        assert!(
+            printed.contains("an HTTP server answers there") && printed.contains("name the Kafka port"),
+            "{printed}"
+        );
     }
 }
 
 #[test]
-fn who_closes_every_connection_is_named_before_it_is_tried_again() {
+fn a_closed_connection_is_reported_before_the_retry() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     thread::spawn(move || {
-        // reads the question, as a server does that wants another protocol
+        // This reads the request and closes, like a server of another protocol.
         listener.incoming().flatten().for_each(|mut stream| drop(stream.read(&mut [0; 64])));
     });
     let mut command = crate::command(&["topic", "list", "--bootstrap", &address]);
@@ -34,18 +37,18 @@ fn who_closes_every_connection_is_named_before_it_is_tried_again() {
 
 #[test]
 fn a_host_needs_no_port_and_a_url_is_no_host() {
-    // whether somebody listens on the usual port of this machine is not ours to say
-    let said = alone(&["topic", "list", "--bootstrap", "localhost"]);
-    assert!(!said.err.contains("invalid socket address"), "{said:?}");
-    let said = alone(&["topic", "list", "--bootstrap", "http://localhost:8080"]).failed();
-    assert!(said.contains("is a URL: write HOST:PORT"), "{said}");
+    // The first address responds, so the second is parsed but never contacted.
+    let broker = broker().start();
+    without_broker(&["topic", "list", "--bootstrap", &format!("{},localhost", broker.kafka())]).success();
+    let printed = without_broker(&["topic", "list", "--bootstrap", "http://localhost:8080"]).failed();
+    assert!(printed.contains("is a URL: write HOST:PORT"), "{printed}");
 }
 
 #[test]
 fn a_broker_that_is_not_there_cannot_be_drained() {
     let broker = broker().start();
-    let said = tidemark(&broker, &["cluster", "drain", "9"]).failed();
-    assert!(said.contains("the cluster has no broker 9") && said.contains("it has 1"), "{said}");
-    let said = tidemark(&broker, &["cluster", "drain", "1"]).fine();
-    assert_eq!(said, "broker 1 holds nothing\n");
+    let printed = tidemark(&broker, &["cluster", "drain", "9"]).failed();
+    assert!(printed.contains("the cluster has no broker 9") && printed.contains("it has 1"), "{printed}");
+    let printed = tidemark(&broker, &["cluster", "drain", "1"]).success();
+    assert_eq!(printed, "broker 1 holds nothing\n");
 }

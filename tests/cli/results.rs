@@ -1,19 +1,19 @@
-//! Results for programs: what each command prints with `--json` has the shape that its help shows. Not here: the commands of a
-//! cluster that runs on this machine (`replication`).
+//! Checks that the `--json` output of each command has the form that its help shows. The suite `replication` covers the
+//! commands for local clusters.
 
 use std::path::Path;
 
 use harness::{Broker, documented::hold};
 
-use crate::{alone, broker, tidemark, tidemark_with};
+use crate::{broker, tidemark, tidemark_with, without_broker};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 
-/// Runs a command of so many words with `--json`, and holds what it prints against its help.
+/// Runs a command with `--json` and compares the output with its help. The first `words` arguments name the command.
 fn check(broker: &Broker, words: usize, arguments: &[&str]) -> String {
-    let said = tidemark(broker, &[arguments, &["--json"]].concat()).fine();
-    hold(Path::new(BINARY), &arguments[..words], &said);
-    said
+    let printed = tidemark(broker, &[arguments, &["--json"]].concat()).success();
+    hold(Path::new(BINARY), &arguments[..words], &printed);
+    printed
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn topics_groups_and_transactions() {
     check(&broker, 3, &["topic", "config", "unset", "t", "segment.bytes"]);
     check(&broker, 2, &["topic", "delete", "u"]);
 
-    tidemark_with(&broker, &["produce", "t", "-p", "0"], "a\nb\n").fine();
+    tidemark_with(&broker, &["produce", "t", "-p", "0"], "a\nb\n").success();
     check(&broker, 2, &["group", "reset", "g", "--to", "earliest", "--topic", "t", "--yes"]);
     check(&broker, 2, &["group", "list"]);
     check(&broker, 2, &["group", "describe", "g"]);
@@ -54,12 +54,12 @@ fn partitions_and_the_cluster() {
 fn files_of_a_stopped_broker() {
     let dir = tempfile::tempdir().unwrap();
     let mut broker = broker().data(dir.path().join("data")).start();
-    tidemark_with(&broker, &["produce", "t"], "a\nb\n").fine();
+    tidemark_with(&broker, &["produce", "t"], "a\nb\n").success();
     broker.terminate();
     let data = broker.data().to_str().unwrap().to_owned();
     let check = |words: &[&str]| {
-        let said = alone(&[words, &[&data, "--json"]].concat()).fine();
-        hold(Path::new(BINARY), &words[..2], &said);
+        let printed = without_broker(&[words, &[&data, "--json"]].concat()).success();
+        hold(Path::new(BINARY), &words[..2], &printed);
     };
     check(&["log", "dump"]);
     check(&["log", "verify"]);
@@ -82,11 +82,11 @@ fn a_server_says_where_it_listens() {
 }
 
 #[test]
-fn shells_are_told_how_to_complete() {
+fn completion_scripts_are_generated() {
     for (shell, part) in [("bash", "complete -F"), ("zsh", "#compdef tidemark"), ("fish", "complete -c tidemark")] {
-        let script = alone(&["completion", shell]).fine();
+        let script = without_broker(&["completion", shell]).success();
         assert!(script.contains(part) && script.contains("replication-factor"), "{shell}: {script}");
     }
-    let said = alone(&["completion", "tcsh"]).failed();
-    assert!(said.contains("bash, zsh, fish"), "{said}");
+    let printed = without_broker(&["completion", "tcsh"]).failed();
+    assert!(printed.contains("bash, zsh, fish"), "{printed}");
 }

@@ -1,6 +1,6 @@
-//! Starting and stopping: what is said, and the exit codes.
+//! `tidemark server`: messages and exit codes at startup and shutdown.
 
-use crate::{alone, broker};
+use crate::{broker, without_broker};
 
 #[test]
 fn the_banner_says_what_to_try_and_a_signal_stops_it_cleanly() {
@@ -8,32 +8,32 @@ fn the_banner_says_what_to_try_and_a_signal_stops_it_cleanly() {
     harness::eventually("the banner", std::time::Duration::from_secs(10), || {
         broker.printed().contains("curl").then_some(())
     });
-    let said = broker.printed();
+    let printed = broker.printed();
     for part in [" ready in ", "data in /", "tidemark produce", "--bootstrap 127.0.0.1:"] {
-        assert!(said.contains(part), "{part} is missing in\n{said}");
+        assert!(printed.contains(part), "{part} is missing in\n{printed}");
     }
     assert_eq!(broker.terminate().code(), Some(0));
 }
 
 #[test]
-fn what_cannot_start_says_why_and_what_next() {
+fn a_failed_start_gives_the_cause_and_the_next_step() {
     let running = broker().start();
     let (address, data) = (running.kafka().to_string(), running.data().to_string_lossy().into_owned());
     let other = tempfile::tempdir().unwrap();
     let other = other.path().join("data").to_string_lossy().into_owned();
-    let port = alone(&["server", "--no-http", "--data", &other, "--listen", &address]).failed();
+    let port = without_broker(&["server", "--no-http", "--data", &other, "--listen", &address]).failed();
     assert!(port.contains(&address) && port.contains("--listen"), "{port}");
     assert!(!std::path::Path::new(&other).exists(), "a port in use must leave the disk alone");
-    let dir = alone(&["server", "--no-http", "--data", &data, "--listen", "127.0.0.1:0"]).failed();
+    let dir = without_broker(&["server", "--no-http", "--data", &data, "--listen", "127.0.0.1:0"]).failed();
     assert!(dir.contains(&data) && dir.contains("in use"), "{dir}");
-    let open = alone(&["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0"]).failed();
+    let open = without_broker(&["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0"]).failed();
     assert!(open.contains("--allow-plaintext"), "{open}");
     let options = ["server", "--no-http", "--data", &other, "--listen", "0.0.0.0:0", "--allow-plaintext"];
-    let nowhere = alone(&options).failed();
+    let nowhere = without_broker(&options).failed();
     assert!(nowhere.contains("--advertise"), "{nowhere}");
-    let value = alone(&["server", "--set", "num.partitions=many"]).failed();
+    let value = without_broker(&["server", "--set", "num.partitions=many"]).failed();
     assert!(value.contains("num.partitions"), "{value}");
-    let file = alone(&["server", "--config", "/no/such/file"]).failed();
+    let file = without_broker(&["server", "--config", "/no/such/file"]).failed();
     assert!(file.contains("/no/such/file"), "{file}");
 }
 
@@ -44,18 +44,18 @@ fn unknown_settings_are_named_once_each_and_known_ones_act() {
     let path = file.path().to_string_lossy().into_owned();
     let broker = broker().argument("--config").argument(&path).start();
     assert_eq!(broker.printed().matches("made.up").count(), 1, "{}", broker.printed());
-    let made = crate::tidemark(&broker, &["topic", "create", "t"]).fine();
+    let made = crate::tidemark(&broker, &["topic", "create", "t"]).success();
     assert!(made.contains("partitions 3"), "{made}");
 }
 
 #[test]
 fn help_is_no_failure_and_wrong_use_is() {
-    assert!(alone(&["--help"]).fine().contains("First steps"));
-    assert!(alone(&["consume", "--help"]).fine().contains("--from -1h"));
-    assert!(alone(&["server", "--bogus"]).failed().contains("--bogus"));
+    assert!(without_broker(&["--help"]).success().contains("First steps"));
+    assert!(without_broker(&["consume", "--help"]).success().contains("--from -1h"));
+    assert!(without_broker(&["server", "--bogus"]).failed().contains("--bogus"));
 }
 
-/// A broker with this file of settings.
+/// Starts a broker with this settings file.
 fn started_with(bytes: &[u8]) -> harness::Broker {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     std::io::Write::write_all(&mut file, bytes).unwrap();
@@ -77,7 +77,7 @@ fn a_file_of_settings_is_read_however_it_was_saved() {
     ];
     for (how, bytes) in files {
         let broker = started_with(&bytes);
-        let made = crate::tidemark(&broker, &["topic", "create", "t"]).fine();
+        let made = crate::tidemark(&broker, &["topic", "create", "t"]).success();
         assert!(made.contains("partitions 3"), "{how}: {made}");
         assert!(!broker.printed().contains("setting is known neither"), "{how}: {}", broker.printed());
     }
@@ -89,8 +89,8 @@ fn a_wrong_value_in_a_file_is_named_with_its_line_and_what_is_allowed() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         std::io::Write::write_all(&mut file, format!("# first\r\n\r\n{line}\r\n").as_bytes()).unwrap();
         let path = file.path().to_string_lossy().into_owned();
-        let said = alone(&["server", "--no-http", "--config", &path]).failed();
-        assert!(said.contains(&format!("{path}, line 3: ")) && said.contains(allowed), "{line}: {said}");
+        let printed = without_broker(&["server", "--no-http", "--config", &path]).failed();
+        assert!(printed.contains(&format!("{path}, line 3: ")) && printed.contains(allowed), "{line}: {printed}");
     };
     refused("auto.create.topics.enable=maybe", "true or false");
     refused("num.partitions=many", "a whole number");

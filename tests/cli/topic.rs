@@ -1,30 +1,30 @@
-//! Topics: made, shown, changed, deleted.
+//! `tidemark topic`.
 
-use crate::{alone, broker, tidemark, tidemark_with};
+use crate::{broker, tidemark, tidemark_with, without_broker};
 
 #[test]
 fn a_topic_lives_from_create_to_delete() {
     let broker = broker().start();
     let run = |arguments: &[&str]| tidemark(&broker, arguments);
-    let made = run(&["topic", "create", "a", "b", "-p", "3", "--config", "retention.ms=5000"]).fine();
+    let made = run(&["topic", "create", "a", "b", "-p", "3", "--config", "retention.ms=5000"]).success();
     assert_eq!(
         made,
         "topic a created: partitions 3, replication factor 1\ntopic b created: partitions 3, replication factor 1\n"
     );
     assert!(run(&["topic", "create", "a"]).failed().contains("TOPIC_ALREADY_EXISTS"));
-    assert_eq!(run(&["topic", "create", "a", "--if-not-exists"]).fine(), "topic a exists already\n");
-    assert!(run(&["topic", "create", "c", "--dry-run"]).fine().contains("could be created"));
-    assert_eq!(run(&["topic", "list"]).fine(), "TOPIC  PARTITIONS\na      3\nb      3\n");
+    assert_eq!(run(&["topic", "create", "a", "--if-not-exists"]).success(), "topic a exists already\n");
+    assert!(run(&["topic", "create", "c", "--dry-run"]).success().contains("could be created"));
+    assert_eq!(run(&["topic", "list"]).success(), "TOPIC  PARTITIONS\na      3\nb      3\n");
 
-    run(&["topic", "config", "set", "a", "segment.bytes=1048576"]).fine();
-    run(&["topic", "config", "unset", "a", "retention.ms"]).fine();
-    assert_eq!(run(&["topic", "config", "get", "a"]).fine(), "segment.bytes=1048576  (topic)\n");
-    assert_eq!(run(&["topic", "config", "get", "a", "retention.ms"]).fine(), "retention.ms=604800000  (default)\n");
+    run(&["topic", "config", "set", "a", "segment.bytes=1048576"]).success();
+    run(&["topic", "config", "unset", "a", "retention.ms"]).success();
+    assert_eq!(run(&["topic", "config", "get", "a"]).success(), "segment.bytes=1048576  (topic)\n");
+    assert_eq!(run(&["topic", "config", "get", "a", "retention.ms"]).success(), "retention.ms=604800000  (default)\n");
     assert!(run(&["topic", "config", "get", "a", "no.such"]).failed().contains("no setting no.such"));
     assert!(run(&["topic", "config", "set", "a", "no.such=1"]).failed().contains("no.such"));
 
-    run(&["topic", "alter", "a", "-p", "4"]).fine();
-    let described = run(&["topic", "describe", "a", "--json"]).fine();
+    run(&["topic", "alter", "a", "-p", "4"]).success();
+    let described = run(&["topic", "describe", "a", "--json"]).success();
     let described: serde_json::Value = serde_json::from_str(&described).unwrap();
     assert_eq!(described["partitions"].as_array().unwrap().len(), 4);
     assert_eq!(described["configs"]["segment.bytes"], "1048576");
@@ -32,40 +32,40 @@ fn a_topic_lives_from_create_to_delete() {
     let half = run(&["topic", "delete", "a", "nope"]);
     assert_eq!((half.code, half.out.as_str()), (Some(1), "topic a deleted\n"));
     assert!(half.err.contains("nope") && half.err.contains("topic list"), "{half:?}");
-    assert_eq!(run(&["topic", "list"]).fine(), "TOPIC  PARTITIONS\nb      3\n");
+    assert_eq!(run(&["topic", "list"]).success(), "TOPIC  PARTITIONS\nb      3\n");
 }
 
 #[test]
 fn a_name_that_is_given_twice_is_answered_twice() {
     let broker = broker().start();
     let run = |arguments: &[&str]| tidemark(&broker, arguments);
-    run(&["topic", "create", "a"]).fine();
-    let described = run(&["topic", "describe", "a", "a"]).fine();
+    run(&["topic", "create", "a"]).success();
+    let described = run(&["topic", "describe", "a", "a"]).success();
     assert_eq!(described.matches("topic a, id ").count(), 2, "{described}");
     let twice = run(&["topic", "create", "b", "b"]).failed();
     assert_eq!(twice.matches("topic b: INVALID_REQUEST").count(), 2, "{twice}");
-    assert_eq!(run(&["topic", "delete", "a", "a"]).fine(), "topic a deleted\ntopic a deleted\n");
+    assert_eq!(run(&["topic", "delete", "a", "a"]).success(), "topic a deleted\ntopic a deleted\n");
 }
 
 #[test]
 fn more_replicas_than_brokers_are_refused_with_a_way_out() {
-    let said = tidemark(&broker().start(), &["topic", "create", "t", "--replication-factor", "3"]).failed();
-    assert!(said.contains("INVALID_REPLICATION_FACTOR") && said.contains("next: "), "{said}");
-    assert!(said.contains("--replication-factor 1") && said.contains("start more brokers"), "{said}");
+    let printed = tidemark(&broker().start(), &["topic", "create", "t", "--replication-factor", "3"]).failed();
+    assert!(printed.contains("INVALID_REPLICATION_FACTOR") && printed.contains("next: "), "{printed}");
+    assert!(printed.contains("--replication-factor 1") && printed.contains("start more brokers"), "{printed}");
 }
 
 #[test]
-fn the_size_on_disk_is_there_for_who_asks() {
+fn list_shows_sizes_on_request() {
     let broker = broker().start();
-    tidemark(&broker, &["topic", "create", "big", "small"]).fine();
+    tidemark(&broker, &["topic", "create", "big", "small"]).success();
     let line = format!("{}\n", "x".repeat(100_000));
-    tidemark_with(&broker, &["produce", "big", "--compression", "none"], &line).fine();
-    let listed = tidemark(&broker, &["topic", "list", "--size"]).fine();
+    tidemark_with(&broker, &["produce", "big", "--compression", "none"], &line).success();
+    let listed = tidemark(&broker, &["topic", "list", "--size"]).success();
     let mut rows = listed.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
     assert_eq!(rows.next().unwrap(), ["TOPIC", "PARTITIONS", "SIZE"]);
     let big = rows.next().unwrap();
     assert_eq!((big[0], big[1], big[3]), ("big", "1", "KiB"), "{listed}");
-    let listed = tidemark(&broker, &["topic", "list", "--size", "--json"]).fine();
+    let listed = tidemark(&broker, &["topic", "list", "--size", "--json"]).success();
     let bytes: Vec<i64> = listed
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["size_bytes"].as_i64().unwrap())
@@ -75,7 +75,13 @@ fn the_size_on_disk_is_there_for_who_asks() {
 
 #[test]
 fn without_a_broker_the_next_step_is_named() {
-    // nobody listens on port 1
-    let said = alone(&["topic", "list", "--bootstrap", "127.0.0.1:1"]).failed();
-    assert!(said.contains("cannot connect to 127.0.0.1:1") && said.contains("`tidemark server`"), "{said}");
+    // The socket reserves a port without listening on it.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    let printed = without_broker(&["topic", "list", "--bootstrap", &address]).failed();
+    assert!(
+        printed.contains(&format!("cannot connect to {address}")) && printed.contains("`tidemark server`"),
+        "{printed}"
+    );
 }

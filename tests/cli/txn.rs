@@ -1,4 +1,4 @@
-//! Transactions as an operator sees them, beside the producer that they belong to.
+//! `tidemark txn` with a live transactional producer.
 
 use harness::Broker;
 use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
@@ -23,20 +23,20 @@ fn an_idle_producer_is_left_alone_and_an_open_transaction_is_aborted() {
         let producer = producer(&broker).await;
         write(&producer).await;
         producer.commit().await.unwrap();
-        let settled = || tidemark(&broker, &["txn", "describe", "billing"]).fine().contains("CompleteCommit");
+        let settled = || tidemark(&broker, &["txn", "describe", "billing"]).success().contains("CompleteCommit");
         harness::eventually("the transaction's end", harness::wait::PATIENCE, || settled().then_some(()));
-        let said = tidemark(&broker, &["txn", "abort", "billing", "--yes"]).fine();
-        assert!(said.ends_with("  nothing is open\n"), "{said}");
-        let said = tidemark(&broker, &["txn", "abort", "billing", "--yes", "--json"]).fine();
-        assert!(said.contains("\"open\":false,\"done\":false"), "{said}");
+        let printed = tidemark(&broker, &["txn", "abort", "billing", "--yes"]).success();
+        assert!(printed.ends_with("  nothing is open\n"), "{printed}");
+        let printed = tidemark(&broker, &["txn", "abort", "billing", "--yes", "--json"]).success();
+        assert!(printed.contains("\"open\":false,\"done\":false"), "{printed}");
 
-        // it was not fenced, and goes on
+        // The producer was not fenced and can continue.
         write(&producer).await;
-        let said = tidemark(&broker, &["txn", "abort", "billing"]);
-        assert!(said.out.ends_with("  open\n") && said.err.contains("add --yes"), "{said:?}");
-        let said = tidemark(&broker, &["txn", "abort", "billing", "--yes"]).fine();
-        assert!(said.ends_with("  aborted\n"), "{said}");
+        let printed = tidemark(&broker, &["txn", "abort", "billing"]);
+        assert!(printed.out.ends_with("  open\n") && printed.err.contains("add --yes"), "{printed:?}");
+        let printed = tidemark(&broker, &["txn", "abort", "billing", "--yes"]).success();
+        assert!(printed.ends_with("  aborted\n"), "{printed}");
         producer.commit().await.unwrap_err();
     });
-    assert_eq!(tidemark(&broker, &["consume", "orders", "--read-committed"]).fine(), "x\n");
+    assert_eq!(tidemark(&broker, &["consume", "orders", "--read-committed"]).success(), "x\n");
 }

@@ -44,7 +44,7 @@ fn a_second_signal_ends_the_broker_at_once_and_loses_nothing() {
     }
     let status = first.wait();
     assert_eq!(status.code(), Some(AT_ONCE), "{status}: {}", first.printed());
-    assert!(first.printed().contains("ended without a clean stop"), "{}", first.printed());
+    assert!(first.printed().contains("exiting without a clean shutdown"), "{}", first.printed());
     let second = broker().data(first.data()).start();
     assert_eq!(read(&second, Start::Earliest).unwrap(), (0..20).collect::<Vec<_>>(), "{TOPIC}");
 }

@@ -72,7 +72,7 @@ fn a_cluster_is_this_machines_though_its_address_is_exported() {
     local.cluster(&["add"]).fine();
     let mut command = command(&["cluster", "remove", "4"]);
     let said = command.current_dir(local.dir()).env("TIDEMARK_BOOTSTRAP", exported).output();
-    assert!(Said::of(said.expect("the binary")).fine().contains("broker 4 is no part of the cluster"));
+    assert!(Said::of(said.expect("the binary")).fine().contains("broker 4 was removed from the cluster"));
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn one_surviving_replica_is_restored_to_three() {
     let shown = recover(&three, &[1], &[]);
     assert_eq!(shown.code, Some(2), "{shown:?}");
     assert!(shown.out.contains("__cluster_metadata-0") && shown.out.contains("orders-2"), "{}", shown.out);
-    assert!(shown.out.contains("without the directories of brokers 2,3"), "{}", shown.out);
+    assert!(shown.out.contains("directories of brokers 2,3 are missing"), "{}", shown.out);
     assert!(shown.out.contains("nothing was changed"), "{}", shown.out);
     let json = recover(&three, &[1], &["--json"]).out;
     let groups: Vec<serde_json::Value> = json.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -166,7 +166,7 @@ fn without_a_trusted_replica_recovery_uses_the_longest_log() {
     let group: serde_json::Value = serde_json::from_str(&shown.out).expect("one group only");
     assert_eq!((&group["topic"], &group["logs"][2]["given_up"]), (&"cached".into(), &true.into()), "{group}");
     let done = recover(&three, &[1, 2, 3], &["--yes"]).fine();
-    assert!(done.contains("may lack its end"), "{done}");
+    assert!(done.contains("may lack its latest records"), "{done}");
     three.start_again(&[1, 2, 3]);
     filled(&three, "cached", 3);
     // The power cut was only simulated, so all records still exist.

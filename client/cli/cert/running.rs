@@ -67,6 +67,12 @@ async fn settings(admin: &Admin, broker: &Broker) -> Result<BTreeMap<String, Opt
     ] {
         settings.entry(key.to_owned()).or_default().get_or_insert(default);
     }
+    if settings.contains_key("authorizer.class.name") {
+        // DescribeConfigs omits the authorizer's settings, as it does in Kafka.
+        for key in ["super.users", "allow.everyone.if.no.acl.found"] {
+            settings.entry(key.to_owned()).or_default();
+        }
+    }
     Ok(settings)
 }
 

@@ -22,7 +22,7 @@ const EXAMPLES: &str = r#"Examples:
   tidemark cert show certs --json | jq 'select(.days_left < 30)'
 
 With --json, a line per certificate; `days_left` is negative once it has expired:
-  {"file":"certs/a/server.pem","subject":"CN=a","issuer":"CN=Tidemark ca 1f0c9b7e","hosts":["a"],"expires":"2030-01-01T00:00:00Z","days_left":729}"#;
+  {"file":"certs/a/server.pem","subject":"CN=a","issuer":"CN=…","hosts":["a"],"expires":"2030-01-01T00:00:00Z","days_left":729}"#;
 
 /// Lists certificates with their subjects, issuers and expiry
 #[derive(Debug, Args)]

@@ -10,22 +10,22 @@ use crate::{failure::Failure, output};
 const EXAMPLES: &str = "\
 Examples:
   tidemark cluster add                              one more broker process, with the next id
-  tidemark partition move orders 0 --to 2,3,4       gives it something to hold
+  tidemark partition move orders 0 --to 2,3,4       moves a replica to it
 
 With --json:
   {\"broker\":4,\"kafka\":\"127.0.0.1:40001\",\"http\":\"127.0.0.1:40002\",\"raft\":\"127.0.0.1:40003\",\"pid\":4242,\"ready\":true}";
 
-/// Adds a broker to this machine's cluster
+/// Adds a broker to the local cluster
 ///
-/// It holds partitions, and follows the metadata without a vote. On other machines: `tidemark server --node-id N --voters …`
-/// with an id of its own and an empty directory. `tidemark cluster voters` gives it a vote.
+/// The broker stores partitions and follows the metadata as an observer; `tidemark cluster voters` makes it a voter. On
+/// another machine, run `tidemark server --node-id N --voters …` with a new id and an empty directory.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Add {
-    /// Where the cluster is kept
+    /// The directory of the local cluster
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster")]
     dir: PathBuf,
-    /// One JSON object
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
@@ -40,7 +40,7 @@ impl Add {
         cluster.nodes.push(node.clone());
         cluster.save()?;
         node.ready(&cluster).await?;
-        cluster.shows(node.id).await?;
+        cluster.wait_for_broker(node.id).await?;
         Ok(output::result(self.json, &node.object(true), &node.place())?)
     }
 }

@@ -1,4 +1,4 @@
-//! The words behind `tidemark cluster`.
+//! The subcommands of `tidemark cluster`.
 
 use clap::Subcommand;
 
@@ -8,33 +8,21 @@ use super::{
 };
 use crate::{connect, failure::Failure};
 
-/// Runs a cluster on this machine; shows and changes any cluster
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Starts a cluster of several brokers on this machine
     Up(Up),
-    /// Shows brokers, controller, leaders, replicas that lag, and moves
     Status(Status),
-    /// Adds a broker to this machine's cluster
     Add(Add),
-    /// Shows who votes on the cluster's metadata, or changes it
     Voters(Voters),
-    /// Moves every replica off a broker, and shows how far it is
     Drain(Drain),
-    /// Takes a broker that holds nothing out of the cluster for good
     Remove(Remove),
-    /// Ends one broker of this machine's cluster at once, as a power cut of its process would
     Kill(Kill),
-    /// Starts a broker of this machine's cluster again
     Start(Start),
-    /// Puts a cluster that has lost a majority on what survives
     Recover(Recover),
-    /// Stops this machine's cluster; its data stay
     Down(Down),
 }
 
 impl ClusterCommand {
-    /// Does it.
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::Up(up) => connect::run(up.run()),

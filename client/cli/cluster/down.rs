@@ -12,19 +12,19 @@ use crate::{failure::Failure, output};
 const EXAMPLES: &str = "\
 Examples:
   tidemark cluster down                            `tidemark cluster up` starts it again, with its data
-  tidemark cluster down && rm -r tidemark-cluster  forgets it
+  tidemark cluster down && rm -r tidemark-cluster  deletes it
 
 With --json, a line per broker:
   {\"broker\":1,\"stopped\":true}";
 
-/// Stops this machine's cluster; its data stay
+/// Stops the local cluster and keeps its data
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Down {
-    /// Where the cluster is kept
+    /// The directory of the local cluster
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster")]
     dir: PathBuf,
-    /// One JSON object per broker and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
@@ -37,7 +37,7 @@ impl Down {
             node.signal(&cluster, Signal::TERM)?;
         }
         for node in &cluster.nodes {
-            node.gone(&cluster).await?;
+            node.wait_for_exit(&cluster).await?;
             let text = format!("broker {} is stopped", node.id);
             output::result(self.json, &json!({ "broker": node.id, "stopped": true }), &text)?;
         }

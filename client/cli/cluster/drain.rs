@@ -1,4 +1,4 @@
-//! `tidemark cluster drain`: which partitions go from a broker to which others. Not here: how moves are watched.
+//! `tidemark cluster drain`: chooses new brokers for the replicas of one broker. `partition::watch` tracks the moves.
 
 use std::collections::BTreeMap;
 
@@ -15,24 +15,25 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   tidemark cluster drain 4                          then: tidemark cluster remove 4
-  tidemark cluster drain 2 --dry-run                says what would go where
+  tidemark cluster drain 2 --dry-run                prints the planned moves
 
-With --json, a line per partition that moves, once it has; `done` is false with --dry-run:
+With --json, a line per partition when its move is complete; `done` is false with --dry-run:
   {\"topic\":\"orders\",\"partition\":0,\"replicas\":[1,2,3],\"done\":true}";
 
-/// Moves every replica off a broker, and shows how far it is
+/// Moves all replicas off a broker and shows the progress
 ///
-/// Clients go on meanwhile. Topics that are made meanwhile may lie on the broker again; Ctrl-C ends the watching, not the moves.
+/// Clients keep running. Topics created in the meantime may be placed on the broker again. Ctrl-C stops the progress
+/// display, but the moves continue.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Drain {
-    /// Which broker
+    /// The broker's id
     #[arg(value_name = "ID")]
     id: i32,
-    /// Only says what would go where
+    /// Only print the planned moves
     #[arg(long)]
     dry_run: bool,
-    /// One JSON object per partition and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -47,8 +48,9 @@ impl Drain {
         let topics = all_topics(&admin).await?;
         self.refuse_unknown(&admin, &brokers, &topics).await?;
         let moves = plan(self.id, &brokers, &topics).map_err(|why| {
-            Failure::new(why)
-                .next("add a broker (`tidemark cluster add`), or give the partition fewer (`tidemark partition move`)")
+            Failure::new(why).next(
+                "add a broker (`tidemark cluster add`), or reduce the partition's replicas (`tidemark partition move`)",
+            )
         })?;
         let say = output::aside(self.json);
         if moves.is_empty() {
@@ -69,7 +71,7 @@ impl Drain {
         Ok(say(&format!("broker {} holds nothing any more", self.id))?)
     }
 
-    /// A broker that is down may be drained, too.
+    /// Rejects an unknown broker id. A broker that is down can still be drained.
     async fn refuse_unknown(&self, admin: &Admin, up: &Racks, topics: &[TopicMetadata]) -> Result<(), Failure> {
         let id = self.id;
         let holds = topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.replicas.contains(&id));
@@ -83,20 +85,19 @@ impl Drain {
     }
 }
 
-/// Every topic of the cluster.
 pub(super) async fn all_topics(admin: &Admin) -> Result<Vec<TopicMetadata>, Failure> {
     let names: Vec<String> = admin.list_topics().await?.into_iter().map(|topic| topic.name).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let described = if names.is_empty() { Vec::new() } else { admin.describe_topics(&names).await? };
-    // one that was deleted meanwhile is not missed
+    // A topic that was deleted in the meantime is skipped.
     Ok(described.into_iter().filter_map(|(_, topic)| topic.ok()).collect())
 }
 
-/// Brokers by id, and the racks they stand in.
+/// The rack of each broker, by broker id.
 type Racks = BTreeMap<i32, Option<String>>;
 
-/// Each replica on the broker goes to one of the others that does not hold the partition: to a rack that does not hold it yet if there
-/// is one, and there to the broker that holds least.
+/// Assigns each replica of the broker to a broker that does not have the partition yet. It prefers a rack without a
+/// replica of the partition, and then the broker with the fewest replicas.
 fn plan(from: i32, brokers: &Racks, topics: &[TopicMetadata]) -> Result<Vec<PartitionMove>, String> {
     let mut held: BTreeMap<i32, usize> = brokers.keys().filter(|id| **id != from).map(|id| (*id, 0)).collect();
     let rack = |id: &i32| brokers.get(id).and_then(Option::as_deref);
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_is_dealt_to_those_that_hold_least() {
+    fn replicas_move_to_the_least_loaded_brokers() {
         let topics = [topic(&[&[4, 1], &[2, 4], &[1, 2], &[4]])];
         let moves = plan(4, &racks(&[(1, ""), (2, ""), (3, ""), (4, "")]), &topics).unwrap();
         let to: Vec<_> = moves.iter().map(|one| (one.partition, one.brokers.clone().unwrap())).collect();

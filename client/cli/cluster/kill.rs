@@ -11,23 +11,23 @@ use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster kill 2                           SIGKILL; clients go on with the other brokers
+  tidemark cluster kill 2                           SIGKILL; clients continue with the other brokers
   tidemark cluster start 2                          it comes back and catches up
 
-With --json; `killed` is false where it did not run:
+With --json; `killed` is false if the broker was not running:
   {\"broker\":2,\"killed\":true}";
 
-/// Ends one broker of this machine's cluster at once, as a power cut of its process would
+/// Kills one broker of the local cluster without a clean shutdown
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Kill {
-    /// Which broker
+    /// The broker's id
     #[arg(value_name = "ID")]
     id: i32,
-    /// Where the cluster is kept
+    /// The directory of the local cluster
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster")]
     dir: PathBuf,
-    /// One JSON object
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -1,5 +1,4 @@
-//! A cluster on this machine: the directory that holds it, and `cluster.json`, which says which brokers there are. Not here:
-//! processes.
+//! The directory of a local cluster and its `cluster.json`, which lists the brokers. `process` starts and stops them.
 
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener},
@@ -13,7 +12,7 @@ use crate::failure::Failure;
 
 const FILE: &str = "cluster.json";
 
-/// One broker of it.
+/// One broker of a local cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LocalNode {
     pub id: i32,
@@ -22,15 +21,15 @@ pub(super) struct LocalNode {
     pub raft: u16,
     /// The port for logins with a password. Only a secure cluster has one; its `kafka` port takes certificates.
     pub sasl: Option<u16>,
-    /// Where its data are; none: in the cluster's directory.
+    /// The data directory, if it is outside the cluster's directory.
     pub data: Option<PathBuf>,
-    /// Whether it votes on the metadata.
+    /// Whether the broker is a voter of the metadata quorum.
     pub voter: bool,
     /// The process that was started last.
     pub pid: i32,
 }
 
-/// All of them.
+/// A cluster whose brokers all run on this machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LocalCluster {
     pub dir: PathBuf,
@@ -38,15 +37,15 @@ pub(super) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// A new one, on free ports.
+    /// Plans a new cluster on free ports.
     pub fn plan(dir: &Path, count: i32, secure: bool) -> Result<Self, Failure> {
         Ok(Self { dir: dir.to_path_buf(), nodes: on_free_ports(1..=count, secure)? })
     }
 
-    /// A new one of a lone broker's data, and so many brokers in all; the others have no vote yet.
+    /// Plans a cluster of `count` brokers around a single broker's data. The new brokers start as observers.
     pub fn plan_from(dir: &Path, data: &Path, count: i32) -> Result<Self, Failure> {
         let first = broker_of(data)?;
-        // held for a moment: whoever starts next holds it
+        // Taking the lock briefly proves that the broker is stopped.
         let free = RealDisk.lock(&data.join(".lock")).map(drop);
         free.map_err(|cause| {
             Failure::new(format!("{} cannot be used: {cause}", data.display())).next("stop its broker first")
@@ -60,28 +59,26 @@ impl LocalCluster {
         Ok(Self { dir: dir.to_path_buf(), nodes })
     }
 
-    /// One more broker, without a vote.
+    /// Plans another broker, which is not a voter.
     pub fn plan_observer(&self) -> Result<LocalNode, Failure> {
         let id = self.nodes.iter().map(|node| node.id).max().unwrap_or(0) + 1;
         let planned = on_free_ports(id..=id, self.is_secure())?.into_iter().next();
         planned.map(|node| LocalNode { voter: false, ..node }).ok_or_else(|| Failure::new("no broker could be planned"))
     }
 
-    /// Whether there is one in that directory.
     pub fn exists(dir: &Path) -> bool {
         dir.join(FILE).exists()
     }
 
-    /// The one in that directory.
     pub fn load(dir: &Path) -> Result<Self, Failure> {
         let path = dir.join(FILE);
-        #[allow(clippy::disallowed_methods, reason = "a file of the command's own, not of a broker's data")]
+        #[allow(clippy::disallowed_methods, reason = "this is the command's file, not a broker's data")]
         let bytes = std::fs::read(&path).map_err(|cause| {
             Failure::new(format!("{}: {cause}", path.display()))
-                .next("`tidemark cluster up` makes a cluster, with `--from tidemark-data` of the data of a lone broker; --dir DIR names another place")
+                .next("`tidemark cluster up` creates a cluster, and `--from tidemark-data` converts a single broker; --dir DIR selects another directory")
         })?;
         let damaged = || {
-            Failure::new(format!("{} does not say which brokers there are", path.display()))
+            Failure::new(format!("{} has no valid list of brokers", path.display()))
                 .next("stop the brokers by hand and remove the directory")
         };
         let value: Value = serde_json::from_slice(&bytes).map_err(|_| damaged())?;
@@ -90,7 +87,7 @@ impl LocalCluster {
         Ok(Self { dir: dir.to_path_buf(), nodes })
     }
 
-    /// Writes it down.
+    /// Replaces `cluster.json`.
     pub fn save(&self) -> Result<(), Failure> {
         let nodes = self.nodes.iter().map(|node| {
             let LocalNode { id, kafka, http, raft, sasl, data, voter, pid } = node;
@@ -101,48 +98,48 @@ impl LocalCluster {
         });
         let text = json!({ "nodes": nodes.collect::<Vec<_>>() }).to_string();
         let (path, temporary) = (self.dir.join(FILE), self.dir.join("cluster.json.tmp"));
-        #[allow(clippy::disallowed_methods, reason = "a file of the command's own, not of a broker's data")]
+        #[allow(clippy::disallowed_methods, reason = "this is the command's file, not a broker's data")]
         let saved = std::fs::create_dir_all(&self.dir)
             .and_then(|()| std::fs::write(&temporary, text))
             .and_then(|()| std::fs::rename(&temporary, &path));
-        saved
-            .map_err(|cause| Failure::new(format!("{}: {cause}", path.display())).next("name another place with --dir"))
+        saved.map_err(|cause| {
+            Failure::new(format!("{}: {cause}", path.display())).next("choose another directory with --dir")
+        })
     }
 
-    /// One broker.
     pub fn node_mut(&mut self, id: i32) -> Result<&mut LocalNode, Failure> {
         let known = self.nodes.iter().map(|node| node.id.to_string()).collect::<Vec<_>>().join(", ");
         let found = self.nodes.iter_mut().find(|node| node.id == id);
-        found.ok_or_else(|| Failure::new(format!("there is no broker {id}")).next(format!("there are {known}")))
+        found.ok_or_else(|| Failure::new(format!("there is no broker {id}")).next(format!("the brokers are {known}")))
     }
 
-    /// `1@127.0.0.1:PORT,…`
+    /// Returns the value for `--voters`: `1@127.0.0.1:PORT,…`.
     pub fn voters(&self) -> String {
         let voters = self.nodes.iter().filter(|node| node.voter);
         let voters = voters.map(|node| format!("{}@127.0.0.1:{}", node.id, node.raft));
         voters.collect::<Vec<_>>().join(",")
     }
 
-    /// Where clients may begin.
+    /// Returns the Kafka addresses of all brokers, separated by commas.
     pub fn bootstrap(&self) -> String {
         let addresses = self.nodes.iter().map(|node| format!("127.0.0.1:{}", node.kafka));
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    /// Data of one broker.
+    /// Returns a broker's data directory.
     pub fn data(&self, id: i32) -> PathBuf {
         let elsewhere = self.nodes.iter().find(|node| node.id == id).and_then(|node| node.data.clone());
         elsewhere.unwrap_or_else(|| self.dir.join(format!("node-{id}")))
     }
 
-    /// What that broker says.
+    /// Returns the file that receives a broker's output.
     pub fn log(&self, id: i32) -> PathBuf {
         self.dir.join(format!("node-{id}.log"))
     }
 }
 
 impl LocalNode {
-    /// Where it is, for people.
+    /// Describes the broker's addresses and process as text.
     pub fn place(&self) -> String {
         let Self { id, kafka, http, raft, pid, .. } = self;
         let clients = match self.sasl {
@@ -152,7 +149,7 @@ impl LocalNode {
         format!("broker {id}: {clients}, raft 127.0.0.1:{raft}, process {pid}")
     }
 
-    /// The same for programs. `ready`: it answers clients.
+    /// Describes the broker as JSON. `ready` is true if it responds to clients.
     pub fn object(&self, ready: bool) -> Value {
         let address = |port: u16| format!("127.0.0.1:{port}");
         let mut object = json!({
@@ -170,21 +167,21 @@ impl LocalNode {
     }
 }
 
-/// The broker whose data lie in a directory.
+/// Reads the broker id from a data directory.
 fn broker_of(data: &Path) -> Result<i32, Failure> {
     let path = data.join("meta.properties");
     let no_data = |why: &str| {
         Failure::new(format!("{}: {why}", path.display()))
             .next("name the directory of a broker (`tidemark server --data`)")
     };
-    #[allow(clippy::disallowed_methods, reason = "one look at whose directory it is; its broker opens it")]
+    #[allow(clippy::disallowed_methods, reason = "this only reads the id of a stopped broker")]
     let text = std::fs::read_to_string(&path).map_err(|cause| no_data(&cause.to_string()))?;
     let id = text.lines().find_map(|line| line.trim().strip_prefix("node.id=")?.trim().parse().ok());
     id.ok_or_else(|| no_data("it has no node.id"))
 }
 
 fn on_free_ports(ids: impl Iterator<Item = i32>, secure: bool) -> Result<Vec<LocalNode>, Failure> {
-    // all are held until all are found, so that none is handed out twice
+    // The listeners stay open until all ports are chosen, so that no port is chosen twice.
     let mut held = Vec::new();
     let mut free = || -> Result<u16, Failure> {
         let taken = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))

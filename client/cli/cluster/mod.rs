@@ -1,5 +1,5 @@
-//! `tidemark cluster`: one file per verb. Brokers on this machine are processes of their own, kept in a directory that says
-//! which they are.
+//! `tidemark cluster`, with one file per subcommand. The brokers of a local cluster are background processes that a
+//! file in the cluster's directory lists.
 
 mod add;
 mod command;

@@ -1,4 +1,4 @@
-//! Broker processes of this machine's cluster: started, asked whether they live, ended. Not here: which there should be.
+//! Starts, checks and stops the broker processes of a local cluster. `local` lists the brokers.
 
 use std::{
     fs::OpenOptions,
@@ -18,36 +18,37 @@ use crate::failure::Failure;
 const START_MAX: Duration = Duration::from_secs(30);
 /// How long a broker may take to stop cleanly.
 const STOP_MAX: Duration = Duration::from_secs(30);
-/// How long one question to a broker may take.
-const ASK_WITHIN: Duration = Duration::from_secs(2);
-/// How long a new process may take to become this program.
-const NAMED_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// The timeout of one readiness check.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a new process may take to show its own command line in `/proc`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl LocalCluster {
-    /// Waits until all brokers have found each other.
-    pub async fn together(&self) -> Result<(), Failure> {
+    /// Waits until all brokers appear in the metadata.
+    pub async fn wait_for_all(&self) -> Result<(), Failure> {
         let all: Vec<i32> = self.nodes.iter().map(|node| node.id).collect();
-        self.found(&all).await
+        self.wait_for_brokers(&all).await
     }
 
-    /// Waits until the others have found this broker.
-    pub async fn shows(&self, id: i32) -> Result<(), Failure> {
-        self.found(&[id]).await
+    /// Waits until this broker appears in the metadata.
+    pub async fn wait_for_broker(&self, id: i32) -> Result<(), Failure> {
+        self.wait_for_brokers(&[id]).await
     }
 
-    /// How many voters run if this broker does (it may be too young to be seen), and how many must for anything to be decided.
-    pub fn voters_beside(&self, id: i32) -> (usize, usize) {
+    /// Returns the number of running voters and the size of a majority. Broker `id` counts as running, because it may
+    /// have started too recently to be detected.
+    pub fn voter_counts(&self, id: i32) -> (usize, usize) {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        (voters.clone().filter(|node| node.id == id || node.lives(self)).count(), voters.count() / 2 + 1)
+        (voters.clone().filter(|node| node.id == id || node.is_running(self)).count(), voters.count() / 2 + 1)
     }
 
-    /// Why a cluster of this machine that does not answer cannot: too few of its voters run.
-    pub fn silence(&self) -> Option<Failure> {
+    /// Returns an error if too few voters are running for the cluster to respond.
+    pub fn missing_majority(&self) -> Option<Failure> {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        let (running, all) = (voters.clone().filter(|node| node.lives(self)).count(), voters.count());
+        let (running, all) = (voters.clone().filter(|node| node.is_running(self)).count(), voters.count());
         let needed = all / 2 + 1;
-        let said = match running {
+        let message = match running {
             0 => format!("the cluster in {} is stopped", self.dir.display()),
             _ => format!(
                 "the cluster in {} does not answer: it needs {needed} running voters, and has {running}",
@@ -56,11 +57,11 @@ impl LocalCluster {
         };
         let next =
             format!("`tidemark cluster up --dir {}` starts all its brokers, with their data", self.dir.display());
-        (running < needed).then(|| Failure::new(said).next(next))
+        (running < needed).then(|| Failure::new(message).next(next))
     }
 
-    async fn found(&self, ids: &[i32]) -> Result<(), Failure> {
-        let begun = Instant::now();
+    async fn wait_for_brokers(&self, ids: &[i32]) -> Result<(), Failure> {
+        let started = Instant::now();
         let client = Client::connect(self.client_config()?).await?;
         loop {
             let brokers = client.admin().describe_cluster().await?.brokers;
@@ -69,18 +70,18 @@ impl LocalCluster {
             if missing.is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() > START_MAX {
-                return Err(Failure::new(format!("the cluster has not found broker {}", missing.join(", ")))
-                    .next(format!("the logs in {} say why", self.dir.display())));
+            if started.elapsed() > START_MAX {
+                return Err(Failure::new(format!("broker {} has not joined the cluster", missing.join(", ")))
+                    .next(format!("see the logs in {}", self.dir.display())));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 impl LocalNode {
-    /// Whether its process runs: a number that another program has by now does not count.
-    pub fn lives(&self, cluster: &LocalCluster) -> bool {
+    /// Returns whether the broker's process is running. A process id that another program has reused does not count.
+    pub fn is_running(&self, cluster: &LocalCluster) -> bool {
         let Some(pid) = Pid::from_raw(self.pid).filter(|_| self.pid > 0) else { return false };
         let data = cluster.data(self.id);
         #[allow(clippy::disallowed_methods, reason = "the system's table of processes")]
@@ -89,12 +90,12 @@ impl LocalNode {
         named && test_kill_process(pid).is_ok()
     }
 
-    /// Starts it in the background, apart from this terminal.
+    /// Starts the broker in the background, in its own process group.
     pub fn start(&mut self, cluster: &LocalCluster) -> Result<(), Failure> {
         let program =
             std::env::current_exe().map_err(|cause| Failure::new(format!("cannot find this program: {cause}")))?;
         let path = cluster.log(self.id);
-        #[allow(clippy::disallowed_methods, reason = "what the broker says, not its data")]
+        #[allow(clippy::disallowed_methods, reason = "this is the broker's output, not its data")]
         let log = OpenOptions::new().create(true).append(true).open(&path);
         let open = |cause: std::io::Error| Failure::new(format!("{}: {cause}", path.display()));
         let log = log.map_err(open)?;
@@ -114,33 +115,33 @@ impl LocalNode {
         Ok(())
     }
 
-    /// Waits until it answers a client.
+    /// Waits until the broker responds to a client.
     pub async fn ready(&self, cluster: &LocalCluster) -> Result<(), Failure> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let address = format!("127.0.0.1:{}", self.kafka);
         let failed = |how: &str| {
             Failure::new(format!("broker {} {how}", self.id))
-                .next(format!("{} says why", cluster.log(self.id).display()))
+                .next(format!("see its log, {}", cluster.log(self.id).display()))
         };
         loop {
             let config = ClientConfig { bootstrap: vec![address.clone()], ..cluster.client_config()? };
-            if matches!(tokio::time::timeout(ASK_WITHIN, Client::connect(config)).await, Ok(Ok(_))) {
+            if matches!(tokio::time::timeout(PROBE_TIMEOUT, Client::connect(config)).await, Ok(Ok(_))) {
                 return Ok(());
             }
-            if begun.elapsed() > START_MAX {
+            if started.elapsed() > START_MAX {
                 return Err(failed("does not answer"));
             }
-            // a process that was just made may not be this program yet
-            if begun.elapsed() > NAMED_WITHIN && !self.lives(cluster) {
-                return Err(failed("ended"));
+            // A new process may not show its command line yet.
+            if started.elapsed() > EXEC_TIMEOUT && !self.is_running(cluster) {
+                return Err(failed("exited"));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Sends a signal, if it lives.
+    /// Sends a signal, and returns whether the broker was running.
     pub fn signal(&self, cluster: &LocalCluster, signal: Signal) -> Result<bool, Failure> {
-        if !self.lives(cluster) {
+        if !self.is_running(cluster) {
             return Ok(false);
         }
         let Some(pid) = Pid::from_raw(self.pid) else { return Ok(false) };
@@ -148,15 +149,15 @@ impl LocalNode {
         Ok(true)
     }
 
-    /// Waits for its end.
-    pub async fn gone(&self, cluster: &LocalCluster) -> Result<(), Failure> {
+    /// Waits until the process has exited.
+    pub async fn wait_for_exit(&self, cluster: &LocalCluster) -> Result<(), Failure> {
         let deadline = Instant::now() + STOP_MAX;
-        while self.lives(cluster) {
+        while self.is_running(cluster) {
             if Instant::now() > deadline {
                 return Err(Failure::new(format!("broker {} (process {}) does not stop", self.id, self.pid))
                     .next(format!("`tidemark cluster kill {}` ends it at once", self.id)));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }

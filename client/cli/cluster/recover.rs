@@ -1,5 +1,5 @@
-//! `tidemark cluster recover`: says what a cluster without a majority can be put on, and does it when told to. Not here: what is
-//! picked, and how (`tidemark_server::node::recover`).
+//! `tidemark cluster recover`: prints the recovery plan for a cluster that lost its majority, and applies it with
+//! `--yes`. `tidemark_server::node::recover` chooses the surviving logs.
 
 use std::{
     io::Write,
@@ -26,40 +26,41 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster recover            of ./tidemark-cluster: says what survives, and changes nothing
-  tidemark cluster recover --yes      puts the cluster on it
+  tidemark cluster recover            shows what survives in ./tidemark-cluster; changes nothing
+  tidemark cluster recover --yes      recovers the cluster
   tidemark cluster recover --data /srv/tidemark-1 --data /mnt/copy-of-2 --yes
 
-For a cluster in which more than half of a group's voters have lost their disks, or what was not synced: it elects nobody. All its \
-brokers must be stopped. Give every data directory that is left, copied to this machine if need be: of each group the longest log \
-goes on, and a broker whose directory is not given has to start with an empty one. Without --yes the directories are opened as a \
-start would open them, and nothing else happens. Exit codes: 0 nothing to do, or done; 1 not possible; 2 there is something to do.
+Use this when a Raft group cannot elect a leader because more than half of its voters have lost their disks or their \
+unsynced writes. Stop all brokers first. Pass every surviving data directory, copied to this machine if necessary. \
+Each Raft group continues from its longest log, and a broker whose directory is not passed must start with an empty \
+one. Without --yes, the directories are only opened, as they are when a broker starts. Exit codes: 0 recovered or \
+nothing to do, 1 recovery is not possible, 2 recovery is needed.
 
-With --json, a line per group; `fate` is well, survives or gone, and `lost_offsets` has the first and the last:
+With --json, a line per Raft group; `fate` is well, survives or gone, and `lost_offsets` has the first and last offset:
   {\"topic\":\"orders\",\"partition\":0,\"brokers\":[1,2,3],\"logs\":[{\"broker\":1,\"epoch\":2,\"index\":41,\"log_start_offset\":0,\
 \"log_end_offset\":40,\"high_watermark\":40,\"damages\":0,\"given_up\":false,\"failure\":null}],\"fate\":\"survives\",\"survivor\":1,\
 \"may_lack_records\":true,\"lost_offsets\":null}";
 
-/// There is something that --yes would do.
-const EXIT_TO_DO: u8 = 2;
+/// The exit code when a recovery is needed but `--yes` was not given.
+const EXIT_RECOVERY_NEEDED: u8 = 2;
 
-/// Puts a cluster that has lost a majority on what survives
+/// Recovers a cluster that has lost a majority of its disks
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Recover {
-    /// A data directory that is left; may be repeated [default: those of --dir]
+    /// A surviving data directory; may be repeated [default: those in --dir]
     #[arg(long, value_name = "DIR")]
     data: Vec<PathBuf>,
-    /// A cluster on this machine, made by `tidemark cluster up`
+    /// The directory of a local cluster from `tidemark cluster up`
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster", conflicts_with = "data")]
     dir: PathBuf,
-    /// Do it
+    /// Apply the changes instead of only printing them
     #[arg(long)]
     yes: bool,
-    /// Groups that are well, too
+    /// Also list healthy Raft groups
     #[arg(long)]
     all: bool,
-    /// One JSON object per group, each on a line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
@@ -82,16 +83,16 @@ impl Recover {
         let (needed, missing, voters) = (recovery.is_needed(), recovery.missing(), recovery.metadata.brokers.clone());
         if !self.yes || !needed {
             recovery.close().map_err(failure)?;
-            return if needed { Err(Failure::said().code(EXIT_TO_DO)) } else { Ok(()) };
+            return if needed { Err(Failure::said().code(EXIT_RECOVERY_NEEDED)) } else { Ok(()) };
         }
         recovery.carry_out().map_err(failure)?;
         if !self.json {
-            say_next(&missing, &voters)?;
+            print_next_steps(&missing, &voters)?;
         }
         Ok(())
     }
 
-    /// The directories given, or those that the cluster of this machine has left.
+    /// Returns the directories from `--data`, or else the surviving directories of the local cluster.
     fn dirs(&self) -> Result<Vec<PathBuf>, Failure> {
         if !self.data.is_empty() {
             return Ok(self.data.clone());
@@ -99,7 +100,7 @@ impl Recover {
         let dir = std::path::absolute(&self.dir).unwrap_or_else(|_| self.dir.clone());
         let cluster = LocalCluster::load(&dir)
             .map_err(|failure| failure.next("name the data directories that are left: --data DIR --data DIR …"))?;
-        if let Some(node) = cluster.nodes.iter().find(|node| node.lives(&cluster)) {
+        if let Some(node) = cluster.nodes.iter().find(|node| node.is_running(&cluster)) {
             return Err(
                 Failure::new(format!("broker {} runs", node.id)).next("`tidemark cluster down` stops all of them")
             );
@@ -115,7 +116,7 @@ impl Recover {
         let brokers = ids(&recovery.brokers());
         writeln!(out, "cluster {}, directories of brokers {brokers}", recovery.cluster_id())?;
         for dir in &recovery.empty {
-            writeln!(out, "{} belongs to no cluster yet, and is left alone", dir.display())?;
+            writeln!(out, "{} does not belong to a cluster yet and is not changed", dir.display())?;
         }
         let heads = ["GROUP", "BROKERS", "LOG", "LAST", "OFFSETS", "COMMITTED", "OUTCOME"];
         let mut rows = vec![heads.map(str::to_owned).to_vec()];
@@ -128,14 +129,14 @@ impl Recover {
         let count = |fate: fn(&Fate) -> bool| groups.iter().filter(|group| fate(&group.fate)).count();
         let well = count(|fate| *fate == Fate::Well);
         let (alone, gone) = (count(|fate| matches!(fate, Fate::Survives { .. })), count(|fate| *fate == Fate::Gone));
-        writeln!(out, "{well} groups are well, {alone} live on in one log, {gone} have none that is left")?;
+        writeln!(out, "{well} Raft groups are healthy, {alone} continue from one log, {gone} have no surviving log")?;
         if alone > 0 {
-            writeln!(out, "  acknowledged records behind the end of such a log are lost, if the others had any")?;
+            writeln!(out, "  acknowledged records beyond the end of such a log are lost, if there were any")?;
         }
         if gone > 0 {
             writeln!(
                 out,
-                "  a partition without any stays unavailable until its topic is deleted, or its directory is found"
+                "  a partition without a log stays unavailable until its topic is deleted, or its directory is found"
             )?;
         }
         for group in groups {
@@ -144,35 +145,35 @@ impl Recover {
             }
         }
         if recovery.was_interrupted() {
-            writeln!(out, "a recovery was interrupted: --yes brings it to its end")?;
+            writeln!(out, "a recovery was interrupted: --yes completes it")?;
         }
         if !recovery.is_needed() {
             return writeln!(out, "nothing to do");
         }
         let missing = recovery.missing();
         if !missing.is_empty() {
-            writeln!(out, "without the directories of brokers {}: if one is left, give it, too", ids(&missing))?;
+            writeln!(out, "the directories of brokers {} are missing: pass any that survived", ids(&missing))?;
         }
         if !self.yes {
-            writeln!(out, "nothing was changed; --yes does it")?;
+            writeln!(out, "nothing was changed; add --yes to apply the changes")?;
         }
         Ok(())
     }
 }
 
-fn say_next(missing: &[i32], voters: &[i32]) -> std::io::Result<()> {
+fn print_next_steps(missing: &[i32], voters: &[i32]) -> std::io::Result<()> {
     output::say("done; next:")?;
     if !missing.is_empty() {
         let missing = ids(missing);
         output::say(&format!(
-            "  empty the directories of brokers {missing}, if there are any: they are turned away otherwise"
+            "  empty the directories of brokers {missing}, if they still exist; the cluster rejects them otherwise"
         ))?;
     }
-    output::say("  start all brokers as before; replicas that are missing are filled by themselves")?;
-    output::say("  tidemark cluster status                           shows how far they are")?;
+    output::say("  start all brokers as before; missing replicas are copied automatically")?;
+    output::say("  tidemark cluster status                           shows the progress")?;
     if voters.len() > 1 {
         let voters = format!("tidemark cluster voters {}", ids(voters));
-        output::say(&format!("  {voters:<50}gives their votes on the metadata back, once these run"))?;
+        output::say(&format!("  {voters:<50}restores the voters once these brokers are running"))?;
     }
     Ok(())
 }
@@ -181,7 +182,7 @@ fn holds_data(dir: &Path) -> bool {
     dir.join("meta.properties").exists()
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+#[allow(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn failure(error: RecoverError) -> Failure {
     let failure = Failure::new(&error);
     match error {
@@ -200,13 +201,13 @@ fn name(group: &RaftGroupReport) -> String {
 fn outcome(group: &RaftGroupReport, found: Option<&Found>) -> &'static str {
     match (group.fate, found) {
         (Fate::Gone, _) => "no log is left",
-        (Fate::Well, _) => "stays",
-        (Fate::Survives { broker_id, .. }, Some(found)) if found.broker_id == broker_id => "goes on alone",
-        (Fate::Survives { .. }, _) => "is filled anew",
+        (Fate::Well, _) => "unchanged",
+        (Fate::Survives { broker_id, .. }, Some(found)) if found.broker_id == broker_id => "continues alone",
+        (Fate::Survives { .. }, _) => "will be copied again",
     }
 }
 
-/// A line for each log that is left; one for a group without any.
+/// Returns one row for each surviving log, or a single row if the Raft group has none.
 fn rows_of(group: &RaftGroupReport) -> Vec<Vec<String>> {
     let dash = || "-".to_owned();
     if group.found.is_empty() {
@@ -219,7 +220,7 @@ fn rows_of(group: &RaftGroupReport) -> Vec<Vec<String>> {
         let offsets = format!("{} to {}", remains.log_start_offset, remains.log_end_offset);
         let outcome = match &remains.failure {
             Some(why) => format!("cannot be used: {why}"),
-            None if remains.given_up => format!("{}; may lack its end", outcome(group, Some(found))),
+            None if remains.given_up => format!("{}; may lack its latest records", outcome(group, Some(found))),
             None => outcome(group, Some(found)).to_owned(),
         };
         let (broker, committed) = (found.broker_id.to_string(), remains.high_watermark.to_string());

@@ -12,32 +12,33 @@ use super::{
     drain::all_topics,
     local::LocalCluster,
     target::Target,
-    voters::{Tell, keep_quiet, tell, vote},
+    voters::{Reporter, report_change, report_nothing, set_voters},
 };
 use crate::{failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
   tidemark cluster drain 4 && tidemark cluster remove 4
-  tidemark cluster remove 4 --bootstrap core-1:9092 on another machine its process is stopped by hand before
+  tidemark cluster remove 4 --bootstrap core-1:9092 stop a broker on another machine yourself first
 
 With --json:
   {\"broker\":4,\"removed\":true}";
 
-/// How long the cluster may take to see that a broker is gone: a session, and some time.
-const GONE_WITHIN: Duration = Duration::from_secs(30);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How long the cluster may take to notice a stopped broker: one session timeout plus a margin.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Takes a broker that holds nothing out of the cluster for good
+/// Permanently removes a broker that has no replicas
 ///
-/// One of this machine's cluster is stopped; its data directory stays. A broker that votes on the metadata loses its vote first.
+/// A voter is first removed from the metadata quorum. A broker of the local cluster is also stopped; its data directory
+/// is kept.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Remove {
-    /// Which broker
+    /// The broker's id
     #[arg(value_name = "ID")]
     id: i32,
-    /// One JSON object
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -48,12 +49,12 @@ impl Remove {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let (id, mut local) = (self.id, self.target.local()?);
         let admin = self.target.client().await?.admin();
-        may_go(&admin, id).await?;
-        give_up_vote(&admin, id, local.as_mut(), if self.json { keep_quiet } else { tell }).await?;
+        ensure_empty(&admin, id).await?;
+        remove_voter(&admin, id, local.as_mut(), if self.json { report_nothing } else { report_change }).await?;
         if let Some(cluster) = &local {
             stop(cluster, id).await?;
         }
-        gone(&admin, id, local.is_some()).await?;
+        wait_until_fenced(&admin, id, local.is_some()).await?;
         match admin.unregister_broker(id).await {
             Err(error) if error.kafka_error().is_some_and(is_unknown) && local.is_some() => {}
             done => done?,
@@ -62,7 +63,7 @@ impl Remove {
             cluster.nodes.retain(|node| node.id != id);
             cluster.save()?;
         }
-        let text = format!("broker {id} is no part of the cluster any more");
+        let text = format!("broker {id} was removed from the cluster");
         Ok(output::result(self.json, &json!({ "broker": id, "removed": true }), &text)?)
     }
 }
@@ -71,8 +72,8 @@ fn is_unknown(error: &KafkaError) -> bool {
     error.name == "BROKER_ID_NOT_REGISTERED"
 }
 
-/// It holds no replica.
-async fn may_go(admin: &Admin, id: i32) -> Result<(), Failure> {
+/// Fails if the broker still has replicas.
+async fn ensure_empty(admin: &Admin, id: i32) -> Result<(), Failure> {
     let topics = all_topics(admin).await?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
@@ -83,8 +84,13 @@ async fn may_go(admin: &Admin, id: i32) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Lets those that vote beside it vote without it.
-async fn give_up_vote(admin: &Admin, id: i32, local: Option<&mut LocalCluster>, tell: Tell) -> Result<(), Failure> {
+/// Removes the broker from the metadata quorum if it is a voter.
+async fn remove_voter(
+    admin: &Admin,
+    id: i32,
+    local: Option<&mut LocalCluster>,
+    report_change: Reporter,
+) -> Result<(), Failure> {
     let voters: Vec<i32> = admin.describe_quorum().await?.voters.iter().map(|voter| voter.broker_id).collect();
     if !voters.contains(&id) {
         return Ok(());
@@ -94,26 +100,26 @@ async fn give_up_vote(admin: &Admin, id: i32, local: Option<&mut LocalCluster>, 
         return Err(Failure::new(format!("broker {id} is the only one that votes on the cluster's metadata"))
             .next("`tidemark cluster voters ID` lets another broker vote"));
     }
-    vote(admin, &others, local, tell).await
+    set_voters(admin, &others, local, report_change).await
 }
 
-/// Stops a process of this machine's cluster.
+/// Stops a broker of the local cluster.
 async fn stop(cluster: &LocalCluster, id: i32) -> Result<(), Failure> {
     let Some(node) = cluster.nodes.iter().find(|node| node.id == id) else {
         return Err(Failure::new(format!("there is no broker {id} in {}", cluster.dir.display())));
     };
     node.signal(cluster, Signal::TERM)?;
-    node.gone(cluster).await
+    node.wait_for_exit(cluster).await
 }
 
-/// Waits until the cluster has seen that it is gone: one that runs would register again.
-async fn gone(admin: &Admin, id: i32, stopped: bool) -> Result<(), Failure> {
-    let begun = Instant::now();
+/// Waits until the cluster has fenced the broker. A running broker would register again.
+async fn wait_until_fenced(admin: &Admin, id: i32, stopped: bool) -> Result<(), Failure> {
+    let started = Instant::now();
     while admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id) {
-        if !stopped || begun.elapsed() > GONE_WITHIN {
-            return Err(Failure::new(format!("broker {id} still runs")).next("stop its process, then do this again"));
+        if !stopped || started.elapsed() > FENCE_TIMEOUT {
+            return Err(Failure::new(format!("broker {id} still runs")).next("stop its process, then try again"));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

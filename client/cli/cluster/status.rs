@@ -24,7 +24,7 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster status               of ./tidemark-cluster, if there is one, else of 127.0.0.1:9092
+  tidemark cluster status               uses ./tidemark-cluster if it exists, otherwise 127.0.0.1:9092
   tidemark cluster status --bootstrap core-1:9092,core-2:9092
   tidemark cluster status --all --json  every partition, one JSON object per line
 
@@ -34,58 +34,58 @@ voter, observer or -, and `lags` has the followers by their ids:
   {\"topic\":\"orders\",\"partition\":0,\"leader\":1,\"leader_epoch\":1,\"replicas\":[1,2],\"isr\":[1],\"offline\":[],\"damaged\":[],\"lags\":\
 {\"2\":{\"records\":1500,\"caught_up_seconds\":12.5}},\"adding\":[],\"removing\":[]}";
 
-/// How long a partition that was just made may take until it has a leader and all its replicas are known to be in sync.
+/// How long a new partition may take to get a leader and report all its replicas as in sync.
 const SETTLE_MAX: Duration = Duration::from_secs(3);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shows brokers, controller, leaders, replicas that lag, and moves
+/// Shows the brokers, the controller, lagging replicas and moves
 ///
-/// Partitions are listed where something is amiss: no leader, a replica out of sync, down or behind; and where they move. LAG says
-/// for each replica that is behind how many records it lacks and how long ago it had all: 2:1500/12s; `down` is one whose broker
-/// runs without it, and says why in its log.
+/// A partition is listed if it has no leader, is being moved, or has a replica that is out of sync, down or lagging. In
+/// the column LAG, 2:1500/12s means that broker 2 lacks 1500 records and was last caught up 12 seconds ago. `down`
+/// means that the broker is running without this replica; its log gives the reason.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Status {
-    /// Partitions that are well, too
+    /// Also list healthy partitions
     #[arg(long)]
     all: bool,
-    /// One JSON object per broker and partition, each on a line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     target: Target,
 }
 
-/// The state of a broker that answers.
+/// The state of a broker that responds.
 const UP: &str = "up";
-/// Who had everything so lately is not behind: records are always on their way.
+/// A follower that was caught up this recently does not count as lagging, because some records are always in transit.
 const BEHIND_MS_MIN: i64 = 3000;
 
-/// What was found out.
-struct Found {
+/// The state of the cluster as its brokers report it.
+struct ClusterState {
     cluster: ClusterDescription,
-    /// Registered, and not up.
+    /// Brokers that are registered but not running.
     fenced: Vec<Broker>,
-    /// None from brokers that have none.
+    /// `None` if the brokers do not report a metadata quorum.
     quorum: Option<QuorumDescription>,
     topics: Vec<TopicMetadata>,
     moves: Vec<OngoingMove>,
     /// Replicas that cannot be used, as (broker, topic, partition).
     damaged: BTreeSet<(i32, String, i32)>,
-    /// How far followers are behind, by topic and partition, as the leader says.
+    /// The lag of the followers as the leader reports it, by topic and partition.
     lags: BTreeMap<(String, i32), Vec<FollowerLag>>,
-    /// Brokers that answered.
+    /// Brokers that responded.
     reached: Vec<i32>,
 }
 
 impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.target.client().await?.admin();
-        let begun = Instant::now();
-        let mut found = find_out(&admin).await?;
-        while found.settles() && begun.elapsed() < SETTLE_MAX {
-            tokio::time::sleep(LOOK_EVERY).await;
-            found = find_out(&admin).await?;
+        let started = Instant::now();
+        let mut found = query_cluster(&admin).await?;
+        while found.is_settling() && started.elapsed() < SETTLE_MAX {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            found = query_cluster(&admin).await?;
         }
         let mut out = output::stdout();
         if self.json {
@@ -97,10 +97,11 @@ impl Status {
     }
 }
 
-async fn find_out(admin: &Admin) -> Result<Found, Failure> {
+async fn query_cluster(admin: &Admin) -> Result<ClusterState, Failure> {
     let cluster = admin.describe_cluster().await?;
     let fenced = admin.fenced_brokers().await?;
-    // what else a cluster can say, it says of itself: an older one still has brokers and partitions to show
+    // These requests are optional, so that brokers and partitions are still shown for a cluster that does not support
+    // them.
     let quorum = tokio::time::timeout(ANSWER_MAX, admin.describe_quorum()).await.ok().and_then(Result::ok);
     let moves = tokio::time::timeout(ANSWER_MAX, admin.list_partition_reassignments()).await;
     let moves = moves.ok().and_then(Result::ok).unwrap_or_default();
@@ -118,10 +119,10 @@ async fn find_out(admin: &Admin) -> Result<Found, Failure> {
             }
         }
     }
-    Ok(Found { cluster, fenced, quorum, topics, moves, damaged, lags, reached })
+    Ok(ClusterState { cluster, fenced, quorum, topics, moves, damaged, lags, reached })
 }
 
-/// One partition as it is shown.
+/// One row of the partition table.
 struct Row {
     topic: String,
     partition: i32,
@@ -129,11 +130,10 @@ struct Row {
     leader_epoch: i32,
     replicas: Vec<i32>,
     isr: Vec<i32>,
-    /// Of its replicas that follow.
     lags: Vec<FollowerLag>,
     /// Brokers whose replicas cannot be used.
     damaged: Vec<i32>,
-    /// Brokers that are down, or whose replicas are filled anew.
+    /// Brokers that are down, or whose replicas are being copied again.
     offline: Vec<i32>,
     adding: Vec<i32>,
     removing: Vec<i32>,
@@ -144,12 +144,12 @@ impl Row {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    fn is_well(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let in_sync = self.isr.len() == self.replicas.len() && self.behind().next().is_none();
         self.leader.is_some() && in_sync && self.damaged.is_empty() && self.offline.is_empty()
     }
 
-    /// Whether those that can be used are too few to go on: no other can be filled by itself. Of two, one is enough.
+    /// Returns whether too few usable replicas remain to restore the others automatically. One of two is enough.
     fn is_lost(&self) -> bool {
         match (self.replicas.len(), self.damaged.len()) {
             (_, 0) | (2, 1) => false,
@@ -157,7 +157,7 @@ impl Row {
         }
     }
 
-    /// Followers that are behind by more than what is on its way.
+    /// Returns the followers that lag by more than the records in transit.
     fn behind(&self) -> impl Iterator<Item = &FollowerLag> {
         let late = |lag: &FollowerLag| lag.caught_up_ms.is_none_or(|ms| ms >= BEHIND_MS_MIN);
         self.lags.iter().filter(move |lag| late(lag) && !self.damaged.contains(&lag.broker))
@@ -173,7 +173,7 @@ impl Row {
         if lags.is_empty() { "0".to_owned() } else { lags.join(" ") }
     }
 
-    /// Nobody leads it, or not for long.
+    /// Returns whether the partition has no leader, or will lose it because no majority is in sync.
     fn is_stuck(&self) -> bool {
         self.leader.is_none() || self.isr.len() * 2 <= self.replicas.len()
     }
@@ -185,7 +185,7 @@ impl Row {
     }
 }
 
-impl Found {
+impl ClusterState {
     fn rows(&self, all: bool) -> Vec<Row> {
         let mut rows = Vec::new();
         for topic in &self.topics {
@@ -196,7 +196,7 @@ impl Found {
                 rows.push(Row {
                     topic: topic.name.clone(),
                     partition: at.partition,
-                    // the metadata names who led last
+                    // The metadata still names the last leader.
                     leader: at.leader.filter(|leader| !damaged(leader)),
                     leader_epoch: at.leader_epoch,
                     replicas: at.replicas.clone(),
@@ -209,12 +209,12 @@ impl Found {
                 });
             }
         }
-        rows.retain(|row| all || !row.is_well() || row.moves());
+        rows.retain(|row| all || !row.is_healthy() || row.moves());
         rows
     }
 
-    /// Whether a partition is not well, and nothing is known that would keep it so: it was probably just made.
-    fn settles(&self) -> bool {
+    /// Returns whether a partition is unhealthy without a known cause, which usually means that it was just created.
+    fn is_settling(&self) -> bool {
         let is_up = |broker: &i32| self.state(*broker) == UP;
         let is_late = |row: &Row| row.behind().any(|lag| lag.caught_up_ms.is_some());
         let has_cause = |row: &Row| row.moves() || !row.damaged.is_empty() || !row.offline.is_empty() || is_late(row);
@@ -231,7 +231,7 @@ impl Found {
         partitions.filter(|partition| partition.replicas.contains(&broker)).count()
     }
 
-    /// Whoever leads the metadata; a Metadata answer may name a broker that only passes requests on.
+    /// Returns the leader of the metadata quorum. A Metadata response may name a broker that only forwards requests.
     fn controller(&self) -> Option<i32> {
         self.quorum.as_ref().map_or(self.cluster.controller_id, |quorum| quorum.leader_id)
     }
@@ -283,8 +283,8 @@ impl Found {
             writeln!(out, "  if their disks are lost: `tidemark cluster recover`, with all brokers stopped")?;
         }
         let rows = self.rows(true);
-        let (amiss, moving) = (rows.iter().filter(|row| !row.is_well()).count(), self.moves.len());
-        writeln!(out, "{} partitions, {amiss} not well, {moving} being moved", rows.len())?;
+        let (unhealthy, moving) = (rows.iter().filter(|row| !row.is_healthy()).count(), self.moves.len());
+        writeln!(out, "{} partitions, {unhealthy} not well, {moving} being moved", rows.len())?;
         for row in rows.iter().filter(|row| row.is_lost()) {
             let (name, partition, all) = (&row.topic, row.partition, row.replicas.len());
             let damaged = row.damaged.len();

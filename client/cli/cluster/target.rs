@@ -1,4 +1,4 @@
-//! Which cluster a command is about: one of this machine, or any other.
+//! Selects the cluster that a command works on: a local one, or one at a bootstrap address.
 
 use std::path::{Path, PathBuf};
 
@@ -13,10 +13,10 @@ use crate::{
 
 const DIR: &str = "tidemark-cluster";
 
-/// A cluster. Without any of these: that of ./tidemark-cluster if there is one, else that of 127.0.0.1:9092.
+/// Without options, the target is `./tidemark-cluster` if it exists, and otherwise 127.0.0.1:9092.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// A cluster on this machine, made by `tidemark cluster up` [default: tidemark-cluster, if it is there]
+    /// The directory of a local cluster from `tidemark cluster up` [default: tidemark-cluster, if it exists]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
@@ -24,7 +24,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// The cluster of this machine, if it is that. It still is where its brokers are named, as `cluster up` tells people to.
+    /// Returns the local cluster if it is the target. This includes the case that the bootstrap addresses are its
+    /// brokers, as in the export line that `cluster up` prints.
     pub fn local(&self) -> Result<Option<LocalCluster>, Failure> {
         let load = |dir: &Path| LocalCluster::load(&std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf()));
         let nearest = Path::new(DIR);
@@ -38,7 +39,6 @@ impl Target {
         }
     }
 
-    /// A client of it.
     pub async fn client(&self) -> Result<Client, Failure> {
         match self.local()? {
             Some(cluster) => {
@@ -48,8 +48,8 @@ impl Target {
                 if cluster.is_secure() && given.security().uses_tls() && self.bootstrap.is_among(&cluster.bootstrap()) {
                     config = config.with_security(given.security().clone());
                 }
-                let client = reach(config, || cluster.silence()).await;
-                client.map_err(|failure| cluster.silence().unwrap_or(failure))
+                let client = reach(config, || cluster.missing_majority()).await;
+                client.map_err(|failure| cluster.missing_majority().unwrap_or(failure))
             }
             None => self.bootstrap.client().await,
         }

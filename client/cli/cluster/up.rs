@@ -7,7 +7,7 @@ use tidemark_client::Client;
 
 use super::{
     local::LocalCluster,
-    voters::{keep_quiet, tell, vote},
+    voters::{report_change, report_nothing, set_voters},
 };
 use crate::{failure::Failure, output};
 
@@ -16,37 +16,37 @@ Examples:
   tidemark cluster up                             three brokers, data in ./tidemark-cluster
   tidemark cluster up --nodes 5 --dir /tmp/five
   tidemark cluster up --secure                    with TLS, logins and ACLs
-  tidemark cluster up --from tidemark-data        a lone broker's data become those of three brokers
+  tidemark cluster up --from tidemark-data        turns a single broker into a cluster of three
   tidemark cluster kill 2; tidemark cluster status; tidemark cluster start 2
   tidemark cluster down                           stops them; `up` starts them again with their data
 
 With --json, a line per broker; a secure cluster adds the address `sasl_ssl`:
   {\"broker\":1,\"kafka\":\"127.0.0.1:40001\",\"http\":\"127.0.0.1:40002\",\"raft\":\"127.0.0.1:40003\",\"pid\":4242,\"ready\":true}";
 
-/// Starts a cluster of several brokers on this machine
+/// Starts a local cluster of several brokers
 ///
-/// For trying things out: a real cluster has a machine per broker (`tidemark server --voters`).
+/// This is for experiments. A production cluster has one machine per broker (`tidemark server --voters`).
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Up {
-    /// How many brokers: 1, 3 or 5 [default: 3, or those of the directory]
+    /// The number of brokers: 1, 3 or 5 [default: 3, or as in an existing --dir]
     #[arg(long, value_name = "N", value_parser = nodes)]
     nodes: Option<i32>,
-    /// Makes the cluster of the data of a lone broker, which must be stopped; they stay where they are
+    /// Build the cluster from the data directory of a stopped single broker; the data is not moved
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
     /// Create certificates, and require TLS, logins and ACLs
     #[arg(long, conflicts_with = "from")]
     secure: bool,
-    /// Where the cluster is kept
+    /// The directory of the local cluster
     #[arg(long, value_name = "DIR", default_value = "tidemark-cluster")]
     dir: PathBuf,
-    /// One JSON object per broker and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
 
-/// How many where nobody says.
+/// The default number of brokers.
 const NODES: i32 = 3;
 
 fn nodes(text: &str) -> Result<i32, String> {
@@ -70,7 +70,7 @@ impl Up {
         let grows = self.from.is_some() && !LocalCluster::exists(&dir);
         if !grows && (self.from.is_some() || is_another) {
             return Err(Failure::new(format!("{} holds a cluster of {voters} voters", dir.display()))
-                .next("leave --nodes and --from out to start it, or name another place with --dir"));
+                .next("omit --nodes and --from to start it, or choose another directory with --dir"));
         }
         if self.secure && !cluster.is_secure() {
             return Err(Failure::new(format!("{} holds a cluster without TLS", dir.display()))
@@ -83,7 +83,13 @@ impl Up {
         if grows {
             let client = Client::connect(cluster.client_config()?).await?;
             let all: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
-            vote(&client.admin(), &all, Some(&mut cluster), if self.json { keep_quiet } else { tell }).await?;
+            set_voters(
+                &client.admin(),
+                &all,
+                Some(&mut cluster),
+                if self.json { report_nothing } else { report_change },
+            )
+            .await?;
         }
         if self.json {
             return Ok(());
@@ -100,7 +106,7 @@ impl Up {
                 let all: Vec<String> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
                 let all = all.join(",");
                 output::say(&format!(
-                    "  tidemark partition move TOPIC --to {all}         gives a topic a replica on each"
+                    "  tidemark partition move TOPIC --to {all}         replicates a topic to all brokers"
                 ))?;
             }
             false => output::say("  tidemark topic create orders --partitions 6 --replication-factor 3")?,
@@ -109,14 +115,14 @@ impl Up {
     }
 }
 
-/// Starts all of them, and waits until they have found each other.
+/// Starts all brokers and waits until they have joined the cluster.
 async fn start(cluster: &mut LocalCluster, as_json: bool) -> Result<(), Failure> {
     for place in 0..cluster.nodes.len() {
         let mut node = cluster.nodes[place].clone();
-        if !node.lives(cluster) {
+        if !node.is_running(cluster) {
             node.start(cluster)?;
             cluster.nodes[place] = node;
-            // one by one: if a later one fails, `down` still knows those before it
+            // Saving after each start lets `down` stop these brokers if a later one fails.
             cluster.save()?;
         }
     }
@@ -124,5 +130,5 @@ async fn start(cluster: &mut LocalCluster, as_json: bool) -> Result<(), Failure>
         node.ready(cluster).await?;
         output::result(as_json, &node.object(true), &node.place())?;
     }
-    cluster.together().await
+    cluster.wait_for_all().await
 }

@@ -1,4 +1,4 @@
-//! `tidemark cluster voters`: who votes on the metadata, and changing that, one broker at a time. Not here: what a vote is.
+//! `tidemark cluster voters`: shows the metadata quorum, or changes it one broker at a time.
 
 use std::io::{self, Write};
 
@@ -14,27 +14,28 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark cluster voters                           who votes, who follows
-  tidemark cluster voters 1,2,3                     these vote from now on, and no other
+  tidemark cluster voters                           lists voters and observers
+  tidemark cluster voters 1,2,3                     makes exactly these brokers the voters
 
 With --json, a line per broker, or per broker that changed; `metadata` is controller, voter or observer:
   {\"broker\":1,\"metadata\":\"controller\"}";
 
-/// What a broker is to the metadata, as `cluster status` says it, too.
+/// The roles in the metadata quorum, as `cluster status` prints them too.
 const VOTER: &str = "voter";
 const OBSERVER: &str = "observer";
 
-/// Shows who votes on the cluster's metadata, or changes it
+/// Shows or changes the voters of the metadata quorum
 ///
-/// The brokers that vote keep the metadata, and nothing can be changed without more than half of them; all others follow. With
-/// three voters a cluster outlives one of them. A broker gets a vote once it has caught up; one that loses it goes on following.
+/// The voters store the metadata, and every change needs a majority of them. All other brokers are observers. A cluster
+/// with three voters tolerates the failure of one. A broker becomes a voter once it has caught up, and a removed voter
+/// continues as an observer.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Voters {
-    /// The brokers that shall vote
+    /// The ids of the new set of voters
     #[arg(value_name = "ID,…", value_delimiter = ',')]
     ids: Vec<i32>,
-    /// One JSON object per broker and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -51,9 +52,15 @@ impl Voters {
         self.ids.dedup();
         if self.ids.len().is_multiple_of(2) {
             let (count, less) = (self.ids.len(), self.ids.len() - 1);
-            output::note(&format!("warning: {count} voters stand no more losses than {less}"));
+            output::note(&format!("warning: {count} voters tolerate no more failures than {less}"));
         }
-        vote(&admin, &self.ids, self.target.local()?.as_mut(), if self.json { tell_programs } else { tell }).await
+        set_voters(
+            &admin,
+            &self.ids,
+            self.target.local()?.as_mut(),
+            if self.json { report_as_json } else { report_change },
+        )
+        .await
     }
 }
 
@@ -76,21 +83,20 @@ fn show(quorum: &QuorumDescription, as_json: bool) -> Result<(), Failure> {
     Ok(out.flush()?)
 }
 
-/// How a change is told: which broker, and whether it votes now.
-pub(super) type Tell = fn(i32, bool) -> io::Result<()>;
+/// Reports a change: the broker's id, and whether it is now a voter.
+pub(super) type Reporter = fn(i32, bool) -> io::Result<()>;
 
-/// To a person.
-pub(super) fn tell(broker: i32, votes: bool) -> io::Result<()> {
+pub(super) fn report_change(broker: i32, votes: bool) -> io::Result<()> {
     let now = if votes { "votes on" } else { "only follows" };
     output::say(&format!("broker {broker} {now} the metadata"))
 }
 
-/// To a program that waits for other objects.
-pub(super) fn keep_quiet(_: i32, _: bool) -> io::Result<()> {
+/// Prints nothing, for commands whose JSON output has another form.
+pub(super) fn report_nothing(_: i32, _: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn tell_programs(broker: i32, votes: bool) -> io::Result<()> {
+fn report_as_json(broker: i32, votes: bool) -> io::Result<()> {
     output::say(&object(broker, if votes { VOTER } else { OBSERVER }).to_string())
 }
 
@@ -98,12 +104,12 @@ fn object(broker: i32, metadata: &str) -> Value {
     json!({ "broker": broker, "metadata": metadata })
 }
 
-/// Gives votes, then takes others. A cluster of this machine notes each.
-pub(super) async fn vote(
+/// Adds the new voters and then removes the old ones. A local cluster records each change.
+pub(super) async fn set_voters(
     admin: &Admin,
     ids: &[i32],
     mut local: Option<&mut LocalCluster>,
-    tell: Tell,
+    report_change: Reporter,
 ) -> Result<(), Failure> {
     let quorum = admin.describe_quorum().await?;
     let new = ids.iter().filter(|id| quorum.voters.iter().all(|voter| voter.broker_id != **id));
@@ -115,17 +121,17 @@ pub(super) async fn vote(
         })?;
         admin.add_raft_voter(*id, known.directory_id).await?;
         note(&mut local, *id, true)?;
-        tell(*id, true)?;
+        report_change(*id, true)?;
     }
     for voter in quorum.voters.iter().filter(|voter| !ids.contains(&voter.broker_id)) {
         admin.remove_raft_voter(voter.broker_id, voter.directory_id).await?;
         note(&mut local, voter.broker_id, false)?;
-        tell(voter.broker_id, false)?;
+        report_change(voter.broker_id, false)?;
     }
     Ok(())
 }
 
-/// So that brokers of this machine that start again ask those that vote.
+/// Records the change, so that restarted local brokers contact the current voters.
 fn note(local: &mut Option<&mut LocalCluster>, id: i32, votes: bool) -> Result<(), Failure> {
     let Some(cluster) = local else { return Ok(()) };
     cluster.node_mut(id)?.voter = votes;

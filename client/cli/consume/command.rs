@@ -1,4 +1,4 @@
-//! What `tidemark consume` takes, and which way of reading it leads to.
+//! The arguments of `tidemark consume`, and the choice between a bounded read, `--follow` and `--group`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,14 +6,14 @@ use clap::Args;
 use tidemark_client::{Client, Isolation, ReadError, Reader, ReaderConfig, Start, timestamp};
 
 use super::{
-    added::Added,
+    cursor::Cursor,
     empty,
     fetching::{Source, limits},
-    follow::{Followed, Until, follow},
+    follow::{FollowedPartition, Until, follow},
     group::{Membership, share},
-    lane::Lane,
     merge::{last, merge},
-    print::{Look, Printer},
+    new_partitions::NewPartitions,
+    print::{Format, Printer},
     range::{self, Range},
     template::Template,
 };
@@ -27,56 +27,57 @@ use crate::{
     time,
 };
 
-/// Bytes of records that may be held at once, about.
+/// The approximate limit on the bytes of buffered records.
 const MEMORY_BYTES: usize = 64 << 20;
-/// How long the broker waits for more before it answers with nothing, in a range whose records are there already.
+/// The fetch wait time for a range whose records already exist.
 const BOUNDED_WAIT_MAX: Duration = Duration::from_millis(500);
-/// Milliseconds from 1970 to 2001: an offset above it that does not exist was probably meant as a time.
+/// The year 2001 in milliseconds. A larger offset that does not exist was probably meant as a time.
 const TIME_MIN_MS: i64 = 1_000_000_000_000;
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark consume sensors                           everything there is, then ends
-  tidemark consume sensors --follow                  what comes from now on, until Ctrl-C
+  tidemark consume sensors                           all current records
+  tidemark consume sensors --follow                  new records, until Ctrl-C
   tidemark consume sensors --last 10                 the last ten, oldest first
-  tidemark consume sensors --from -1h --follow       the last hour, then what comes
+  tidemark consume sensors --from -1h --follow       the last hour, then new records
   tidemark consume sensors --from @2026-11-23T10:00:00Z --to @2026-11-23T11:00:00Z --json
   tidemark consume sensors --partition 0 --from 1000 --to 2000
   tidemark consume sensors --reverse --max 10        the last ten, newest first
   tidemark consume sensors --format '{partition} {offset} {time} {key}={value} {header:source}'
-  tidemark consume orders payments --group billing   shares the work with everyone else in the group
+  tidemark consume orders payments --group billing   shares the partitions with the group's other members
 
-Positions: earliest, latest, an OFFSET, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or seconds since \
-1970), or a span back from now (1h30m or -1h30m, 2d). --from is included, --to is not. A time stands for the first record at or after it. \
-Several partitions are merged by time, oldest first; with --follow records are shown as they come. The end of the log is \
-where it was when the command started.
+A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or \
+seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive. A time selects the \
+first record at or after it, and latest is the end of the log when the command starts. Partitions are merged by \
+timestamp, except that --follow prints records as they arrive.
 
-With --group it is a member of a consumer group, beside any other Kafka client: each partition is read by one of them, a record is \
-committed once it was written to stdout, and whoever comes later goes on there. It runs until Ctrl-C or --max. A group that is \
-new begins at --from (earliest, latest or a time). `tidemark group describe billing` shows how far it is.
+With --group, the command joins a consumer group, which may include other Kafka clients, and runs until Ctrl-C or \
+--max. Each partition is read by one member. An offset is committed after its record was written to stdout, and the \
+next member resumes there. A new group starts at --from (earliest, latest or a time). `tidemark group describe \
+billing` shows its progress.
 
---format knows {topic} {partition} {offset} {timestamp} {time} {key} {value} {headers} {header:NAME}, \\t \\n, {{ and }}.";
+--format supports {topic} {partition} {offset} {timestamp} {time} {key} {value} {headers} {header:NAME}, \\t \\n, {{ and }}.";
 
-/// Reads records by offset or time, forwards, backwards or as they come
+/// Reads records by offset or time, follows a topic, or joins a consumer group
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Consume {
-    /// Where records are read; several with --group
+    /// The topic to read; several are allowed with --group
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Where to begin [default: earliest, with --follow: latest]; with --group, if the group is new
+    /// Where to start [default: earliest, or latest with --follow]; with --group, only for a new group
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     from: Option<Position>,
     /// Where to end, exclusive [default: latest, with --follow: never]
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true, conflicts_with = "group")]
     to: Option<Position>,
-    /// Go on with what comes
+    /// Keep waiting for new records
     #[arg(long, short = 'F')]
     follow: bool,
     /// Only this partition; may be repeated
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..), conflicts_with = "group")]
     partition: Vec<i32>,
-    /// End after so many records
+    /// Stop after this many records
     #[arg(long, short = 'n', value_name = "N")]
     max: Option<u64>,
     /// Only the last N records of all partitions together, oldest first
@@ -85,16 +86,16 @@ pub(crate) struct Consume {
     /// Newest first
     #[arg(long, short, conflicts_with_all = ["follow", "group"])]
     reverse: bool,
-    /// One JSON object per record: topic, partition, offset, timestamp, time, key, value, headers
+    /// Print each record as JSON: topic, partition, offset, timestamp, time, key, value, headers
     #[arg(long, short)]
     json: bool,
-    /// Text with places, per record
+    /// Print each record with this template
     #[arg(long, short = 'o', value_name = "TEXT", conflicts_with = "json")]
     format: Option<Template>,
-    /// Show keys too, with this text before the value
+    /// Print the key and this separator before each value
     #[arg(long, short, value_name = "TEXT", conflicts_with_all = ["json", "format"])]
     key_separator: Option<Separator>,
-    /// What stands for null, except in JSON
+    /// The text to print for a null key or value, except in JSON
     #[arg(long, value_name = "TEXT", default_value = "null")]
     null: String,
     /// Only records of committed transactions
@@ -107,10 +108,9 @@ pub(crate) struct Consume {
 }
 
 impl Consume {
-    /// Prints until the range ends.
     pub(crate) fn run(self) -> Result<(), Failure> {
         if self.follow && matches!(self.to, Some(Position::Latest | Position::Earliest)) {
-            return Err(Failure::new("--follow goes on behind the latest record, so --to must be an offset or a time"));
+            return Err(Failure::new("--follow continues past the latest record, so --to must be an offset or a time"));
         }
         connect::run(self.consume())
     }
@@ -124,7 +124,8 @@ impl Consume {
             return result;
         }
         if self.topics.len() > 1 {
-            return Err(Failure::new("several topics are read by a group").next("add --group NAME, or name one topic"));
+            return Err(Failure::new("reading several topics requires a consumer group")
+                .next("add --group NAME, or name one topic"));
         }
         let partitions = self.partitions(&client).await?;
         let from_now = self.follow && self.last.is_none();
@@ -132,13 +133,13 @@ impl Consume {
         let to = if self.follow { Position::Latest } else { self.to.unwrap_or(Position::Latest) };
         let (now_ms, admin) = (time::now_ms(), client.admin());
         let mut ranges = range::resolve(&admin, self.topic(), &partitions, from..to, now_ms, self.isolation()).await?;
-        self.say_what_is_gone(&ranges);
+        self.warn_about_missing_offsets(&ranges);
         if !self.follow && ranges.iter().all(|range| range.offsets() == 0) {
-            empty::say(&admin, self.topic(), &ranges, from..to, now_ms).await;
+            empty::explain(&admin, self.topic(), &ranges, from..to, now_ms).await;
         }
         if let Some(count) = self.last {
             let source = self.source(&client, ranges.len());
-            last(&mut ranges, count, |range| Lane::backward(source(range.partition), range, Some(count))).await?;
+            last(&mut ranges, count, |range| Cursor::backward(source(range.partition), range, Some(count))).await?;
         }
         if self.follow { self.follow(&client, &ranges, now_ms).await } else { self.bounded(&client, ranges).await }
     }
@@ -149,18 +150,18 @@ impl Consume {
         let mut printer = self.printer(Some(total));
         let ranges: Vec<_> = ranges.into_iter().filter(|range| range.offsets() > 0).collect();
         let source = self.source(client, ranges.len());
-        let lane = |range: Range| {
+        let cursor = |range: Range| {
             let source = source(range.partition);
-            if self.reverse { Lane::backward(source, range, self.max) } else { Lane::forward(source, range) }
+            if self.reverse { Cursor::backward(source, range, self.max) } else { Cursor::forward(source, range) }
         };
-        let merged = merge(ranges.into_iter().map(lane).collect(), self.reverse, &mut printer).await;
+        let merged = merge(ranges.into_iter().map(cursor).collect(), self.reverse, &mut printer).await;
         printer.finish()?;
         merged?;
         tracing::debug!(records = printer.printed(), "done");
         Ok(())
     }
 
-    /// Where each partition is read, within the memory that all have together.
+    /// Returns a function that creates the source for a partition. All partitions share the memory limit.
     fn source(&self, client: &Client, partitions: usize) -> impl Fn(i32) -> Source {
         let limits = limits(partitions, MEMORY_BYTES, BOUNDED_WAIT_MAX, self.isolation());
         let (client, topic): (_, Arc<str>) = (client.clone(), self.topic().into());
@@ -178,23 +179,23 @@ impl Consume {
         let open = async |partition: i32, start: Start, from: i64| {
             let config = ReaderConfig { limits: limits.clone() };
             let reader = Reader::open(client.clone(), self.topic(), partition, start, config).await?;
-            Ok::<_, ReadError>(Followed { reader, from, until })
+            Ok::<_, ReadError>(FollowedPartition { reader, from, until })
         };
         let mut followed = Vec::with_capacity(ranges.len());
         for range in ranges {
             followed.push(open(range.partition, Start::Offset(range.start), range.from).await?);
         }
-        // all that a new partition has came after the command had started
+        // A new partition is read from its beginning, because all its records were written after the command started.
         let from = if let Some(Position::Offset(offset)) = self.from { offset } else { 0 };
         let known = i32::try_from(ranges.len()).unwrap_or(i32::MAX);
-        let added = Added::new(client.clone(), self.topic(), known, self.partition.is_empty());
+        let new_partitions = NewPartitions::new(client.clone(), self.topic(), known, self.partition.is_empty());
         let open_new = async |partition| open(partition, Start::Earliest, from).await;
-        let result = follow(followed, added, open_new, &mut printer).await;
+        let result = follow(followed, new_partitions, open_new, &mut printer).await;
         printer.finish()?;
         result
     }
 
-    /// The only one, without a group.
+    /// Returns the topic. There is only one without `--group`.
     fn topic(&self) -> &str {
         self.topics.first().map_or("", String::as_str)
     }
@@ -215,8 +216,8 @@ impl Consume {
         Ok(all.into_iter().filter(wanted).collect())
     }
 
-    /// A range that was asked for by offset and has lost its beginning is served, and the loss is told.
-    fn say_what_is_gone(&self, ranges: &[Range]) {
+    /// Warns if the requested start offset was already deleted or is beyond the end of a partition.
+    fn warn_about_missing_offsets(&self, ranges: &[Range]) {
         if !matches!(self.from, Some(Position::Offset(_))) {
             return;
         }
@@ -224,7 +225,7 @@ impl Consume {
             if range.from < range.earliest {
                 let partition = range.partition;
                 output::note(&format!(
-                    "partition {partition} begins at offset {}: what was before is gone",
+                    "partition {partition} begins at offset {}: earlier records were deleted",
                     range.earliest
                 ));
             } else if range.from > range.latest {
@@ -240,15 +241,15 @@ impl Consume {
 
     fn printer(&self, total: Option<u64>) -> Printer {
         let bar = progress::bar(output::progress_is_seen(), total, Unit::Records);
-        Printer::new(self.look(), self.null.clone(), self.max, bar)
+        Printer::new(self.output_format(), self.null.clone(), self.max, bar)
     }
 
-    fn look(&self) -> Look {
+    fn output_format(&self) -> Format {
         match (&self.format, &self.key_separator) {
-            _ if self.json => Look::Json,
-            (Some(template), _) => Look::Template(template.clone()),
-            (None, Some(separator)) => Look::KeyValue(separator.0.clone()),
-            (None, None) => Look::Value,
+            _ if self.json => Format::Json,
+            (Some(template), _) => Format::Template(template.clone()),
+            (None, Some(separator)) => Format::KeyValue(separator.0.clone()),
+            (None, None) => Format::Value,
         }
     }
 

@@ -1,5 +1,4 @@
-//! A word about a range of time that has no records, so that nobody takes silence for a failure, or a slip in `--from` for an empty
-//! topic.
+//! Explains an empty time range, so that users can distinguish a mistake in `--from` from an empty topic or a failure.
 
 use std::ops;
 
@@ -8,8 +7,8 @@ use tidemark_client::{Admin, admin::OffsetSpec};
 use super::range::Range;
 use crate::{output, position::Position, time};
 
-/// Says on stderr where the records are. Only for ranges of time: offsets that do not exist are told by partition.
-pub(super) async fn say(admin: &Admin, topic: &str, ranges: &[Range], span: ops::Range<Position>, now_ms: i64) {
+/// Prints the time of the newest record to stderr. `command` warns about offsets that do not exist.
+pub(super) async fn explain(admin: &Admin, topic: &str, ranges: &[Range], span: ops::Range<Position>, now_ms: i64) {
     let at = |position| match position {
         Position::Time(moment) => Some(moment.resolve(now_ms)),
         _ => None,
@@ -22,7 +21,7 @@ pub(super) async fn say(admin: &Admin, topic: &str, ranges: &[Range], span: ops:
     let answers = admin.list_offsets(&asked).await;
     let newest = answers.into_iter().filter_map(|(_, _, found)| found.ok()?.timestamp_ms).max();
     let bound = |word: &str, ms: Option<i64>| ms.map(|ms| format!(" {word} {}", time::shown(ms))).unwrap_or_default();
-    // older brokers cannot say it
+    // Older brokers cannot report the newest timestamp.
     let newest = match newest {
         _ if ranges.iter().all(|range| range.earliest >= range.latest) => ": it is empty".to_owned(),
         Some(ms) => format!(": the newest is from {}", time::shown(ms)),

@@ -1,20 +1,20 @@
-//! `--follow`: every partition is read at the same time, and records are printed as they come.
+//! `--follow`: reads all partitions concurrently and prints records as they arrive.
 
 use std::{pin::pin, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::LocalBoxFuture, stream::FuturesUnordered};
 use tidemark_client::{Fetched, ReadError, Reader, Record};
 
-use super::{added::Added, print::Printer};
+use super::{new_partitions::NewPartitions, print::Printer};
 use crate::failure::Failure;
 
-/// How long the broker waits for more before it answers with nothing.
+/// How long the broker waits for records before it sends an empty response.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// One partition that is followed.
-pub(super) struct Followed {
+pub(super) struct FollowedPartition {
     pub reader: Reader,
-    /// Records below this are not wanted.
+    /// Records below this offset are skipped.
     pub from: i64,
     pub until: Until,
 }
@@ -22,7 +22,6 @@ pub(super) struct Followed {
 /// Where following a partition ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Until {
-    /// Never.
     Forever,
     /// At this offset.
     Offset(i64),
@@ -44,24 +43,23 @@ impl Until {
     }
 }
 
-/// Follows until every partition's end is reached or enough is printed; without either, for ever. `open` reads a partition that was
-/// added meanwhile.
+/// Prints records until every partition reaches its end or `--max` is reached. `open` starts reading a new partition.
 pub(super) async fn follow(
-    followed: Vec<Followed>,
-    added: Added,
-    open: impl AsyncFn(i32) -> Result<Followed, ReadError>,
+    followed: Vec<FollowedPartition>,
+    new_partitions: NewPartitions,
+    open: impl AsyncFn(i32) -> Result<FollowedPartition, ReadError>,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
     let unread = followed.into_iter().filter(|one| !one.until.is_reached(one.reader.position()));
-    // a new partition may have no leader yet: the others are read meanwhile
+    // New partitions are opened concurrently, because they may have no leader yet.
     let open = &open;
     let mut running: FuturesUnordered<LocalBoxFuture<'_, _>> =
         unread.map(|one| next_records(one).boxed_local()).collect();
-    let mut added = pin!(added.into_stream());
+    let mut new_partitions = pin!(new_partitions.into_stream());
     while !running.is_empty() {
         let (one, records) = tokio::select! {
             Some(read) = running.next() => read?,
-            Some(partitions) = added.next() => {
+            Some(partitions) = new_partitions.next() => {
                 for partition in partitions {
                     running.push(async move { next_records(open(partition).await?).await }.boxed_local());
                 }
@@ -89,7 +87,7 @@ pub(super) async fn follow(
     Ok(())
 }
 
-async fn next_records(mut one: Followed) -> Result<(Followed, Vec<Record>), ReadError> {
+async fn next_records(mut one: FollowedPartition) -> Result<(FollowedPartition, Vec<Record>), ReadError> {
     let records = one.reader.fetch(WAIT_MAX).await.and_then(Fetched::into_records)?;
     Ok((one, records))
 }

@@ -1,4 +1,4 @@
-//! `--group`: records as a member of a consumer group, committed once stdout has them.
+//! `--group`: reads as a member of a consumer group, and commits offsets after their records were written to stdout.
 
 use std::{io, time::Duration};
 
@@ -9,27 +9,27 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::print::Printer;
 use crate::{failure::Failure, position::Position, time};
 
-/// How often what was printed is committed: about as much is printed again after a `kill -9`.
+/// After `kill -9`, the records of about one interval are printed again.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a poll waits; signals and rebalances do not wait for it.
+/// The poll timeout. Signals and rebalances interrupt a poll.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Which group, and as whom.
+/// The options for consumer groups.
 #[derive(Debug, Args)]
 pub(super) struct Membership {
     /// Read as a member of this consumer group, until Ctrl-C or --max
     #[arg(long, short, value_name = "GROUP")]
     group: Option<String>,
-    /// A name that stays: who comes again with it within the session timeout gets the same partitions, and no one else notices
+    /// A static member id; a restart within the session timeout keeps its partitions without a rebalance
     #[arg(long, value_name = "NAME", requires = "group")]
     instance_id: Option<String>,
-    /// How long the others wait if this one dies [default: 45s]
+    /// How long the group waits before it replaces this member after a crash [default: 45s]
     #[arg(long, value_name = "SPAN", requires = "group", value_parser = time::span)]
     session_timeout: Option<Duration>,
 }
 
 impl Membership {
-    /// None: no group is named.
+    /// Returns `None` without `--group`.
     pub(super) fn config(
         &self,
         from: Option<Position>,
@@ -58,7 +58,7 @@ impl Membership {
     }
 }
 
-/// Prints what the group gives, until a signal comes or enough is printed.
+/// Prints the records of the assigned partitions until a signal arrives or `--max` is reached.
 pub(super) async fn share(
     client: Client,
     topics: &[String],
@@ -86,7 +86,7 @@ pub(super) async fn share(
         };
         let (next_offset, shown) = match print(&fetched, printer) {
             Ok((next_offset, read)) => (next_offset, read.map_err(Failure::from)),
-            // nobody knows how much of it was seen
+            // It is unknown how much reached stdout, so nothing of this fetch is committed.
             Err(gone) => (fetched.offset, Err(gone.into())),
         };
         if shown.is_err() || printer.is_full() {
@@ -94,7 +94,7 @@ pub(super) async fn share(
             break shown;
         }
     };
-    // who does not want to wait for a coordinator that is gone says so again
+    // A second Ctrl-C stops waiting for an unreachable coordinator.
     let committed = tokio::select! {
         committed = consumer.close() => committed,
         _ = interrupt.recv() => Ok(()),
@@ -102,7 +102,7 @@ pub(super) async fn share(
     result.and(committed.map_err(Failure::from))
 }
 
-/// Prints records until enough are. The offset behind the last, and what kept the rest from being read.
+/// Prints records up to `--max`. Returns the offset after the last printed record, and any decoding error.
 fn print(fetched: &Fetched, printer: &mut Printer) -> io::Result<(i64, Result<(), ReadError>)> {
     let (mut next_offset, mut read) = (fetched.offset, Ok(()));
     for record in fetched.records() {

@@ -1,4 +1,4 @@
-//! `--from` and `--to` as offsets of every partition, fixed when the command starts.
+//! Resolves `--from` and `--to` to offsets in each partition when the command starts.
 
 use tidemark_client::{
     Admin, Isolation,
@@ -7,34 +7,34 @@ use tidemark_client::{
 
 use crate::{failure::Failure, position::Position};
 
-/// What is read of one partition: records at or above `from`, below `end`.
+/// The offsets `from..end` of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Range {
     pub partition: i32,
-    /// Where fetching starts; inside the log.
+    /// The offset of the first fetch. It is always inside the log.
     pub start: i64,
-    /// Records below this are not wanted; above `start` only where the offset asked for is not there yet.
+    /// Records below this offset are skipped. It exceeds `start` only if the requested offset does not exist yet.
     pub from: i64,
     /// Exclusive.
     pub end: i64,
-    /// The first offset there was.
+    /// The log start offset when the command started.
     pub earliest: i64,
-    /// The offset that the next record would have got.
+    /// The end of the log when the command started.
     pub latest: i64,
 }
 
 impl Range {
-    /// Offsets in it; records are at most as many.
+    /// Returns the number of offsets, which is an upper bound for the number of records.
     pub(super) fn offsets(&self) -> u64 {
         self.end.saturating_sub(self.start.max(self.from)).max(0) as u64
     }
 
-    /// Nothing of it is wanted.
+    /// Makes the range empty.
     pub(super) fn empty(&mut self) {
         (self.start, self.from) = (self.end, self.end);
     }
 
-    /// Begins at an offset inside it.
+    /// Moves the start to an offset inside the range.
     pub(super) fn begin_at(&mut self, offset: i64) {
         (self.start, self.from) = (offset, offset);
     }
@@ -53,8 +53,7 @@ impl Range {
     }
 }
 
-/// Asks where the partitions start and end, and where the two positions are in each. Without `to`, a range ends where the
-/// partition does now.
+/// Looks up the bounds of each partition and the offsets of the two positions. No range extends past the current end.
 pub(super) async fn resolve(
     admin: &Admin,
     topic: &str,

@@ -1,4 +1,4 @@
-//! `--format`: text with places for the parts of a record.
+//! `--format`: a template with placeholders for the parts of a record.
 
 use std::{io, io::Write, str::FromStr};
 
@@ -6,7 +6,7 @@ use tidemark_client::Record;
 
 use crate::time;
 
-/// Text and places, in order.
+/// Literal text and placeholders, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Template(Vec<Piece>);
 
@@ -27,7 +27,7 @@ enum Piece {
 impl FromStr for Template {
     type Err = String;
 
-    /// `{key}` and the like are places; `{{` and `}}` are braces; `\t`, `\n`, `\0` and `\\` are what they are in C.
+    /// Parses placeholders such as `{key}`, the braces `{{` and `}}`, and the escapes `\t`, `\n`, `\r`, `\0` and `\\`.
     fn from_str(text: &str) -> Result<Self, String> {
         let mut pieces = Vec::new();
         let mut literal = String::new();
@@ -66,7 +66,7 @@ fn escape(next: Option<char>) -> Result<char, String> {
         Some('r') => Ok('\r'),
         Some('0') => Ok('\0'),
         Some('\\') => Ok('\\'),
-        other => Err(format!("`\\{}` is none of \\t \\n \\r \\0 \\\\", other.map(String::from).unwrap_or_default())),
+        other => Err(format!("`\\{}` is not one of \\t \\n \\r \\0 \\\\", other.map(String::from).unwrap_or_default())),
     }
 }
 
@@ -84,7 +84,7 @@ fn place(name: &str) -> Result<Piece, String> {
             Some(header) if !header.is_empty() => Piece::Header(header.to_owned()),
             _ => {
                 return Err(format!(
-                    "`{{{name}}}` is none of {{topic}} {{partition}} {{offset}} {{timestamp}} {{time}} {{key}} {{value}} {{headers}} {{header:NAME}}"
+                    "`{{{name}}}` is not one of {{topic}} {{partition}} {{offset}} {{timestamp}} {{time}} {{key}} {{value}} {{headers}} {{header:NAME}}"
                 ));
             }
         },
@@ -92,7 +92,7 @@ fn place(name: &str) -> Result<Piece, String> {
 }
 
 impl Template {
-    /// Writes a record, without an end of line. `null` stands for Kafka's null.
+    /// Writes a record without a newline. `null` is printed for a null key or value.
     pub(super) fn write(
         &self,
         out: &mut impl Write,
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_filled() {
+    fn placeholders_are_replaced() {
         assert_eq!(written(r"{topic}/{partition}@{offset}\t{key}={value}"), "t/3@7\t-=v");
         assert_eq!(written("{timestamp} {time}"), "1795428000000 2026-11-23T10:00:00.000Z");
         assert_eq!(written("{headers} {header:a}{header:b}{header:c}"), "a=1,b=- 1-");

@@ -10,19 +10,19 @@ Examples:
   tidemark group delete billing
   tidemark group delete billing audit
 
-What they committed is gone with them, and it does not ask. A group that has members is left alone: stop its consumers first.
+There is no confirmation. A group with members cannot be deleted: stop its consumers first.
 
 With --json, a line per group that was deleted:
   {\"group\":\"billing\",\"deleted\":true}";
 
-/// Deletes groups with all that they committed
+/// Deletes consumer groups and their committed offsets
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Delete {
     /// Names of the groups
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// One JSON object per group that was deleted, on a line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]

@@ -24,49 +24,49 @@ Examples:
   tidemark group describe billing audit --json
   tidemark group describe billing --json | jq '[.partitions[].lag] | add'
 
-OFFSET is what the group has committed: the next record that it reads after a restart. END is the offset that the next record \
-written will get, and LAG how many offsets lie between. A member reads ahead of what it commits. Of a share group, OFFSET is \
-the first record that is not processed yet.
+OFFSET is the committed offset, where the group resumes after a restart; a member may have read further. END is the \
+offset of the next record to be written, and LAG is the difference. For a share group, OFFSET is the first \
+unprocessed record.
 
-With --json, a line per group; `member` is the id of who reads the partition, and `members` is null where they are not known:
+With --json, a line per group; `member` is the id of the assigned member, and `members` is null if they are unknown:
   {\"group\":\"billing\",\"state\":\"Stable\",\"protocol_type\":\"consumer\",\"protocol\":\"range\",\"coordinator\":1,\"members\":[{\"id\":\
 \"app-1\",\"instance_id\":null,\"client_id\":\"app\",\"host\":\"10.0.0.7\",\"partitions\":[{\"topic\":\"orders\",\"partition\":0}]}],\"partitions\":\
 [{\"topic\":\"orders\",\"partition\":0,\"offset\":1500,\"end\":1512,\"lag\":12,\"member\":\"app-1\"}]}";
 
-/// What brokers call groups whose members get single records.
+/// The protocol type of share groups.
 const SHARE: &str = "share";
-/// What they call groups of Kafka Streams, of whose members this program cannot ask.
+/// The protocol type of Kafka Streams groups, whose members this command cannot describe.
 const STREAMS: &str = "streams";
 
-/// Shows how far groups have read, and who reads
+/// Shows the offsets, lag and members of consumer groups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Describe {
     /// Names of the groups
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// One JSON object per group and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     bootstrap: Bootstrap,
 }
 
-/// A group and how far it is.
-struct Standing {
+/// A consumer group and its progress.
+struct GroupProgress {
     group: GroupDescription,
     partitions: Vec<Progress>,
 }
 
-/// How far a group is in one partition.
+/// A group's progress in one partition.
 struct Progress {
     topic: String,
     partition: i32,
-    /// None: nothing was committed.
+    /// `None` if no offset is committed.
     offset: Option<i64>,
-    /// None: it has no leader that answers.
+    /// `None` if the partition has no reachable leader.
     end: Option<i64>,
-    /// Its place among the members; None: nobody reads it.
+    /// The index of the assigned member, if there is one.
     member: Option<usize>,
 }
 
@@ -79,11 +79,11 @@ impl Describe {
         for (_, described) in admin.describe_groups(&names).await {
             match described {
                 Ok(group) => {
-                    let standing = standing(&admin, group).await?;
+                    let group_progress = group_progress(&admin, group).await?;
                     if self.json {
-                        writeln!(out, "{}", standing.json())?;
+                        writeln!(out, "{}", group_progress.json())?;
                     } else {
-                        standing.print(&mut out)?;
+                        group_progress.print(&mut out)?;
                     }
                 }
                 Err(error) => {
@@ -97,7 +97,7 @@ impl Describe {
     }
 }
 
-async fn standing(admin: &Admin, group: GroupDescription) -> Result<Standing, Failure> {
+async fn group_progress(admin: &Admin, group: GroupDescription) -> Result<GroupProgress, Failure> {
     let committed = match group.protocol_type.as_str() {
         SHARE => admin.share_group_offsets(&group.group).await?,
         _ => admin.group_offsets(&group.group).await?,
@@ -106,8 +106,8 @@ async fn standing(admin: &Admin, group: GroupDescription) -> Result<Standing, Fa
         .iter()
         .map(|CommittedOffset { topic, partition, offset, .. }| ((topic, *partition), *offset))
         .collect();
-    let assigned = |(place, member): (usize, &'_ GroupMember)| {
-        member.partitions.iter().map(|(topic, partition)| ((topic.clone(), *partition), place)).collect::<Vec<_>>()
+    let assigned = |(index, member): (usize, &'_ GroupMember)| {
+        member.partitions.iter().map(|(topic, partition)| ((topic.clone(), *partition), index)).collect::<Vec<_>>()
     };
     let readers: BTreeMap<(String, i32), usize> = group.members.iter().enumerate().flat_map(assigned).collect();
     let all: BTreeSet<(&str, i32)> = committed
@@ -125,23 +125,23 @@ async fn standing(admin: &Admin, group: GroupDescription) -> Result<Standing, Fa
         partition,
     });
     let partitions = progress.collect();
-    Ok(Standing { group, partitions })
+    Ok(GroupProgress { group, partitions })
 }
 
 impl Progress {
-    /// Records that the group has yet to read, those that were deleted meanwhile too.
+    /// Returns the number of unread offsets, including those that were deleted.
     fn lag(&self) -> Option<i64> {
         Some(self.end?.saturating_sub(self.offset?).max(0))
     }
 }
 
-impl Standing {
+impl GroupProgress {
     fn members_are_known(&self) -> bool {
         self.group.protocol_type != STREAMS
     }
 
     fn json(&self) -> Value {
-        let member_id = |place: usize| self.group.members.get(place).map(|member| member.id.as_str());
+        let member_id = |index: usize| self.group.members.get(index).map(|member| member.id.as_str());
         let partition = |progress: &Progress| {
             json!({
                 "topic": progress.topic,
@@ -190,7 +190,7 @@ impl Standing {
         let mut rows = vec![heads.map(str::to_owned).to_vec()];
         let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
         for progress in &self.partitions {
-            let member = progress.member.and_then(|place| members.get(place));
+            let member = progress.member.and_then(|index| members.get(index));
             let said = |text: fn(&GroupMember) -> &str| member.map_or("-", text).to_owned();
             rows.push(vec![
                 format!("  {}", progress.topic),

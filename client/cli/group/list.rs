@@ -17,17 +17,17 @@ Examples:
   tidemark group list
   tidemark group list --json | jq -r .group
 
-A group is there from its first member or its first commit on, until it is deleted or, without members, all that it committed \
-has grown old (offsets.retention.minutes: a week).
+A group exists from its first member or commit until it is deleted, or until it has no members and its offsets have \
+expired (offsets.retention.minutes, a week by default).
 
 With --json, a line per group:
   {\"group\":\"billing\",\"state\":\"Stable\",\"type\":\"classic\",\"protocol_type\":\"consumer\",\"coordinator\":1}";
 
-/// Lists groups
+/// Lists consumer groups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct List {
-    /// One JSON object per line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -50,7 +50,7 @@ impl List {
                 writeln!(out, "{line}")?;
             }
         } else if groups.is_empty() {
-            output::note("no groups: one is made when a consumer subscribes with a `group.id`");
+            output::note("no groups: one is created when a consumer subscribes with a `group.id`");
         } else {
             let mut rows = vec![["GROUP", "STATE", "PROTOCOL TYPE", "COORDINATOR"].map(str::to_owned).to_vec()];
             rows.extend(groups.into_iter().map(row));

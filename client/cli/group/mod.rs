@@ -1,4 +1,4 @@
-//! `tidemark group`: one file per verb.
+//! `tidemark group`, with one file per subcommand.
 
 mod command;
 mod delete;

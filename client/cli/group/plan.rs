@@ -1,4 +1,4 @@
-//! Where a group shall go on: partitions, each with the offset now and the one to be. Not here: doing it (`reset`).
+//! Computes the new offsets of a group reset. `reset` commits them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,12 @@ use crate::{failure::Failure, position::Position};
 pub(super) struct Change {
     pub topic: String,
     pub partition: i32,
-    /// None: nothing was committed.
+    /// `None` if no offset is committed.
     pub from: Option<i64>,
     pub to: i64,
 }
 
-/// The partitions in question, with what the group committed of each: all of the topics named, or all that it committed.
+/// Returns the partitions to reset with their committed offsets: those of `topics`, or else all that have an offset.
 pub(super) async fn partitions(
     admin: &Admin,
     group: &str,
@@ -45,7 +45,7 @@ pub(super) async fn partitions(
     Ok(found)
 }
 
-/// What to change. Offsets stay inside what each partition holds; a time that no record has reached is the end.
+/// Resolves the position for each partition and clamps it to the log. A time after the last record means the end.
 pub(super) async fn plan(
     admin: &Admin,
     partitions: BTreeMap<(String, i32), Option<i64>>,

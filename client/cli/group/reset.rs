@@ -17,27 +17,27 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark group reset billing --to earliest                shows what it would do, and does nothing
-  tidemark group reset billing --to earliest --yes          does it
+  tidemark group reset billing --to earliest                prints the changes
+  tidemark group reset billing --to earliest --yes          applies them
   tidemark group reset billing --to -1h --yes               reads the last hour again
   tidemark group reset billing --to @2026-11-23T10:00:00Z --topic orders --yes
   tidemark group reset billing --to 1200 --topic orders --partition 0 --yes
 
-Without --topic every partition that the group has committed is set; with it, every partition of those topics, committed or \
-not. Positions: earliest, latest, an OFFSET, @TIME (2026-11-23T10:00:00Z, 2026-11-23, or milliseconds since 1970), or a span \
-back from now (-90s, -1h30m, -2d). A time stands for the first record at or after it. What lies outside of a partition becomes \
-its nearer end. The group must have no members: its consumers would not notice, and commit over it.
+Without --topic, every partition with a committed offset is reset; with it, every partition of those topics. A \
+position is earliest, latest, an offset, @TIME (2026-11-23T10:00:00Z, 2026-11-23, or milliseconds since 1970), or a \
+time ago (-90s, -1h30m, -2d). A time selects the first record at or after it, and a position outside a partition \
+becomes its nearest end. The group must have no members, because they would overwrite the new offsets.
 
-With --json, a line per partition; `from` is null where nothing was committed:
+With --json, a line per partition; `from` is null if nothing was committed:
   {\"topic\":\"orders\",\"partition\":0,\"from\":1500,\"to\":1200,\"done\":true}";
 
-/// Sets where a group goes on reading
+/// Changes the committed offsets of a consumer group
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Reset {
     /// Name of the group
     group: String,
-    /// Where it goes on
+    /// The position at which the group resumes
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Position,
     /// Only this topic; may be repeated
@@ -46,10 +46,10 @@ pub(crate) struct Reset {
     /// Only this partition of the topics; may be repeated
     #[arg(long, short, value_name = "N", requires = "topic", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// Do it
+    /// Apply the changes instead of only printing them
     #[arg(long, short)]
     yes: bool,
-    /// One JSON object per partition and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -111,7 +111,7 @@ impl Reset {
     }
 }
 
-/// A group that is not there has no members: it is made by the reset.
+/// Fails if the group has members. A group that does not exist is created by the reset.
 async fn refuse_members(admin: &Admin, group: &str) -> Result<(), Failure> {
     let described = admin.describe_groups(&[group]).await.into_iter().next().map(|(_, described)| described);
     let members = match described {
@@ -122,10 +122,9 @@ async fn refuse_members(admin: &Admin, group: &str) -> Result<(), Failure> {
     };
     match members {
         0 => Ok(()),
-        1 => Err(Failure::new(format!("group {group} has a member")).next("stop its consumer, then do this again")),
+        1 => Err(Failure::new(format!("group {group} has a member")).next("stop its consumer, then try again")),
         more => {
-            Err(Failure::new(format!("group {group} has {more} members"))
-                .next("stop its consumers, then do this again"))
+            Err(Failure::new(format!("group {group} has {more} members")).next("stop its consumers, then try again"))
         }
     }
 }

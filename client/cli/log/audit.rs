@@ -1,7 +1,7 @@
-//! What is wrong with a partition, and what that means: lost, mended at the next start, or only to be made anew.
+//! Checks a partition and classifies each problem: lost data, repaired at the next start, or an index to rebuild.
 //!
-//! A checkpoint says up to where a log was synced. Below it everything must be there; above it the journal has every
-//! acknowledged record, and the next start writes the segments again from it. Not here: reading bytes (`server::log`).
+//! A checkpoint records how far a log was synced. Everything below it must exist. Above it, the journal has every
+//! acknowledged record, and the next start rewrites the segments from there. `tidemark_server::log` reads the files.
 
 use std::path::{Path, PathBuf};
 
@@ -12,133 +12,131 @@ use tidemark_server::{
     os::disk::Disk,
 };
 
-use super::place::{Place, name};
+use super::directory::{Directory, name};
 use crate::failure::Failure;
 
-/// What a remark leads to.
+/// The repair for a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Remedy {
-    /// Bytes that were synced are gone: only dropping everything behind them makes the log whole.
+    /// Synced bytes are lost. The log becomes valid only if everything after them is dropped.
     Drop { base_offset: i64, position: u64, offset: i64 },
-    /// A torn tail that no checkpoint and no journal knows: it is cut.
+    /// A torn tail that no checkpoint or journal covers is truncated.
     Cut { base_offset: i64, position: u64 },
-    /// The next start does it, from the journal.
+    /// The next start restores the data from the journal.
     Start,
-    /// An index is made anew.
+    /// The index is rebuilt.
     Index { base_offset: i64, active: bool },
-    /// There is none here.
+    /// No repair is possible.
     None,
 }
 
-/// One thing that is not as it should be.
+/// One problem in a partition.
 #[derive(Debug, Clone)]
-pub(super) struct Remark {
+pub(super) struct Problem {
     pub text: String,
     pub remedy: Remedy,
 }
 
-impl Remark {
-    /// Whether it is a fault, and not only what kill -9 leaves behind.
+impl Problem {
+    /// Returns whether this is damage rather than a normal result of `kill -9`.
     pub(super) fn is_bad(&self) -> bool {
         self.remedy != Remedy::Start
     }
 }
 
-/// One partition.
+/// The result of checking one partition.
 #[derive(Debug)]
 pub(super) struct Audit {
     pub dir: PathBuf,
     pub segments: Vec<SegmentCheck>,
-    pub remarks: Vec<Remark>,
+    pub remarks: Vec<Problem>,
 }
 
-/// What the journal says, or why it cannot be read. `None` where there is no journal.
-pub(super) fn read_journal(place: &Place) -> Option<Result<Recovery, String>> {
-    let dir = place.journal()?;
-    Some(journal::recover(&place.disk, &dir, JournalConfig::default()).map_err(|cause| cause.to_string()))
+/// Reads the journal. Returns `None` if there is no journal.
+pub(super) fn read_journal(directory: &Directory) -> Option<Result<Recovery, String>> {
+    let dir = directory.journal()?;
+    Some(journal::recover(&directory.disk, &dir, JournalConfig::default()).map_err(|cause| cause.to_string()))
 }
 
-/// What is known of a log from outside.
+/// How much of a log the journal and the checkpoint cover.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Knowledge<'a> {
-    /// It lies alone: what is whole is all there is.
+pub(super) enum Coverage<'a> {
+    /// The partition is outside a data directory, so only its valid frames count.
     Alone,
-    /// The journal has all of it: there has been no checkpoint since it was made.
+    /// The journal covers the whole log, because no checkpoint was written since it was created.
     Journal,
-    /// Synced up to here; the journal has what follows.
+    /// The log is synced up to the checkpoint, and the journal covers the rest.
     Checkpoint(&'a ReplicaCheckpoint),
 }
 
-/// What journal and checkpoint know of the partition in `dir`.
-pub(super) fn knowledge<'a>(journal: Option<&'a Result<Recovery, String>>, dir: &Path) -> Knowledge<'a> {
-    let Some(Ok(recovery)) = journal else { return Knowledge::Alone };
+pub(super) fn coverage<'a>(journal: Option<&'a Result<Recovery, String>>, dir: &Path) -> Coverage<'a> {
+    let Some(Ok(recovery)) = journal else { return Coverage::Alone };
     let name = name(dir);
     let known = recovery.checkpoint().and_then(|known| known.replicas.iter().find(|replica| replica.dir == name));
-    known.map_or(Knowledge::Journal, Knowledge::Checkpoint)
+    known.map_or(Coverage::Journal, Coverage::Checkpoint)
 }
 
 /// Checks every byte of a partition.
-pub(super) fn audit(place: &Place, dir: &Path, knowledge: Knowledge<'_>) -> Result<Audit, Failure> {
-    let disk = &*place.disk;
+pub(super) fn audit(directory: &Directory, dir: &Path, coverage: Coverage<'_>) -> Result<Audit, Failure> {
+    let disk = &*directory.disk;
     let bases = segments_in(disk, dir).map_err(Failure::new)?;
     let mut audit = Audit { dir: dir.to_path_buf(), segments: Vec::new(), remarks: Vec::new() };
     for (at, base_offset) in bases.iter().enumerate() {
         let active = at + 1 == bases.len();
         let check = check_segment(disk, dir, *base_offset, active).map_err(Failure::new)?;
         for finding in &check.findings {
-            let remedy = remedy(&check, finding, active, knowledge);
+            let remedy = remedy(&check, finding, active, coverage);
             let text = format!("{base_offset:020}.log at {}: {}", finding.position, finding.what);
-            audit.remarks.push(Remark { text, remedy });
+            audit.remarks.push(Problem { text, remedy });
         }
-        audit.follows(&check);
+        audit.check_continuity(&check);
         audit.segments.push(check);
     }
     audit.identity(disk);
-    audit.reaches(knowledge);
+    audit.check_synced_end(coverage);
     Ok(audit)
 }
 
-fn remedy(check: &SegmentCheck, finding: &Finding, active: bool, knowledge: Knowledge<'_>) -> Remedy {
+fn remedy(check: &SegmentCheck, finding: &Finding, active: bool, coverage: Coverage<'_>) -> Remedy {
     let base_offset = check.base_offset;
     if finding.kind == FindingKind::Index {
         return Remedy::Index { base_offset, active };
     }
     let drop = Remedy::Drop { base_offset, position: finding.position, offset: finding.offset };
-    match knowledge {
-        Knowledge::Journal => Remedy::Start,
-        Knowledge::Checkpoint(known) if is_above(known, base_offset, finding.position) => Remedy::Start,
-        Knowledge::Alone if finding.kind == FindingKind::Tail && active => {
+    match coverage {
+        Coverage::Journal => Remedy::Start,
+        Coverage::Checkpoint(known) if is_above(known, base_offset, finding.position) => Remedy::Start,
+        Coverage::Alone if finding.kind == FindingKind::Tail && active => {
             Remedy::Cut { base_offset, position: finding.position }
         }
         _ => drop,
     }
 }
 
-/// Whether a place lies behind what the checkpoint says was synced.
+/// Returns whether a position is beyond the synced end that the checkpoint records.
 fn is_above(known: &ReplicaCheckpoint, base_offset: i64, position: u64) -> bool {
     let end = &known.end;
     base_offset > end.segment_base_offset || base_offset == end.segment_base_offset && position >= end.position
 }
 
 impl Audit {
-    /// Whether nothing is at fault.
     pub(super) fn is_good(&self) -> bool {
-        !self.remarks.iter().any(Remark::is_bad)
+        !self.remarks.iter().any(Problem::is_bad)
     }
 
     fn remark(&mut self, text: String, remedy: Remedy) {
-        self.remarks.push(Remark { text, remedy });
+        self.remarks.push(Problem { text, remedy });
     }
 
-    /// A segment starts where the one before it ends.
-    fn follows(&mut self, check: &SegmentCheck) {
+    /// Checks that a segment starts where the previous one ends.
+    fn check_continuity(&mut self, check: &SegmentCheck) {
         let Some(before) = self.segments.last() else { return };
         let (Some(header), Some(next_index)) = (check.header, before.next_index) else { return };
         let (base, next_offset, epoch) = (check.base_offset, before.next_offset, before.last_leader_epoch);
         let first_index = header.first_index;
         if base != next_offset || first_index != next_index || header.previous_epoch != epoch {
             let text = format!(
-                "{base:020}.log says it follows Raft index {} and epoch {}, and the segment before it ends with offset {next_offset}, Raft index {} and epoch {epoch}: a segment is missing, or is of another log",
+                "{base:020}.log claims to follow Raft index {} and epoch {}, and the segment before it ends with offset {next_offset}, Raft index {} and epoch {epoch}: a segment is missing, or belongs to another log",
                 first_index.wrapping_sub(1),
                 header.previous_epoch,
                 next_index.wrapping_sub(1),
@@ -147,7 +145,7 @@ impl Audit {
         }
     }
 
-    /// All segments are of one topic and partition, the one that the directory says.
+    /// Checks that all segments belong to the directory's topic and partition.
     fn identity(&mut self, disk: &dyn Disk) {
         let headers: Vec<_> =
             self.segments.iter().filter_map(|segment| Some((segment.base_offset, segment.header?))).collect();
@@ -166,9 +164,9 @@ impl Audit {
         }
     }
 
-    /// Everything that was synced is there.
-    fn reaches(&mut self, knowledge: Knowledge<'_>) {
-        let Knowledge::Checkpoint(known) = knowledge else { return };
+    /// Checks that everything that was synced exists.
+    fn check_synced_end(&mut self, coverage: Coverage<'_>) {
+        let Coverage::Checkpoint(known) = coverage else { return };
         let base_offset = known.end.segment_base_offset;
         let segment = self.segments.iter().find(|segment| segment.base_offset == base_offset);
         let bytes = segment.map_or(0, |segment| segment.bytes);
@@ -194,13 +192,12 @@ impl Audit {
         self.segments.iter().map(count).sum()
     }
 
-    /// The first offset, and the one behind the last.
+    /// Returns the first offset and the end offset, which is exclusive.
     fn offsets(&self) -> (i64, i64) {
         let (first, end) = (self.segments.first(), self.segments.last());
         (first.map_or(0, |segment| segment.base_offset), end.map_or(0, |segment| segment.next_offset))
     }
 
-    /// For people.
     pub(super) fn summary(&self) -> String {
         let (first, end) = self.offsets();
         format!(
@@ -213,7 +210,6 @@ impl Audit {
         )
     }
 
-    /// The same for programs.
     pub(super) fn counts(&self) -> Value {
         let (first, end) = self.offsets();
         json!({
@@ -236,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_not_many() {
+    fn counts_use_singular_and_plural() {
         assert_eq!([0, 1, 2].map(|number| count(number, "batch", "batches")), ["0 batches", "1 batch", "2 batches"]);
     }
 }

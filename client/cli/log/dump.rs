@@ -1,4 +1,4 @@
-//! `tidemark log dump`: frames as they lie in the segments.
+//! `tidemark log dump`: prints the frames of segments in file order.
 
 use std::{
     io::Write,
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tidemark_record::{BatchHeader, Records, TimestampType, builder, compression::INFLATED_BYTES_MAX};
 use tidemark_server::log::{FrameScan, InternalKind, Scanned, SegmentHeader, segments_in};
 
-use super::place::{Place, name};
+use super::directory::{Directory, name};
 use crate::{
     failure::Failure,
     json,
@@ -25,47 +25,47 @@ Examples:
   tidemark log dump tidemark-data --internal           all partitions, with Raft's own frames
   tidemark log dump tidemark-data/sensors-0 --json | jq 'select(.codec == \"zstd\")'
 
-The broker must be stopped. Checksums of all frames are checked; the exit code is 1 where one is bad.
+The broker must be stopped. Checksums of all frames are checked; the exit code is 1 if one is wrong.
 
-With --json, a line per frame; `records` is there with --records:
+With --json, a line per frame; --records adds `records`:
   {\"segment\":\"sensors-0/00000000000000000000.log\",\"position\":200,\"kind\":\"batch\",\"raft_index\":1,\"base_offset\":0,\"last_offset\":0,\
 \"records_count\":1,\"leader_epoch\":1,\"codec\":\"none\",\"timestamp_type\":\"CreateTime\",\"base_timestamp\":1795428000000,\
 \"max_timestamp\":1795428000000,\"producer_id\":-1,\"producer_epoch\":-1,\"base_sequence\":-1,\"transactional\":false,\
 \"delete_horizon_ms\":null,\"bytes\":72,\"crc\":\"1c291ca3\",\"crc_ok\":true}
-and one per damaged place:
+and one per damaged range:
   {\"segment\":\"sensors-0/00000000000000000000.log\",\"position\":272,\"kind\":\"bad\",\"to\":\"4096\",\"cause\":\"…\"}";
 
-/// Shows batches and records, with their places
+/// Prints batches and records with their file positions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Dump {
     /// A data directory, or the directory of one partition
     dir: PathBuf,
-    /// Every record
+    /// Also print each record
     #[arg(long)]
     records: bool,
-    /// Frames that no client sees: segment headers, membership, leader changes, lost entries
+    /// Also print internal frames: segment headers, membership, leader changes, lost entries
     #[arg(long)]
     internal: bool,
-    /// One JSON object per frame
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
 
 const HEADS: [&str; 10] =
     ["POSITION", "INDEX", "OFFSETS", "RECORDS", "EPOCH", "CODEC", "BYTES", "CRC", "PRODUCER", "NEWEST TIMESTAMP"];
-/// Rows that are laid out together, so that a large segment is shown from its beginning.
+/// The number of rows that are aligned together, so that output starts before a large segment is fully read.
 const PAGE_ROWS: usize = 500;
 
 impl Dump {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let place = Place::open(&self.dir)?;
+        let directory = Directory::open(&self.dir)?;
         let mut out = output::stdout();
         let mut whole = true;
-        for dir in &place.partitions {
-            for base_offset in segments_in(&*place.disk, dir).map_err(Failure::new)? {
+        for dir in &directory.partitions {
+            for base_offset in segments_in(&*directory.disk, dir).map_err(Failure::new)? {
                 let path = dir.join(format!("{base_offset:020}.log"));
-                let scan = FrameScan::open(&*place.disk, &path).map_err(Failure::new)?;
+                let scan = FrameScan::open(&*directory.disk, &path).map_err(Failure::new)?;
                 whole &= self.segment(&mut out, dir, base_offset, scan)?;
             }
         }
@@ -73,7 +73,7 @@ impl Dump {
         if whole { Ok(()) } else { Err(Failure::said()) }
     }
 
-    /// True if all of it is good.
+    /// Prints a segment and returns whether it is undamaged.
     fn segment(
         &self,
         out: &mut impl Write,
@@ -92,7 +92,7 @@ impl Dump {
                 Scanned::Frame { position, header, bytes } => {
                     let parsed = SegmentHeader::parse(&bytes).filter(|_| position == 0);
                     let index = if position == 0 { None } else { next_index };
-                    // frames of a compacted segment have none
+                    // The frames of a compacted segment have no Raft index.
                     let first = |parsed: SegmentHeader| (!parsed.is_compacted()).then_some(parsed.first_index);
                     next_index = parsed.map_or(next_index.map(|index| index + 1), first);
                     let frame = Frame { segment: &segment, position, index, header: &header, bytes: &bytes };
@@ -139,7 +139,7 @@ impl Dump {
     }
 }
 
-/// Rows that wait for their column widths.
+/// Rows that are buffered until their column widths are known.
 #[derive(Default)]
 struct Page {
     rows: Vec<Vec<String>>,
@@ -239,7 +239,7 @@ impl Frame<'_> {
         value
     }
 
-    /// Every record as JSON; one that cannot be read is an `error`, and the last.
+    /// Returns the records as JSON. The list ends with an `error` object if a record cannot be decoded.
     fn records(&self) -> Vec<Value> {
         let header = self.header;
         let payload = match builder::inflated(header, self.bytes, INFLATED_BYTES_MAX) {

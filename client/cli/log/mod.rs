@@ -1,12 +1,12 @@
-//! `tidemark log`: looks into the files of a stopped broker, and mends them. No broker and no network.
+//! `tidemark log`: inspects and repairs the files of a stopped broker, without using the network.
 //!
-//! `place` finds out what a directory is and takes its lock; `dump` shows frames, `verify` (with `audit`) judges, `repair`
-//! mends. Not here: the formats, which are the server's rooms `log` and `journal`.
+//! `directory` identifies and locks the directory, and `audit` checks it for `verify` and `repair`. The server's
+//! modules `log` and `journal` define the file formats.
 
 mod audit;
 mod command;
+mod directory;
 mod dump;
-mod place;
 mod repair;
 mod verify;
 

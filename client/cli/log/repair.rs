@@ -1,4 +1,4 @@
-//! `tidemark log repair`: says what it would mend; mends it when told to; drops acknowledged data only when told so.
+//! `tidemark log repair`. It changes files only with `--yes`, and drops acknowledged data only with `--drop-damaged`.
 
 use std::{
     io::Write,
@@ -14,8 +14,8 @@ use tidemark_server::{
 };
 
 use super::{
-    audit::{Audit, Remedy, audit, knowledge, read_journal},
-    place::{Place, name},
+    audit::{Audit, Remedy, audit, coverage, read_journal},
+    directory::{Directory, name},
 };
 use crate::{
     failure::Failure,
@@ -24,55 +24,55 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark log repair tidemark-data                       says what it would do, and does nothing
-  tidemark log repair tidemark-data --yes                 does it: nothing that was acknowledged is lost
-  tidemark log repair tidemark-data --drop-damaged --yes  and drops what cannot be read, with all that follows it
+  tidemark log repair tidemark-data                       prints the repairs
+  tidemark log repair tidemark-data --yes                 applies them; no acknowledged record is lost
+  tidemark log repair tidemark-data --drop-damaged --yes  also drops damaged records and all later ones
 
-The broker must be stopped. Of a data directory it replays the journal as a start would, makes bad indexes anew and writes \
-a checkpoint; of a partition that lies alone, such as a copy, it cuts a torn tail. Damage in the middle is left alone \
-without --drop-damaged: the broker serves around it. Copy the directory first if in doubt.
+The broker must be stopped. For a data directory, the command replays the journal, rebuilds invalid indexes and \
+writes a checkpoint. For a copied partition, it truncates a torn tail. Without --drop-damaged, damage in the middle \
+of a log remains, and the broker serves the records around it. If in doubt, copy the directory first.
 
-With --json, a line per partition; `done` is false without --yes, and where damage stays:
+With --json, a line per partition; `done` is false without --yes, and if damage remains:
   {\"name\":\"sensors-0\",\"done\":true,\"remarks\":[{\"text\":\"…\",\"plan\":\"…\"}]}";
 
-/// Says what it would mend; does it with --yes
+/// Prints the needed repairs, and applies them with --yes
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Repair {
-    /// A data directory, or the directory of a partition that lies alone
+    /// A data directory, or a partition's directory that was copied out of one
     dir: PathBuf,
-    /// Do it
+    /// Apply the changes instead of only printing them
     #[arg(long)]
     yes: bool,
-    /// Drop damaged records and everything behind them in their partition
+    /// Drop damaged records and all later records of their partition
     #[arg(long)]
     drop_damaged: bool,
-    /// One JSON object per partition and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
 
 impl Repair {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let place = Place::open(&self.dir)?;
-        if let Some(data_dir) = place.data_dir.as_ref().filter(|_| !place.whole) {
+        let directory = Directory::open(&self.dir)?;
+        if let Some(data_dir) = directory.data_dir.as_ref().filter(|_| !directory.whole) {
             return Err(Failure::new(format!(
-                "{} is part of a data directory, whose journal knows more than the segments",
+                "{} is part of a data directory, whose journal may hold records that the segments lack",
                 self.dir.display()
             ))
             .next(format!("tidemark log repair {}", data_dir.display())));
         }
-        let journal = read_journal(&place);
+        let journal = read_journal(&directory);
         if let Some(Err(cause)) = &journal {
             return Err(
-                Failure::new(cause).next("a journal cannot be mended; copy the partitions out and repair each alone")
+                Failure::new(cause).next("a journal cannot be repaired; copy the partitions out and repair each copy")
             );
         }
         let mut audits = Vec::new();
-        for dir in &place.partitions {
-            audits.push(audit(&place, dir, knowledge(journal.as_ref(), dir))?);
+        for dir in &directory.partitions {
+            audits.push(audit(&directory, dir, coverage(journal.as_ref(), dir))?);
         }
-        let (say, whole) = (output::aside(self.json), place.whole);
+        let (say, whole) = (output::aside(self.json), directory.whole);
         if !self.json {
             self.print(&audits, whole)?;
         }
@@ -80,20 +80,20 @@ impl Repair {
         if !todo {
             say("nothing to do")?;
         } else if !self.yes {
-            say("nothing was changed; --yes does it")?;
+            say("nothing was changed; add --yes to apply the changes")?;
         } else {
-            self.mend(place, &audits, say)?;
+            self.apply(directory, &audits, say)?;
         }
         if self.json {
             audits.iter().try_for_each(|audit| output::say(&self.object(audit).to_string()))?;
         }
         if audits.iter().flat_map(|audit| &audit.remarks).any(|remark| self.stays(remark.remedy)) {
-            return Err(Failure::new("some damage stays"));
+            return Err(Failure::new("some damage remains"));
         }
         Ok(())
     }
 
-    /// Prints what each remark leads to.
+    /// Prints each problem and its repair.
     fn print(&self, audits: &[Audit], whole: bool) -> Result<(), Failure> {
         let mut out = output::stdout();
         for audit in audits {
@@ -109,7 +109,7 @@ impl Repair {
         Ok(out.flush()?)
     }
 
-    /// The same for programs, once it was done.
+    /// Describes a partition's problems and repairs as JSON.
     fn object(&self, audit: &Audit) -> Value {
         let remarks = audit.remarks.iter();
         let done = self.yes && !remarks.clone().any(|remark| self.stays(remark.remedy));
@@ -119,11 +119,11 @@ impl Repair {
 
     fn plan(&self, remedy: Remedy) -> String {
         match remedy {
-            Remedy::Index { .. } => "its index is made anew from the segment".into(),
-            Remedy::Start => "the journal has it: written again, as at every start".into(),
+            Remedy::Index { .. } => "its index is rebuilt from the segment".into(),
+            Remedy::Start => "restored from the journal, as at every start".into(),
             Remedy::Cut { .. } => "the torn tail is cut".into(),
             Remedy::Drop { offset, .. } if self.drop_damaged => {
-                format!("everything from offset {offset} on is DROPPED, and those offsets are given out again")
+                format!("everything from offset {offset} on is DROPPED, and those offsets are reused")
             }
             Remedy::Drop { offset, .. } => {
                 format!("left alone; --drop-damaged would drop everything from offset {offset} on")
@@ -140,40 +140,40 @@ impl Repair {
         }
     }
 
-    fn mend(&self, place: Place, audits: &[Audit], say: Say) -> Result<(), Failure> {
+    fn apply(&self, directory: Directory, audits: &[Audit], say: Say) -> Result<(), Failure> {
         let mut shortened = Vec::new();
         for audit in audits {
             if let Some((base_offset, position)) = self.cut_at(audit) {
-                cut(&place, &audit.dir, base_offset, position)?;
+                cut(&directory, &audit.dir, base_offset, position)?;
                 shortened.push(name(&audit.dir));
             }
             for remark in &audit.remarks {
                 if let Remedy::Index { base_offset, active } = remark.remedy
                     && self.cut_at(audit).is_none_or(|(base, _)| base_offset < base)
                 {
-                    rebuild_index(&*place.disk, &audit.dir, base_offset, active).map_err(Failure::new)?;
+                    rebuild_index(&*directory.disk, &audit.dir, base_offset, active).map_err(Failure::new)?;
                 }
             }
         }
-        match place.data_dir.clone().filter(|_| place.whole) {
+        match directory.data_dir.clone().filter(|_| directory.whole) {
             Some(data_dir) => {
-                let node_id = place.node_id()?;
-                let disk = place.disk.clone();
-                // the broker's own recovery takes the lock itself
-                drop(place);
+                let node_id = directory.node_id()?;
+                let disk = directory.disk.clone();
+                // The broker's recovery takes the lock itself.
+                drop(directory);
                 recover(disk, data_dir, node_id, &shortened, say)?;
             }
             None => {
                 for audit in audits.iter().filter(|audit| !audit.remarks.iter().any(|remark| self.stays(remark.remedy)))
                 {
-                    reopen(&place, audit, say)?;
+                    reopen(&directory, audit, say)?;
                 }
             }
         }
-        Ok(say("done; `tidemark log verify` looks again")?)
+        Ok(say("done; `tidemark log verify` checks the result")?)
     }
 
-    /// The first place from which on a partition is cut.
+    /// Returns the earliest segment and position at which the partition must be truncated.
     fn cut_at(&self, audit: &Audit) -> Option<(i64, u64)> {
         let places = audit.remarks.iter().filter_map(|remark| match remark.remedy {
             Remedy::Drop { base_offset, position, .. } if self.drop_damaged => Some((base_offset, position)),
@@ -184,15 +184,16 @@ impl Repair {
     }
 }
 
-/// Removes every segment behind the place, and what follows the place in its own; a segment without a whole header goes too.
-fn cut(place: &Place, dir: &Path, base_offset: i64, position: u64) -> Result<(), Failure> {
-    let disk = &*place.disk;
+/// Truncates a segment at `position` and removes all later segments. A segment without a complete header is removed
+/// too.
+fn cut(directory: &Directory, dir: &Path, base_offset: i64, position: u64) -> Result<(), Failure> {
+    let disk = &*directory.disk;
     let failed = |path: &Path, cause: std::io::Error| Failure::new(format!("{}: {cause}", path.display()));
     let first_gone = if position == 0 { base_offset } else { base_offset + 1 };
     let bases = segments_in(disk, dir).map_err(Failure::new)?;
     if bases.first().is_none_or(|first| *first >= first_gone) {
-        return Err(Failure::new(format!("{}: nothing whole is left of it", dir.display()))
-            .next("move the directory away; the topic can then be deleted and made anew"));
+        return Err(Failure::new(format!("{}: no valid segment remains", dir.display()))
+            .next("move the directory away; the topic can then be deleted and created again"));
     }
     for base in bases.into_iter().filter(|base| *base >= first_gone) {
         for suffix in ["log", "index", "txnindex", "snapshot"] {
@@ -211,7 +212,7 @@ fn cut(place: &Place, dir: &Path, base_offset: i64, position: u64) -> Result<(),
     disk.sync_dir(dir).map_err(|cause| failed(dir, cause))
 }
 
-/// What a start does: replay, cut torn tails, write a checkpoint.
+/// Recovers as a starting broker does: replays the journal, truncates torn tails and writes a checkpoint.
 fn recover(
     disk: tidemark_server::os::disk::SharedDisk,
     data_dir: PathBuf,
@@ -230,14 +231,14 @@ fn recover(
     storage.close().map_err(Failure::new)
 }
 
-/// Makes the derived files of a log that lies alone anew.
-fn reopen(place: &Place, audit: &Audit, say: Say) -> Result<(), Failure> {
+/// Rebuilds the derived files of a partition outside a data directory.
+fn reopen(directory: &Directory, audit: &Audit, say: Say) -> Result<(), Failure> {
     let header = audit.segments.iter().find_map(|segment| segment.header);
     let Some(header) = header else {
         return Err(Failure::new(format!("{}: no segment has a whole header", audit.dir.display())));
     };
     let identity = LogIdentity { topic_id: header.topic_id, partition: header.partition };
-    let opened = Log::open(place.disk.clone(), &audit.dir, identity, LogConfig::default(), Extent::LastSegment);
+    let opened = Log::open(directory.disk.clone(), &audit.dir, identity, LogConfig::default(), Extent::LastSegment);
     let (mut log, report) = opened.map_err(Failure::new)?;
     log.capture().and_then(|capture| capture.sync()).map_err(Failure::new)?;
     let (end, cut) = (log.log_end_offset(), report.truncated_bytes);

@@ -1,4 +1,4 @@
-//! `tidemark log verify`: judges every byte, changes none.
+//! `tidemark log verify`: checks every byte and changes nothing.
 
 use std::{io::Write, path::PathBuf};
 
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tidemark_server::journal::Recovery;
 
 use super::{
-    audit::{Audit, audit, knowledge, read_journal},
-    place::{Place, name},
+    audit::{Audit, audit, coverage, read_journal},
+    directory::{Directory, name},
 };
 use crate::{failure::Failure, output};
 
@@ -18,10 +18,10 @@ Examples:
   tidemark log verify tidemark-data/sensors-0          one partition
   tidemark log verify /backup/sensors-0                a copy
 
-The broker must be stopped. Exit code 1 if anything is bad, with its file and place. What a kill -9 leaves behind, a torn \
-tail that the journal covers, is only noted: the next start writes it again.
+The broker must be stopped. Damage is printed with its file and position, and the exit code is 1. A torn tail from \
+kill -9 is only noted if the journal covers it, because the next start rewrites it.
 
-With --json, a line for the journal, for meta.properties and per partition; `log` is null of the first two:
+With --json, a line for the journal, for meta.properties and per partition; `log` is null for the first two:
   {\"name\":\"sensors-0\",\"ok\":true,\"log\":{\"segments\":1,\"batches\":20,\"records\":500,\"first_offset\":0,\"next_offset\":500,\"bytes\":\
 65536},\"remarks\":[{\"bad\":false,\"text\":\"…\"}]}";
 
@@ -31,25 +31,24 @@ With --json, a line for the journal, for meta.properties and per partition; `log
 pub(crate) struct Verify {
     /// A data directory, or the directory of one partition
     dir: PathBuf,
-    /// One JSON object per thing that was checked, on a line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
 }
 
-/// What was found out about one thing.
+/// The result for the journal, `meta.properties` or one partition.
 struct Verdict {
     ok: bool,
-    /// For people; a line, and one for each remark.
+    /// A summary line, followed by one line per problem.
     text: String,
-    /// For programs.
     object: Value,
 }
 
 impl Verify {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let place = Place::open(&self.dir)?;
+        let directory = Directory::open(&self.dir)?;
         let mut out = output::stdout();
-        let recovered = read_journal(&place);
+        let recovered = read_journal(&directory);
         let mut good = true;
         let mut tell = |verdict: Verdict| {
             good &= verdict.ok;
@@ -59,17 +58,17 @@ impl Verify {
         if let Some(recovered) = &recovered {
             tell(journal(recovered))?;
         }
-        if place.whole {
-            tell(meta(place.node_id()))?;
+        if directory.whole {
+            tell(meta(directory.node_id()))?;
         }
-        for dir in &place.partitions {
-            tell(partition(&audit(&place, dir, knowledge(recovered.as_ref(), dir))?))?;
+        for dir in &directory.partitions {
+            tell(partition(&audit(&directory, dir, coverage(recovered.as_ref(), dir))?))?;
         }
         if good {
             return Ok(());
         }
-        Err(Failure::new(format!("{} is not whole", self.dir.display()))
-            .next(format!("`tidemark log repair {}` says what can be mended", self.dir.display())))
+        Err(Failure::new(format!("{} is damaged", self.dir.display()))
+            .next(format!("`tidemark log repair {}` shows what can be repaired", self.dir.display())))
     }
 }
 
@@ -77,7 +76,7 @@ fn verdict(ok: bool) -> &'static str {
     if ok { "ok" } else { "BAD" }
 }
 
-/// Something that is no partition, with its faults.
+/// Builds the JSON result for the journal or `meta.properties`.
 fn object(name: &str, faults: &[String]) -> Value {
     let remarks: Vec<_> = faults.iter().map(|text| json!({ "bad": true, "text": text })).collect();
     json!({ "name": name, "ok": faults.is_empty(), "log": null, "remarks": remarks })

@@ -8,25 +8,26 @@ use crate::{connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark partition elect                         wherever another than the preferred replica leads
-  tidemark partition elect orders 0                of one partition
+  tidemark partition elect                         all partitions
+  tidemark partition elect orders 0                one partition
 
-With --json, a line per partition; `elected` is false where its preferred replica led already:
+With --json, a line per partition; `elected` is false if the preferred replica was already the leader:
   {\"topic\":\"orders\",\"partition\":0,\"elected\":true}";
 
-/// Lets preferred replicas lead
+/// Makes the preferred replicas the leaders
 ///
-/// The preferred replica of a partition is the first that it was given. The cluster does this by itself every few minutes.
+/// A partition's preferred replica is the first in its list of replicas. The cluster also does this automatically every
+/// few minutes.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Elect {
     /// The topic
     #[arg(requires = "partition")]
     topic: Option<String>,
-    /// Its partition
+    /// The partition
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// One JSON object per partition and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `tidemark partition`: one file per verb. Moves that are under way are watched here for `tidemark cluster`, too.
+//! `tidemark partition`, with one file per subcommand. `cluster drain` also uses `watch`.
 
 mod command;
 mod elect;

@@ -8,35 +8,36 @@ use crate::{connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark partition move orders 0 --to 2,3,4  2 is the preferred leader; clients go on meanwhile
+  tidemark partition move orders 0 --to 2,3,4  2 is the preferred leader; clients keep running
   tidemark partition move orders 0 --to 1,2,3  also raises or lowers the number of replicas
-  tidemark partition move orders --to 1,2,3    every partition of the topic; they are preferably led by 1, 2, 3, 1, …
-  tidemark partition move orders 0 --cancel    takes a move back that is under way
+  tidemark partition move orders --to 1,2,3    every partition of the topic; the preferred leaders are 1, 2, 3, 1, …
+  tidemark partition move orders 0 --cancel    cancels a move that is in progress
 
 With --json, a line per partition, once it has moved; `done` is false with --no-wait:
   {\"topic\":\"orders\",\"partition\":0,\"replicas\":[2,3,4],\"done\":true}";
 
-/// Moves partitions to these brokers, and shows how far it is
+/// Moves partitions to other brokers and shows the progress
 ///
-/// New replicas are filled first; those that shall go hold the partition until then. Ctrl-C ends the watching, not the move.
+/// The old replicas are removed only after the new ones have caught up. Ctrl-C stops the progress display, but the move
+/// continues.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Move {
     /// The topic
     topic: String,
-    /// Its partition [default: all of them]
+    /// The partition [default: all]
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// Brokers that shall hold it, the preferred leader first; of all partitions, each next one begins with the next broker
+    /// The new replicas, with the preferred leader first; for a whole topic, the list rotates by one for each partition
     #[arg(long, value_name = "ID,…", value_delimiter = ',', required_unless_present = "cancel")]
     to: Vec<i32>,
-    /// Takes a move back
+    /// Cancel a move that is in progress
     #[arg(long, conflicts_with = "to", requires = "partition")]
     cancel: bool,
-    /// Ends once the move has begun
+    /// Return as soon as the move has started
     #[arg(long)]
     no_wait: bool,
-    /// One JSON object per partition and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -56,7 +57,7 @@ impl Move {
         begin(&admin, &moves).await?;
         for PartitionMove { topic, partition, brokers } in &moves {
             match brokers {
-                None if !self.json => output::say(&format!("partition {topic}-{partition}: the move is taken back"))?,
+                None if !self.json => output::say(&format!("partition {topic}-{partition}: the move is cancelled"))?,
                 Some(to) if self.json && self.no_wait => {
                     output::say(&moved(topic, *partition, to, false).to_string())?;
                 }
@@ -70,14 +71,14 @@ impl Move {
     }
 }
 
-/// How many partitions a topic has.
+/// Returns the number of partitions of a topic.
 async fn partitions(admin: &Admin, topic: &str) -> Result<usize, Failure> {
     let described = admin.describe_topics(&[topic]).await?.into_iter().next();
     let (_, described) = described.ok_or_else(|| Failure::new(format!("topic {topic} is not described")))?;
     Ok(described?.partitions.len())
 }
 
-/// Every partition to the same brokers, each led by another one as far as there are enough.
+/// Moves all partitions to the same brokers and rotates the preferred leader.
 fn spread(topic: &str, partitions: usize, to: &[i32]) -> Vec<PartitionMove> {
     let moves = (0..).zip(0..partitions).map(|(partition, place): (i32, usize)| {
         let mut brokers = to.to_vec();

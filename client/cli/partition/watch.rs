@@ -1,4 +1,4 @@
-//! Moves of partitions: begun, and watched until they are done. Not here: which partitions go where.
+//! Starts partition moves and waits for them. The callers choose the new replicas.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,13 +15,12 @@ use crate::{
     output::{self, Say, ids},
 };
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How often somebody who watches is told how far it is.
-const TELL_EVERY: Duration = Duration::from_secs(2);
-/// How long a cluster may be unable to answer before the watching ends.
-const SILENT_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the cluster may be unreachable before the command gives up.
+const UNREACHABLE_MAX: Duration = Duration::from_secs(60);
 
-/// Begins all moves. Those that are refused are told; if any is, the command fails.
+/// Starts all moves. If any is rejected, this prints its error and fails.
 pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), Failure> {
     let mut failed = false;
     for (_, _, outcome) in admin.alter_partition_reassignments(moves).await? {
@@ -33,65 +32,70 @@ pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), 
     if failed { Err(Failure::said()) } else { Ok(()) }
 }
 
-/// Waits until all moves are done, and says how far they are. Where stdout is for a program, that goes to stderr.
+/// Waits until all moves are complete and prints their progress, to stderr with `--json`.
 pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool) -> Result<(), Failure> {
     let say = output::aside(as_json);
     let mut open: Vec<&PartitionMove> = moves.iter().collect();
-    let (mut told, mut answered) = (Instant::now(), Instant::now());
+    let (mut reported, mut answered) = (Instant::now(), Instant::now());
     loop {
-        match look(admin, &open).await {
+        match poll_moves(admin, &open).await {
             Ok((done, ongoing)) => {
                 answered = Instant::now();
-                for (place, brokers) in done.into_iter().rev() {
-                    let PartitionMove { topic, partition, .. } = open.remove(place);
+                for (index, brokers) in done.into_iter().rev() {
+                    let PartitionMove { topic, partition, .. } = open.remove(index);
                     let text = format!("partition {topic}-{partition}: done, on {}", ids(&brokers));
                     output::result(as_json, &moved(topic, *partition, &brokers, true), &text)?;
                 }
                 if open.is_empty() {
                     return Ok(());
                 }
-                if told.elapsed() > TELL_EVERY {
-                    told = Instant::now();
-                    tell(admin, &ongoing, &open, say).await?;
+                if reported.elapsed() > REPORT_INTERVAL {
+                    reported = Instant::now();
+                    print_progress(admin, &ongoing, &open, say).await?;
                 }
             }
-            // brokers come and go while partitions move
-            Err(error) if answered.elapsed() > SILENT_MAX => {
-                return Err(Failure::from(error).next("the moves go on; `tidemark cluster status` shows them"));
+            // Brokers may restart during a move, so errors are tolerated for a while.
+            Err(error) if answered.elapsed() > UNREACHABLE_MAX => {
+                return Err(Failure::from(error).next("the moves continue; `tidemark cluster status` shows them"));
             }
             Err(_) => {}
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 type Done = Vec<(usize, Vec<i32>)>;
 
-/// Which of the moves are done, rising, each with the brokers that hold it now; and which are not.
-async fn look(admin: &Admin, open: &[&PartitionMove]) -> Result<(Done, Vec<OngoingMove>), ClientError> {
+/// Returns the indexes of the completed moves in ascending order with their replicas, and the moves still in progress.
+async fn poll_moves(admin: &Admin, open: &[&PartitionMove]) -> Result<(Done, Vec<OngoingMove>), ClientError> {
     let ongoing = admin.list_partition_reassignments().await?;
     let mut names: Vec<&str> = open.iter().map(|one| one.topic.as_str()).collect();
     names.dedup();
     let described = admin.describe_topics(&names).await?;
     let mut done = Done::new();
-    for (place, one) in open.iter().enumerate() {
+    for (index, one) in open.iter().enumerate() {
         if ongoing.iter().any(|other| other.topic == one.topic && other.partition == one.partition) {
             continue;
         }
         let topic = described.iter().find(|(name, _)| *name == one.topic);
         let Some((_, Ok(topic))) = topic else { continue };
         let Some(partition) = topic.partition(one.partition) else { continue };
-        // the broker that was asked may not have heard of the move
+        // The broker that responded may not know about the move yet.
         if one.brokers.as_ref().is_none_or(|brokers| *brokers == partition.replicas) {
-            done.push((place, partition.replicas.clone()));
+            done.push((index, partition.replicas.clone()));
         }
     }
     Ok((done, ongoing))
 }
 
-/// What the new replicas of each open move hold by now, and which brokers it waits for.
-async fn tell(admin: &Admin, ongoing: &[OngoingMove], open: &[&PartitionMove], say: Say) -> Result<(), Failure> {
-    // brokers come and go while partitions move: the next time, perhaps
+/// Prints the bytes that each new replica has copied, and the brokers that a move waits for.
+async fn print_progress(
+    admin: &Admin,
+    ongoing: &[OngoingMove],
+    open: &[&PartitionMove],
+    say: Say,
+) -> Result<(), Failure> {
+    // A broker may be restarting. The next report tries again.
     let Ok(dirs) = admin.describe_all_log_dirs(ANSWER_MAX).await else { return Ok(()) };
     let held: BTreeMap<i32, Option<Vec<LogDir>>> = dirs.into_iter().map(|(broker, dirs)| (broker, dirs.ok())).collect();
     let mine =
@@ -112,14 +116,14 @@ async fn tell(admin: &Admin, ongoing: &[OngoingMove], open: &[&PartitionMove], s
             }
             Some(_) => None,
         });
-        let gone = (!one.removing.is_empty()).then(|| format!("{} will go", ids(&one.removing)));
+        let gone = (!one.removing.is_empty()).then(|| format!("{} will be removed", ids(&one.removing)));
         let said: Vec<String> = progress.chain(gone).collect();
         say(&format!("partition {}-{}: {}", one.topic, one.partition, said.join(", ")))?;
     }
     Ok(())
 }
 
-/// A partition and the brokers that hold it, or shall, for programs.
+/// Describes a move as JSON.
 pub(crate) fn moved(topic: &str, partition: i32, brokers: &[i32], done: bool) -> Value {
     json!({ "topic": topic, "partition": partition, "replicas": brokers, "done": done })
 }

@@ -1,4 +1,4 @@
-//! What `tidemark produce` takes, and how lines flow to the broker.
+//! The arguments of `tidemark produce`, and the loop that sends the records.
 
 use std::{io::IsTerminal, path::PathBuf};
 
@@ -10,10 +10,10 @@ use tidemark_client::{
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{
+    deliveries::Deliveries,
     input::{Chunk, LINE_BYTES_MAX, Source},
     line::LineFormat,
     retention::Retention,
-    sent::Sent,
 };
 use crate::{
     connect::{self, Bootstrap},
@@ -35,18 +35,19 @@ Examples:
   tidemark produce sensors --header source=import --timestamp -2h < readings.txt
   tidemark consume sensors --json | tidemark produce copy --json                 a copy, with keys, headers and times
 
-A JSON line is an object: {\"value\": …, \"key\": …, \"headers\": [{\"name\": …, \"value\": …}], \"timestamp\": …}. Strings are \
-their bytes, {\"base64\": \"…\"} is any bytes, null is null (a null value is a tombstone), other JSON is stored as it was typed. \
-`timestamp` is a date, or milliseconds since 1970. What `kcat -J` and `rpk topic consume` write is read, too. Blank lines are \
-passed over where lines have keys or are JSON. Text in UTF-16 with a byte-order mark is stored as UTF-8.
+A JSON line is an object: {\"value\": …, \"key\": …, \"headers\": [{\"name\": …, \"value\": …}], \"timestamp\": …}. A \
+string is stored as UTF-8, {\"base64\": \"…\"} as the decoded bytes, and other JSON exactly as written. A null value \
+is a tombstone. `timestamp` is a date or milliseconds since 1970. The output of `kcat -J` and `rpk topic consume` is \
+also accepted. Blank lines are skipped with --json or --key-separator. UTF-16 input with a byte-order mark is \
+converted to UTF-8.
 
-A topic that does not exist is made if the broker allows it (auto.create.topics.enable), unless --no-create is given.";
+A topic that does not exist is created if the broker allows it (auto.create.topics.enable), unless --no-create is given.";
 
 /// Writes records: a message, or one per line of stdin or a file
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Produce {
-    /// Where records go
+    /// The topic to write to
     topic: String,
     /// One record; without it, records are read from stdin
     #[arg(conflicts_with = "file")]
@@ -57,10 +58,10 @@ pub(crate) struct Produce {
     /// Lines are JSON objects with key, value, headers and timestamp
     #[arg(long, conflicts_with_all = ["key_separator", "null_value"])]
     json: bool,
-    /// What stands between key and value of a line; without it there are no keys
+    /// The text between key and value in each line; without it, records have no key
     #[arg(long, short, value_name = "TEXT", value_parser = separator::to_cut)]
     key_separator: Option<Separator>,
-    /// A value that is this text becomes null: a tombstone
+    /// Write a tombstone (a null value) for a value equal to this text
     #[arg(long, value_name = "TEXT")]
     null_value: Option<String>,
     /// A header for every record; may be repeated
@@ -75,7 +76,7 @@ pub(crate) struct Produce {
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, short = 'z', value_name = "CODEC", default_value = "none", value_parser = codec)]
     compression: Compression,
-    /// Who must have a record before it counts: all (in-sync replicas), 1 (the leader), 0 (nobody)
+    /// The required acknowledgement: all (in-sync replicas), 1 (the leader) or 0 (none)
     #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = acks, allow_hyphen_values = true)]
     acks: Acks,
     /// Fail if the topic does not exist
@@ -110,26 +111,27 @@ impl Produce {
         }
         let shows_bar = !typed && !is_message && std::io::stderr().is_terminal();
         let bar = progress::bar(shows_bar, source.bytes, Unit::Bytes);
-        let mut sent = Sent::new(&self.topic);
+        let mut deliveries = Deliveries::new(&self.topic);
         let chunks = source.start(self.format())?;
-        let stopped_by = send_all(&producer, chunks, &mut sent, &mut retention, &bar).await.err();
-        sent.finish().await;
+        let stopped_by = send_all(&producer, chunks, &mut deliveries, &mut retention, &bar).await.err();
+        deliveries.finish().await;
         producer.close().await;
         bar.finish_and_clear();
         let took = begun.elapsed().as_secs_f64();
-        let result = if self.json_result { sent.json().to_string() } else { sent.summary(self.acks != Acks::None) };
+        let result =
+            if self.json_result { deliveries.json().to_string() } else { deliveries.summary(self.acks != Acks::None) };
         output::say(&result)?;
-        retention.check(sent.oldest_ms()).await;
-        tracing::debug!(records = sent.records(), seconds = took, "done");
-        if let Some(failure) = if is_message { sent.failure_of_message() } else { sent.failure() } {
+        retention.check(deliveries.oldest_ms()).await;
+        tracing::debug!(records = deliveries.records(), seconds = took, "done");
+        if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {
             return Err(failure);
         }
-        let go_on = "put it right and go on from there: the lines before it were written";
-        stopped_by.map_or(Ok(()), |failure| Err(if is_message { failure } else { failure.next(go_on) }))
+        let resume = "correct it and continue from there: the lines before it were written";
+        stopped_by.map_or(Ok(()), |failure| Err(if is_message { failure } else { failure.next(resume) }))
     }
 
-    /// The producer asks the broker to make an unknown topic; its `auto.create.topics.enable` decides. A typing error should
-    /// not go unseen.
+    /// Prints a note if the topic does not exist, so that a typing error is noticed. The broker's
+    /// `auto.create.topics.enable` decides whether it is created.
     async fn look_for_topic(&self, client: &Client) -> Result<(), Failure> {
         let unknown = |error: &ClientError| {
             error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
@@ -137,7 +139,7 @@ impl Produce {
         let described = client.admin().describe_topics(&[&self.topic]).await?;
         match described.into_iter().next() {
             Some((_, Err(error))) if unknown(&error) && !self.no_create => {
-                output::note(&format!("topic {} does not exist; asking the broker to make it", self.topic));
+                output::note(&format!("topic {} does not exist; asking the broker to create it", self.topic));
                 Ok(())
             }
             Some((_, Err(error))) => Err(error.into()),
@@ -150,9 +152,9 @@ impl Produce {
             acks: self.acks,
             idempotent: self.acks == Acks::All,
             compression: self.compression,
-            // how large a record may be is for the broker to say
+            // The broker enforces the real size limit.
             request_bytes_max: LINE_BYTES_MAX + 1024 * 1024,
-            // a file is read in a moment; a slow broker may take hours for it
+            // A slow broker may need hours for input that is read in seconds.
             waits_while_acknowledged: true,
             ..ProducerConfig::default()
         }
@@ -171,11 +173,11 @@ impl Produce {
     }
 }
 
-/// Queues every record until the input ends or something fails; the error is the input's.
+/// Queues records until the input ends or a record fails. Only input errors are returned.
 async fn send_all(
     producer: &Producer,
     mut chunks: mpsc::Receiver<Result<Chunk, Failure>>,
-    sent: &mut Sent,
+    deliveries: &mut Deliveries,
     retention: &mut Retention,
     bar: &ProgressBar,
 ) -> Result<(), Failure> {
@@ -184,17 +186,17 @@ async fn send_all(
         for (line, record) in records {
             let bytes = size(&record);
             match producer.queue(record).await {
-                Ok(delivery) => sent.push(line, bytes, delivery),
+                Ok(delivery) => deliveries.push(line, bytes, delivery),
                 Err(error) => {
-                    sent.refused(line, error);
+                    deliveries.refused(line, error);
                     return Ok(());
                 }
             }
         }
-        if !sent.take_ready() {
+        if !deliveries.take_ready() {
             return Ok(());
         }
-        retention.check(sent.oldest_ms()).await;
+        retention.check(deliveries.oldest_ms()).await;
         bar.inc(bytes);
     }
     Ok(())
@@ -208,7 +210,7 @@ fn size(record: &ProducerRecord) -> usize {
 }
 
 fn codec(text: &str) -> Result<Compression, String> {
-    Compression::from_name(text).ok_or_else(|| format!("`{text}` is none of none, gzip, snappy, lz4, zstd"))
+    Compression::from_name(text).ok_or_else(|| format!("`{text}` is not one of none, gzip, snappy, lz4, zstd"))
 }
 
 fn acks(text: &str) -> Result<Acks, String> {
@@ -216,7 +218,7 @@ fn acks(text: &str) -> Result<Acks, String> {
         "0" => Ok(Acks::None),
         "1" => Ok(Acks::Leader),
         "all" | "-1" => Ok(Acks::All),
-        _ => Err(format!("`{text}` is none of 0, 1, all")),
+        _ => Err(format!("`{text}` is not one of 0, 1, all")),
     }
 }
 

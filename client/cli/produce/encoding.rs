@@ -1,5 +1,5 @@
-//! The bytes of an input as UTF-8: a byte-order mark is left out, and UTF-16, in which Windows saves text, is converted. Input without
-//! such a mark passes as it is; what is odd about it is told. Not here: lines.
+//! Removes a byte-order mark and converts UTF-16, which Windows programs often write, to UTF-8. Input without a mark is
+//! unchanged, but a suspicious first line causes a warning. `input` splits the lines.
 
 use std::io::{self, BufReader, Cursor, Read};
 
@@ -10,11 +10,7 @@ const MARK_BIG_ENDIAN: &[u8] = b"\xfe\xff";
 /// Code units of UTF-16 that are converted at once.
 const UNITS: usize = 4096;
 
-/// The input without its byte-order mark, in UTF-8 if it has one. Reads no more than the mark, so that a typed line does not wait for
-/// the next one.
-///
-/// # Errors
-/// It cannot be read.
+/// Wraps the input in a decoder. This reads no further than the byte-order mark, so a typed line is not delayed.
 pub(super) fn utf8(mut input: Box<dyn Read + Send>) -> io::Result<Box<dyn Read + Send>> {
     let mut head = Vec::new();
     while [MARK, MARK_LITTLE_ENDIAN, MARK_BIG_ENDIAN]
@@ -33,11 +29,11 @@ pub(super) fn utf8(mut input: Box<dyn Read + Send>) -> io::Result<Box<dyn Read +
     })
 }
 
-/// Text in UTF-16 that reads as UTF-8.
+/// A reader that converts UTF-16 to UTF-8.
 struct Utf16 {
     input: BufReader<Box<dyn Read + Send>>,
     unit: fn([u8; 2]) -> u16,
-    /// The first half of a character whose second half is still to be read.
+    /// A high surrogate whose low surrogate has not been read yet.
     half: Option<u16>,
     converted: Cursor<Vec<u8>>,
 }
@@ -47,7 +43,7 @@ impl Utf16 {
         Self { input: BufReader::new(input), unit, half: None, converted: Cursor::default() }
     }
 
-    /// Converts what can be read without waiting, at least one character.
+    /// Converts at least one character, and as many more as are available without blocking.
     fn convert(&mut self) -> io::Result<()> {
         let mut units: Vec<u16> = self.half.take().into_iter().collect();
         while units.len() < UNITS && (units.len() < 2 || self.input.buffer().len() >= 2) {
@@ -64,7 +60,7 @@ impl Utf16 {
             self.half = units.pop_if(|last| is_first_half(last));
         }
         let text: Result<String, _> = char::decode_utf16(units).collect();
-        self.converted = Cursor::new(text.map_err(|_| damaged("half a character stands alone"))?.into_bytes());
+        self.converted = Cursor::new(text.map_err(|_| damaged("it contains an unpaired surrogate"))?.into_bytes());
         Ok(())
     }
 }
@@ -82,8 +78,8 @@ fn damaged(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the text is UTF-16, and {why}"))
 }
 
-/// What the first line shows about an input that is stored as it is, and probably not meant so. `only`: there is no other line.
-pub(super) fn doubt(line: &[u8], only: bool) -> Option<&'static str> {
+/// Returns a warning if the first line suggests another encoding or line ending. `only` means that no line follows.
+pub(super) fn encoding_warning(line: &[u8], only: bool) -> Option<&'static str> {
     let zeros = |from: usize| line.len() > 3 && line.iter().skip(from).step_by(2).take(2).all(|byte| *byte == 0);
     let letters = |from: usize| line.iter().skip(from).step_by(2).take(2).all(u8::is_ascii_graphic);
     if (zeros(1) && letters(0)) || (zeros(0) && letters(1)) {
@@ -133,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn text_in_another_form_is_doubted() {
-        assert!(doubt(b"h\0i\0!\0", false).unwrap().contains("UTF-16"));
-        assert!(doubt(b"\0h\0i\0", false).unwrap().contains("UTF-16"));
-        assert!(doubt(b"a\rb\r", true).unwrap().contains("carriage returns"));
+    fn other_encodings_cause_a_warning() {
+        assert!(encoding_warning(b"h\0i\0!\0", false).unwrap().contains("UTF-16"));
+        assert!(encoding_warning(b"\0h\0i\0", false).unwrap().contains("UTF-16"));
+        assert!(encoding_warning(b"a\rb\r", true).unwrap().contains("carriage returns"));
         for line in [&b""[..], b"a", b"hello", b"a\r", b"\0\0\0\0", b"h\0\0\0"] {
-            assert_eq!(doubt(line, true), None, "{line:?}");
+            assert_eq!(encoding_warning(line, true), None, "{line:?}");
         }
-        assert_eq!(doubt(b"a\rb", false), None);
+        assert_eq!(encoding_warning(b"a\rb", false), None);
     }
 }

@@ -1,7 +1,7 @@
-//! Lines of stdin or a file, read and cut into records on a thread of its own, in chunks; or one message from the command line. Not
-//! here: how text is encoded (`encoding`), and what a line means (`line`).
+//! Reads stdin, a file or a message argument on a separate thread, and produces chunks of records. `encoding` decodes
+//! the text and `line` parses each line.
 //!
-//! A chunk is handed on when it is full or when nothing more can be read without waiting, so that typed lines go at once.
+//! A chunk is sent when it is full or when reading would block, so typed lines are written at once.
 
 use std::{
     io::{self, BufRead, BufReader, Cursor, IsTerminal, Read},
@@ -17,43 +17,43 @@ use crate::{failure::Failure, output};
 
 const BUFFER_BYTES: usize = 256 * 1024;
 const CHUNK_RECORDS: usize = 1024;
-/// Chunks that may wait: reading stays that far ahead of sending.
+/// The number of chunks by which reading may be ahead of sending.
 const CHUNKS_MAX: usize = 8;
 /// The longest line; a broker's own limit is lower unless it was raised.
 pub(super) const LINE_BYTES_MAX: usize = 64 << 20;
 
-/// Records with the numbers of their lines, from 1.
+/// Records with their line numbers, which start at 1.
 #[derive(Debug, Default)]
 pub(super) struct Chunk {
     pub records: Vec<(u64, ProducerRecord)>,
-    /// Bytes of their lines.
+    /// The input bytes that the records came from.
     pub bytes: u64,
 }
 
 /// Where lines come from.
 pub(super) struct Source {
     reader: Box<dyn Read + Send>,
-    /// Bytes there are, if that is known.
+    /// The total size, if it is known.
     pub bytes: Option<u64>,
-    /// All of it is one record, ends of lines included.
+    /// Whether the whole input is one record, including its newlines.
     pub whole: bool,
-    /// A person types it.
+    /// Whether the input is a terminal.
     pub typed: bool,
 }
 
 impl Source {
-    /// One record, as it stands on the command line.
+    /// Uses a command-line argument as a single record.
     pub(super) fn message(text: String) -> Self {
         Self { bytes: Some(text.len() as u64), reader: Box::new(Cursor::new(text)), whole: true, typed: false }
     }
 
-    /// A file, or stdin without one.
+    /// Opens a file, or stdin if there is no path.
     pub(super) fn open(path: Option<&Path>) -> Result<Self, Failure> {
         let Some(path) = path.filter(|path| *path != Path::new("-")) else {
             let typed = io::stdin().is_terminal();
             return Ok(Self { reader: Box::new(io::stdin()), bytes: None, whole: false, typed });
         };
-        #[allow(clippy::disallowed_methods, reason = "a file of the user's, not of the broker's data")]
+        #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
         let file = std::fs::File::open(path).map_err(|cause| {
             Failure::new(format!("--file {}: {cause}", path.display())).next("name a file that can be read")
         })?;
@@ -61,7 +61,7 @@ impl Source {
         Ok(Self { reader: Box::new(file), bytes, whole: false, typed: false })
     }
 
-    /// Starts reading. The last item may be what stopped it.
+    /// Starts the reader thread. An error is always the last item.
     pub(super) fn start(self, format: LineFormat) -> Result<mpsc::Receiver<Result<Chunk, Failure>>, Failure> {
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
         thread::spawn("lines", move || self.read(&format, &sender))
@@ -74,7 +74,7 @@ impl Source {
             let _ = sender.blocking_send(message(self.reader, format));
             return;
         }
-        // nobody listens after a failure on the other side
+        // The receiver is gone if sending has failed.
         let _ = match encoding::utf8(self.reader) {
             Ok(reader) => return read(BufReader::with_capacity(BUFFER_BYTES, reader), format, sender),
             Err(cause) => sender.blocking_send(Err(Failure::new(format!("cannot read the input: {cause}")))),
@@ -103,7 +103,9 @@ fn read(mut reader: BufReader<impl Read>, format: &LineFormat, sender: &mpsc::Se
             break Some(Failure::new(format!("line {number} is longer than {LINE_BYTES_MAX} bytes")));
         }
         if number == 1 {
-            encoding::doubt(without_end(&line), line.last() != Some(&b'\n')).into_iter().for_each(output::note);
+            encoding::encoding_warning(without_end(&line), line.last() != Some(&b'\n'))
+                .into_iter()
+                .for_each(output::note);
         }
         match format.record(without_end(&line)) {
             Ok(record) => chunk.records.extend(record.map(|record| (number, record))),
@@ -116,14 +118,14 @@ fn read(mut reader: BufReader<impl Read>, format: &LineFormat, sender: &mpsc::Se
             return;
         }
     };
-    // nobody listens after a failure on the other side
+    // The receiver is gone if sending has failed.
     let _ = sender.blocking_send(Ok(chunk));
     if let Some(failure) = stopped_by {
         let _ = sender.blocking_send(Err(failure));
     }
 }
 
-/// Without `\n` or `\r\n`.
+/// Removes a trailing `\n` or `\r\n`.
 fn without_end(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
@@ -160,7 +162,7 @@ mod tests {
     #[test]
     fn marks_and_blank_lines_become_no_part_of_a_record() {
         let keyed = LineFormat { key_separator: Some(":".into()), ..LineFormat::default() };
-        // two files, one after the other, each with its byte-order mark
+        // This is two concatenated files, each with a byte-order mark.
         let (records, _, failure) = read_all(b"\xef\xbb\xbfa:1\r\n\r\n  \n\xef\xbb\xbfb:2\n\n", keyed.clone());
         let read = |(number, record): &(u64, ProducerRecord)| (*number, record.key.clone().unwrap());
         assert_eq!(records.iter().map(read).collect::<Vec<_>>(), [(1, "a".into()), (4, "b".into())]);
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_before_a_bad_line_is_kept() {
+    fn lines_before_an_invalid_line_are_kept() {
         let format = LineFormat { key_separator: Some(":".into()), ..LineFormat::default() };
         let (records, _, failure) = read_all(b"a:1\nb:2\nc\nd:4\n", format);
         assert_eq!(records.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2]);

@@ -1,5 +1,5 @@
-//! A JSON line as a record: what `consume --json` writes, what `kcat -J`, `rpk` and the HTTP bridge write, and what people type.
-//! Text that is no string stays as it was typed: another program must not change a number. Not here: writing JSON.
+//! Parses a JSON line into a record. It accepts the output of `consume --json`, `kcat -J`, `rpk` and the HTTP bridge.
+//! Values other than strings keep their exact text, so numbers are never reformatted. `crate::json` writes JSON.
 
 use std::fmt;
 
@@ -13,15 +13,12 @@ use crate::time;
 
 const BASE64: &str = "base64";
 
-/// A record to write: `value` must be there, `key`, `headers` and `timestamp` may. Other fields are passed over, so that what
-/// `consume --json` wrote can be written again.
-///
-/// # Errors
-/// What is wrong, in words.
+/// Parses an object with `value` and optionally `key`, `headers` and `timestamp`. Other fields are ignored, so the
+/// output of `consume --json` is valid input.
 pub(super) fn parse(line: &[u8], topic: &str) -> Result<ProducerRecord, String> {
     let fields = object(line)?;
     let mut record = ProducerRecord::new(topic);
-    // kcat calls the value `payload`
+    // kcat calls the value `payload`.
     let payload = fields.get("payload").filter(|_| fields.get("value").is_none());
     let Some(value) = fields.get("value").or(payload) else {
         return Err("no `value` (null writes a tombstone)".into());
@@ -43,21 +40,21 @@ fn object(line: &[u8]) -> Result<Fields<'_>, String> {
         Some(b'{') if cause.is_eof() => {
             "the JSON object does not end: write each on one line, as `jq -c .` does".to_owned()
         }
-        _ if cause.is_data() => "no JSON object".to_owned(),
+        _ if cause.is_data() => "not a JSON object".to_owned(),
         _ => {
-            // its line is always the first, because it sees no other
+            // The parser sees one line at a time, so its line number is always 1.
             let said = cause.to_string();
             let why = said.rsplit_once(" at line ").map_or(said.as_str(), |(why, _)| why);
-            format!("no JSON: {why} at column {}", cause.column())
+            format!("invalid JSON: {why} at column {}", cause.column())
         }
     })
 }
 
-/// The members of an object in their order, each value as its text.
+/// The members of an object in order, with unparsed values.
 struct Fields<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'a> Fields<'a> {
-    /// The last one of that name.
+    /// Returns the last member with this name.
     fn get(&self, name: &str) -> Option<&'a RawValue> {
         self.0.iter().rev().find(|(field, _)| field == name).map(|(_, value)| *value)
     }
@@ -89,8 +86,8 @@ impl<'de> Deserialize<'de> for Fields<'de> {
     }
 }
 
-/// Strings are their bytes, null is null, `{"base64": …}` is bytes; any other JSON is its own text. The HTTP bridge says beside a
-/// value how it is to be read.
+/// Converts a string, null or `{"base64": …}` to bytes; other JSON keeps its text. `encoding` is the field that the
+/// HTTP bridge writes next to a value.
 fn content(value: &RawValue, encoding: Option<&str>) -> Result<Option<Bytes>, String> {
     let text = value.get();
     match text.as_bytes().first() {
@@ -114,8 +111,8 @@ fn decoded(text: &str) -> Result<Bytes, String> {
     STANDARD.decode(text).map(Bytes::from).map_err(|cause| format!("bad base64 `{text}`: {cause}"))
 }
 
-/// A list of `{"name": …, "value": …}`, a list of names and values in turn, or an object. In kcat's objects a name has a list of
-/// values.
+/// Parses a list of `{"name": …, "value": …}`, a list of alternating names and values, or an object. In kcat's objects,
+/// each name has a list of values.
 fn headers(value: &RawValue, from_kcat: bool) -> Result<Vec<Header>, String> {
     let text = value.get();
     match text.as_bytes().first() {
@@ -134,7 +131,7 @@ fn headers(value: &RawValue, from_kcat: bool) -> Result<Vec<Header>, String> {
         Some(b'[') => {
             let items = list(text)?;
             if items.first().is_some_and(|item| item.get().starts_with('"')) {
-                return items.chunks(2).map(in_turn).collect();
+                return items.chunks(2).map(header_from_pair).collect();
             }
             items.into_iter().map(header).collect()
         }
@@ -146,18 +143,18 @@ fn list(text: &str) -> Result<Vec<&RawValue>, String> {
     serde_json::from_str(text).map_err(|cause| format!("`headers`: {cause}"))
 }
 
-fn in_turn(pair: &[&RawValue]) -> Result<Header, String> {
+fn header_from_pair(pair: &[&RawValue]) -> Result<Header, String> {
     match pair {
         [name, value] if name.get().starts_with('"') => {
             Ok(Header { name: content(name, None)?.unwrap_or_default(), value: content(value, None)? })
         }
-        _ => Err("`headers` is a list of names and values in turn, and one is missing".to_owned()),
+        _ => Err("`headers` is a list of alternating names and values, but one is missing".to_owned()),
     }
 }
 
 /// `rpk` calls the name `key`.
 fn header(value: &RawValue) -> Result<Header, String> {
-    let no_object = |_| format!("header {} is no object", value.get());
+    let no_object = |_| format!("header {} is not an object", value.get());
     let fields: Fields<'_> = serde_json::from_str(value.get()).map_err(no_object)?;
     let name = fields.get("name").or_else(|| fields.get("key"));
     let name = name.map_or(Ok(None), |name| content(name, fields.text("name_encoding").as_deref()))?;
@@ -167,8 +164,8 @@ fn header(value: &RawValue) -> Result<Header, String> {
     Ok(Header { name, value })
 }
 
-/// `shown` is the time as `consume --json` writes it beside the number: where both agree, the number is right whatever it is.
-fn timestamp_ms(value: &RawValue, shown: Option<String>) -> Result<Option<i64>, String> {
+/// Parses a timestamp. If it agrees with `formatted`, the `time` field of `consume --json`, its unit is not checked.
+fn timestamp_ms(value: &RawValue, formatted: Option<String>) -> Result<Option<i64>, String> {
     let text = value.get();
     if text == "null" {
         return Ok(None);
@@ -178,9 +175,9 @@ fn timestamp_ms(value: &RawValue, shown: Option<String>) -> Result<Option<i64>, 
     }
     let number: i64 = match text.parse() {
         Ok(number @ 0..) => number,
-        _ => return Err(format!("`timestamp` {text} is no whole number of milliseconds since 1970")),
+        _ => return Err(format!("`timestamp` {text} is not a whole number of milliseconds since 1970")),
     };
-    if shown.is_some_and(|shown| shown == time::shown(number)) {
+    if formatted.is_some_and(|formatted| formatted == time::shown(number)) {
         return Ok(Some(number));
     }
     timestamp::for_record(number).map(Some).map_err(|cause| format!("`timestamp` {cause}"))
@@ -204,7 +201,7 @@ mod tests {
             value: value.map(Bytes::copy_from_slice),
         };
         let headers = vec![header(b"a", Some(b"1")), header(b"a", None), header(&[0xff], Some(&[0, 159]))];
-        // the last one is in seconds, and was stored that way
+        // The last timestamp was stored in seconds.
         for (key, value, timestamp_ms) in [
             (None, None, 1_795_428_000_000),
             (Some(&b"k"[..]), Some(&b""[..]), 1_795_428_000_000),
@@ -269,10 +266,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_refused_with_the_reason() {
+    fn invalid_records_are_rejected_with_the_reason() {
         let cases = [
-            ("x", "no JSON"),
-            ("5", "no JSON object"),
+            ("x", "invalid JSON"),
+            ("5", "not a JSON object"),
             ("[", "jq -c '.[]'"),
             ("{", "jq -c ."),
             (r#"{"key":"a"}"#, "no `value`"),
@@ -285,7 +282,7 @@ mod tests {
             (r#"{"value":"","timestamp":1795428000}"#, "milliseconds since 1970: write 1795428000000"),
             (r#"{"value":"","timestamp":"1795428000"}"#, "milliseconds since 1970: write 1795428000000"),
             (r#"{"value":"","timestamp":1795428000.5}"#, "milliseconds"),
-            (r#"{"value":"","timestamp":"noon"}"#, "no time"),
+            (r#"{"value":"","timestamp":"noon"}"#, "not a time"),
         ];
         for (line, reason) in cases {
             let said = read(line).expect_err(line);

@@ -1,4 +1,4 @@
-//! One line as a record. Not here: where lines come from.
+//! Converts one line of `input` into a record.
 
 use bytes::Bytes;
 use tidemark_client::{Header, ProducerRecord};
@@ -11,26 +11,23 @@ pub(super) struct LineFormat {
     pub topic: String,
     /// Each line is a JSON object.
     pub json: bool,
-    /// Cuts the key from the value, at its first place.
+    /// The key ends at the first occurrence of this text.
     pub key_separator: Option<String>,
-    /// A value that is this text is null.
+    /// A value equal to this text becomes null.
     pub null_value: Option<String>,
     /// Added to every record.
     pub headers: Vec<Header>,
     pub partition: Option<i32>,
-    /// For records that bring none of their own.
+    /// The timestamp for records that have none.
     pub timestamp_ms: Option<i64>,
 }
 
 impl LineFormat {
-    /// The record that a line stands for. A blank line stands for none where lines have parts, and is an empty value otherwise.
-    ///
-    /// # Errors
-    /// What is wrong with the line, in words.
+    /// Parses a line. A blank line is skipped with JSON or a key separator, and is an empty value otherwise.
     pub(super) fn record(&self, line: &[u8]) -> Result<Option<ProducerRecord>, String> {
         let (mut line, separator) = (line, self.key_separator.as_deref());
         if self.json || separator.is_some() {
-            // files that were joined have a byte-order mark at the beginning of each
+            // Concatenated files have a byte-order mark at the start of each file.
             line = line.strip_prefix(MARK).unwrap_or(line);
             let is_blank = line.trim_ascii().is_empty();
             if is_blank && separator.is_none_or(|separator| place(line, separator).is_none()) {
@@ -63,7 +60,7 @@ impl LineFormat {
     }
 }
 
-/// Where the separator begins.
+/// Returns the index of the first separator.
 fn place(line: &[u8], separator: &str) -> Option<usize> {
     line.windows(separator.len()).position(|window| window == separator.as_bytes())
 }

@@ -1,15 +1,15 @@
-//! `tidemark produce`: lines in, records out.
+//! `tidemark produce`.
 //!
-//! A thread reads text (`encoding`) and cuts lines (`input`), each becomes a record (`line`, `json_line`), `command` queues them and
-//! `sent` keeps count of what was acknowledged. Reading, packing and sending go on side by side. `retention` warns of records that
-//! will not stay.
+//! A thread decodes the text (`encoding`), splits it (`input`) and parses records (`line`, `json_line`). Concurrently,
+//! `command` sends them and `deliveries` tracks the acknowledgements. `retention` warns about records that will expire
+//! at once.
 
 mod command;
+mod deliveries;
 mod encoding;
 mod input;
 mod json_line;
 mod line;
 mod retention;
-mod sent;
 
 pub(crate) use command::Produce;

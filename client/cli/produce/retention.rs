@@ -1,4 +1,4 @@
-//! Records that are older than the topic keeps them: the broker takes them, and deletes them soon after.
+//! Warns about records older than the topic's retention time, which the broker accepts and then soon deletes.
 
 use std::collections::HashMap;
 
@@ -13,9 +13,9 @@ const DAY_MS: i64 = 86_400_000;
 pub(super) struct Retention {
     client: Client,
     topic: String,
-    /// Records without a time of their own are younger.
+    /// The start of the command. Only records with an explicit timestamp can be older.
     begun_ms: i64,
-    /// How long the topic keeps records; None: for ever, or nobody knows.
+    /// The retention time, or `None` if it is unlimited or unknown.
     kept_ms: OnceCell<Option<i64>>,
     warned: bool,
 }
@@ -25,8 +25,8 @@ impl Retention {
         Self { client, topic: topic.to_owned(), begun_ms: time::now_ms(), kept_ms: OnceCell::new(), warned: false }
     }
 
-    /// Warns if the oldest record that was written will be deleted at once. Asks for the topic's settings only once there is a record
-    /// from before this command.
+    /// Warns if the oldest written record has already expired. The settings are fetched only if a record predates the
+    /// command.
     pub(super) async fn check(&mut self, oldest_ms: Option<i64>) {
         let Some(oldest_ms) = oldest_ms.filter(|oldest_ms| !self.warned && *oldest_ms < self.begun_ms) else { return };
         let Some(retention_ms) = *self.kept_ms.get_or_init(|| self.ask()).await else { return };
@@ -37,7 +37,7 @@ impl Retention {
         output::note(&warning(&self.topic, oldest_ms, retention_ms));
     }
 
-    /// Who may not read the settings is not warned.
+    /// Fetches the retention time. A user who may not read the settings gets no warning.
     async fn ask(&self) -> Option<i64> {
         let resource = ConfigResource::Topic(self.topic.clone());
         let (_, entries) = self.client.admin().describe_configs(&[resource]).await.ok()?.pop()?;

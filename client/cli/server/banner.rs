@@ -1,4 +1,4 @@
-//! What a person sees when the broker is ready. Programs read the line that starts with `listening`.
+//! The message printed when the broker is ready. Scripts read the line that starts with `listening`.
 
 use std::{
     fmt,
@@ -10,7 +10,7 @@ use std::{
 use serde_json::{Value, json};
 use tidemark_server::config::Config;
 
-/// What there is.
+/// The broker's addresses, data directory and startup time.
 #[derive(Debug)]
 pub(super) struct Banner {
     /// The first listener.
@@ -43,7 +43,7 @@ impl Banner {
         }
     }
 
-    /// The same for programs.
+    /// Returns the banner for `--json`.
     pub(super) fn object(&self) -> Value {
         let mut object = json!({
             "node": self.node_id,
@@ -98,7 +98,7 @@ impl fmt::Display for Banner {
     }
 }
 
-/// An address to connect to from this machine.
+/// Replaces a wildcard address with loopback.
 fn reachable(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),

@@ -1,4 +1,4 @@
-//! Takes the ports before anything else is touched, so that a port in use changes nothing on the disk.
+//! Binds the ports before the disk is touched, so that a port conflict leaves the data directory unchanged.
 
 use std::{
     io,
@@ -21,10 +21,10 @@ pub(super) struct Bound {
     pub raft: Option<Listener>,
 }
 
-/// Opens what the settings name.
+/// Binds all configured ports.
 pub(super) fn bind(config: &Config) -> Result<Bound, Failure> {
     check_advertised(config)?;
-    // clients are refused until there is a broker behind the port: they go to another one meanwhile
+    // Kafka ports refuse connections until the broker is ready, so that clients use another broker in the meantime.
     let flag = if config.security.has_only_default_listener() { "--listen" } else { "the setting `listeners`" };
     let kafka =
         config.security.listeners.iter().map(|listener| open(Listener::reserve, listener.address, "Kafka", flag));
@@ -57,7 +57,7 @@ pub(super) fn open(
     Ok((listener, bound))
 }
 
-/// Clients connect to what the broker advertises; nobody can connect to "any address".
+/// Rejects an advertised wildcard address, because clients cannot connect to it.
 fn check_advertised(config: &Config) -> Result<(), Failure> {
     for ListenerConfig { name, advertised: (host, _), .. } in &config.security.listeners {
         if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
@@ -65,8 +65,8 @@ fn check_advertised(config: &Config) -> Result<(), Failure> {
                 1 => "--advertise HOST:PORT".to_owned(),
                 _ => format!("add {name}://HOST:PORT to advertised.listeners"),
             };
-            return Err(Failure::new(format!("clients cannot be told to connect to {host}"))
-                .next(format!("name the address under which they reach this broker: {remedy}")));
+            return Err(Failure::new(format!("cannot advertise {host} to clients"))
+                .next(format!("name the address at which they reach this broker: {remedy}")));
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What the settings `tidemark.http.…` say of the HTTP bridge. Not here: where it listens (`tidemark_server::config`).
+//! Reads the `tidemark.http.*` settings of the HTTP bridge. `tidemark_server::config` reads its address.
 
 use std::{
     collections::BTreeMap,
@@ -22,10 +22,10 @@ impl Display for BadValue {
     }
 }
 
-/// Bodies of this size find a place at the same time, with what they are inflated from.
+/// The memory budget holds at least this many bodies of the maximum size: one compressed and one decompressed.
 const BODIES_TOGETHER: usize = 2;
 
-/// The bridge's settings; `request_bytes_max` is the longest request that the broker takes.
+/// Builds the bridge's settings. `request_bytes_max` is the broker's request size limit.
 pub(super) fn config(settings: &BTreeMap<String, String>, request_bytes_max: usize) -> Result<BridgeConfig, BadValue> {
     let usual = BridgeConfig::default();
     let settings = Settings(settings);
@@ -60,7 +60,7 @@ impl Settings<'_> {
         })
     }
 
-    /// A day is more than any request needs, and less than any clock's end.
+    /// Reads a duration of at most one day, which is enough for any request and cannot overflow a clock.
     fn time(&self, key: &'static str, usual: Duration) -> Result<Duration, BadValue> {
         let usual_ms = u64::try_from(usual.as_millis()).unwrap_or(u64::MAX);
         self.number(key, usual_ms, 1..=86_400_000).map(Duration::from_millis)

@@ -1,4 +1,4 @@
-//! What `tidemark server` takes, and the order in which a broker starts and stops.
+//! The arguments of `tidemark server`, and the order of startup and shutdown.
 
 use std::{io::Write, net::Ipv4Addr, path::PathBuf, sync::Arc};
 
@@ -30,7 +30,7 @@ Examples:
   tidemark server                                 data in ./tidemark-data, Kafka on 127.0.0.1:9092, HTTP on 127.0.0.1:8080
   tidemark server --listen 127.0.0.1:0 --no-http  a free port, which the line `listening kafka=…` names
   tidemark server --node-id 1 --data d1 --listen 10.0.0.1:9092 --voters 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093 --allow-plaintext
-  tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   a lone broker's data as a cluster, which others can join
+  tidemark server --data d1 --voters 1@10.0.0.1:9093 --allow-plaintext   turns a single broker into a cluster that others can join
   tidemark server --config server.properties --set log.retention.hours=24
   tidemark server --mirror-to core.example:9092 --mirror-topics 'sensors.*,events' --mirror-prefix plant-7.
   tidemark server --listen 0.0.0.0:9092 --advertise edge-7.example:9092 --allow-plaintext
@@ -41,9 +41,9 @@ Settings come from --config, then --set, then the flags; the later one wins. Exi
 With --json, one line on stdout once clients can connect; `http` is null with --no-http:
   {\"node\":1,\"kafka\":\"127.0.0.1:9092\",\"http\":\"127.0.0.1:8080\",\"data\":\"/srv/tidemark-data\",\"ready_ms\":7.3}";
 
-/// Runs a broker, until Ctrl-C
+/// Runs a broker until Ctrl-C
 ///
-/// Existing Kafka clients use it unchanged. Everything that was acknowledged survives kill -9 and a power cut.
+/// Existing Kafka clients work unchanged. Every acknowledged record survives kill -9 and a power cut.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Server {
@@ -53,22 +53,23 @@ pub(crate) struct Server {
     /// Where HTTP clients connect [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT")]
     pub http: Option<String>,
-    /// No HTTP
+    /// Disable the HTTP port
     #[arg(long, conflicts_with = "http")]
     pub no_http: bool,
-    /// Where data are kept [default: tidemark-data]
+    /// The data directory [default: tidemark-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// What Kafka clients are told to connect to [default: the listener]
+    /// The address that Kafka clients are given [default: the listener]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
-    /// This broker's number; a data directory remembers it [default: 1]
+    /// The broker's id, which is stored in the data directory [default: 1]
     #[arg(long, value_name = "N")]
     pub node_id: Option<i32>,
-    /// Where other brokers connect; makes this broker one of a cluster [default: its own entry in --voters]
+    /// Where other brokers connect; makes this broker part of a cluster [default: its own entry in --voters]
     #[arg(long, value_name = "HOST:PORT")]
     pub raft: Option<String>,
-    /// The brokers that form a new cluster's metadata quorum, the same list on each: 1, 3 or 5; later, whom to ask
+    /// The 1, 3 or 5 voters of a new cluster, the same list on each broker; in an existing cluster, the brokers to
+    /// contact first
     #[arg(long, value_name = "ID@HOST:PORT,…")]
     pub voters: Option<String>,
     /// Copy topics to this cluster, at the same offsets; it must be a Tidemark
@@ -77,7 +78,7 @@ pub(crate) struct Server {
     /// Which topics are copied: regular expressions for whole names [default: .*]
     #[arg(long, value_name = "REGEX,…")]
     pub mirror_topics: Option<String>,
-    /// What the names of the copies begin with
+    /// The prefix for the names of mirrored topics
     #[arg(long, value_name = "PREFIX")]
     pub mirror_prefix: Option<String>,
     /// A client.properties with TLS and login settings for the mirror's target
@@ -95,13 +96,13 @@ pub(crate) struct Server {
     /// Allow ports without TLS on addresses that other machines can reach
     #[arg(long)]
     pub allow_plaintext: bool,
-    /// One JSON object that says where it listens, once it does
+    /// Print the addresses as JSON once the broker is ready
     #[arg(long)]
     pub json: bool,
-    /// How events are written to stderr
+    /// The format of the log on stderr
     #[arg(long, value_enum, default_value_t)]
     pub log_format: LogFormat,
-    /// Which events: error, warn, info, debug, trace, or a filter such as info,tidemark_server::net=debug
+    /// The log level: error, warn, info, debug, trace, or a filter such as info,tidemark_server::net=debug
     #[arg(long, value_name = "LEVEL", env = "TIDEMARK_LOG", default_value = "info")]
     pub log: String,
 }
@@ -121,7 +122,7 @@ impl Server {
         let bridge = settings.bridge(config.net.request_bytes_max)?;
         let login_required = settings.http_login_required()?;
         for key in &config.unknown {
-            tracing::warn!(key, "setting is known neither to Kafka nor to this broker; it does nothing");
+            tracing::warn!(key, "ignoring an unknown setting");
         }
         let mirroring = Mirroring::resolve(config.mirror.as_ref())?;
         let Bound { kafka, http, raft } = bound::bind(&config)?;
@@ -132,11 +133,11 @@ impl Server {
         let mut given_up = stopped.clone();
         let node = tokio::select! {
             started = started => started.map_err(|error| not_started(&error))?,
-            // one that waits for others may have to be stopped, too; nothing was acknowledged yet
+            // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
             _ = given_up.wait_for(|stop| *stop) => return Ok(()),
         };
         let banner = Banner::new(&config, &addresses, http.as_ref().map(|(_, address)| *address), begun.elapsed());
-        // a closed stdout is no reason to stop
+        // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
         let said = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
         let _ = said.and_then(|()| out.flush());

@@ -1,6 +1,6 @@
-//! One map of properties from a file and flags: defaults, then the file, then `--set`, then flags of their own.
+//! Merges the settings file, `--set` and the other flags, with later sources taking precedence.
 //!
-//! Not here: what a property means (`tidemark_server::config`).
+//! `tidemark_server::config` interprets the result.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +15,11 @@ use tidemark_server::config::{Config, ConfigError, OWN_KEYS, SecurityConfig};
 use super::{bridge, command::Server};
 use crate::failure::Failure;
 
-/// What the broker is told, and where: a value that does not fit is easier to find with its place.
+/// The merged settings and their origins, which errors name.
 #[derive(Debug, Default)]
 pub(super) struct Settings {
     values: BTreeMap<String, String>,
-    /// Of those that no flag of their own gives.
+    /// The file and line, or `--set`, of each key that does not come from its own flag.
     places: BTreeMap<String, String>,
 }
 
@@ -44,12 +44,12 @@ impl Settings {
         self.values.get(key).map(|value| value.trim())
     }
 
-    /// What the rooms of the broker follow.
+    /// Builds the broker's configuration.
     pub(super) fn resolve(&self) -> Result<Config, Failure> {
         Config::resolve(&self.values).map_err(|error: ConfigError| self.refused(error.key(), &error))
     }
 
-    /// What the HTTP bridge follows; `request_bytes_max` is the size of the longest request that the broker accepts.
+    /// Builds the HTTP bridge's configuration. `request_bytes_max` is the broker's request size limit.
     pub(super) fn bridge(&self, request_bytes_max: usize) -> Result<BridgeConfig, Failure> {
         bridge::config(&self.values, request_bytes_max).map_err(|error| self.refused(error.key, &error))
     }
@@ -88,7 +88,6 @@ impl Settings {
     }
 }
 
-/// Puts together what the broker is told.
 pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     let mut settings = Settings::read(server.config.as_deref(), &server.set)?;
     let mut flag = |key: &str, value: Option<String>| {
@@ -115,7 +114,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
 }
 
 fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
-    #[allow(clippy::disallowed_methods, reason = "a file of the user's, not of the broker's data")]
+    #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
     let bytes = std::fs::read(path).map_err(|cause| {
         Failure::new(format!("--config {}: {cause}", path.display())).next("name a file that can be read")
     })?;
@@ -125,11 +124,11 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
     })
 }
 
-/// `key=value` of `--set` and `--config`.
+/// Parses the `key=value` of options such as `--set`.
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.trim().to_owned())),
-        _ => Err(format!("`{text}` is no key=value")),
+        _ => Err(format!("`{text}` is not in the form key=value")),
     }
 }
 

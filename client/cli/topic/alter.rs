@@ -9,24 +9,24 @@ const EXAMPLES: &str = "\
 Examples:
   tidemark topic alter sensors --partitions 16
 
-Records that are there stay where they are; keys may go to other partitions from then on. There is no way back.
+Existing records are not moved, so new records of a key may go to another partition. This cannot be undone.
 
 With --json; `altered` is false with --dry-run:
   {\"topic\":\"sensors\",\"altered\":true,\"partitions\":16}";
 
-/// Raises the number of partitions
+/// Increases the number of partitions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Alter {
     /// Name of the topic
     topic: String,
-    /// How many partitions it shall have in all
+    /// The new total number of partitions
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: i32,
-    /// Only says whether it could be done
+    /// Only validate the request
     #[arg(long)]
     dry_run: bool,
-    /// One JSON object
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]

@@ -1,22 +1,16 @@
-//! The words behind `tidemark topic`.
+//! The subcommands of `tidemark topic`.
 
 use clap::Subcommand;
 
 use super::{alter::Alter, config::ConfigCommand, create::Create, delete::Delete, describe::Describe, list::List};
 use crate::{connect, failure::Failure};
 
-/// Creates, lists, describes, changes and deletes topics
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {
-    /// Creates topics
     Create(Create),
-    /// Lists topics
     List(List),
-    /// Shows partitions, leaders, offsets and changed settings of topics
     Describe(Describe),
-    /// Raises the number of partitions
     Alter(Alter),
-    /// Deletes topics with all their records
     Delete(Delete),
     /// Shows and changes settings of a topic
     #[command(subcommand)]
@@ -24,7 +18,6 @@ pub(crate) enum TopicCommand {
 }
 
 impl TopicCommand {
-    /// Does it.
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::Create(create) => connect::run(create.run()),

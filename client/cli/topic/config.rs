@@ -13,14 +13,10 @@ use crate::{
     server::key_value,
 };
 
-/// Shows and changes settings of a topic
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Shows settings: those of the topic's own, or all, or by name
     Get(Get),
-    /// Changes settings, all or none
     Set(Set),
-    /// Goes back to the defaults
     Unset(Unset),
 }
 
@@ -33,18 +29,18 @@ Examples:
 With --json, a line per setting:
   {\"name\":\"retention.ms\",\"value\":\"604800000\",\"source\":\"default\",\"read_only\":false}";
 
-/// Shows settings
+/// Shows the settings of a topic
 #[derive(Debug, Args)]
 #[command(after_help = GET_EXAMPLES)]
 pub(crate) struct Get {
     /// Name of the topic
     topic: String,
-    /// Kafka's keys; without any, those that were set on the topic
+    /// The keys to show [default: those that are set on the topic]
     keys: Vec<String>,
-    /// Every setting
+    /// Also show inherited and default values
     #[arg(long)]
     all: bool,
-    /// One JSON object per line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -59,7 +55,7 @@ Examples:
 With --json, a line per setting:
   {\"topic\":\"sensors\",\"name\":\"retention.ms\",\"value\":\"86400000\"}";
 
-/// Changes settings, all or none
+/// Changes settings atomically
 #[derive(Debug, Args)]
 #[command(after_help = SET_EXAMPLES)]
 pub(crate) struct Set {
@@ -68,7 +64,7 @@ pub(crate) struct Set {
     /// Kafka's keys and their values
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
     settings: Vec<(String, String)>,
-    /// One JSON object per setting and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -82,7 +78,7 @@ Examples:
 With --json, a line per setting:
   {\"topic\":\"sensors\",\"name\":\"retention.ms\",\"value\":null}";
 
-/// Goes back to the defaults
+/// Resets settings to their defaults
 #[derive(Debug, Args)]
 #[command(after_help = UNSET_EXAMPLES)]
 pub(crate) struct Unset {
@@ -91,7 +87,7 @@ pub(crate) struct Unset {
     /// Kafka's keys
     #[arg(required = true, value_name = "KEY")]
     keys: Vec<String>,
-    /// One JSON object per setting and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -139,7 +135,7 @@ impl Get {
         let entries = described.into_iter().next().map_or_else(|| Ok(Vec::new()), |(_, entries)| entries)?;
         if let Some(unknown) = self.keys.iter().find(|key| !entries.iter().any(|entry| entry.name == **key)) {
             return Err(Failure::new(format!("topic {} has no setting {unknown}", self.topic))
-                .next(format!("`tidemark topic config get {} --all` shows what there is", self.topic)));
+                .next(format!("`tidemark topic config get {} --all` lists the settings", self.topic)));
         }
         let shown: Vec<_> = entries.iter().filter(|entry| self.shows(entry)).collect();
         if shown.is_empty() && !self.json {

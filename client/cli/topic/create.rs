@@ -14,9 +14,9 @@ Examples:
   tidemark topic create sensors
   tidemark topic create sensors events --partitions 8
   tidemark topic create state --config cleanup.policy=compact --config max.message.bytes=4194304
-  tidemark topic create sensors --dry-run      says whether it could be created, and creates nothing
+  tidemark topic create sensors --dry-run      only validates the request
 
-With --json, a line per topic; `created` is false with --dry-run, and where the topic exists already:
+With --json, a line per topic; `created` is false with --dry-run, and if the topic already exists:
   {\"topic\":\"sensors\",\"created\":true,\"partitions\":1,\"replication_factor\":1}";
 
 /// Creates topics
@@ -35,13 +35,13 @@ pub(crate) struct Create {
     /// A setting, by Kafka's key; may be repeated
     #[arg(long, short, value_name = "KEY=VALUE", value_parser = key_value)]
     config: Vec<(String, String)>,
-    /// A topic that exists is no failure; its settings stay as they are
+    /// Succeed if a topic already exists; its settings are not changed
     #[arg(long)]
     if_not_exists: bool,
-    /// Only says whether it could be done
+    /// Only validate the request
     #[arg(long)]
     dry_run: bool,
-    /// One JSON object per topic and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -79,7 +79,7 @@ impl Create {
         })
     }
 
-    /// None: it was there before.
+    /// `topic` is `None` if the topic already existed.
     fn object(&self, name: &str, topic: Option<&CreatedTopic>) -> Value {
         let said = |number: i32| Some(number).filter(|number| *number >= 0);
         json!({

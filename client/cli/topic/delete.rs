@@ -10,7 +10,7 @@ Examples:
   tidemark topic delete sensors
   tidemark topic delete sensors events
 
-The records are gone with the topic, and it does not ask.
+The records are deleted permanently. There is no confirmation.
 
 With --json, a line per topic that was deleted:
   {\"topic\":\"sensors\",\"deleted\":true}";
@@ -22,7 +22,7 @@ pub(crate) struct Delete {
     /// Names of the topics
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// One JSON object per topic that was deleted, on a line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]

@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_client::{
-    Admin,
+    Admin, KafkaError,
     admin::{ConfigEntry, ConfigResource, ConfigSource, ListedOffset, OffsetSpec},
     cluster::TopicMetadata,
 };
@@ -21,7 +21,7 @@ Examples:
   tidemark topic describe sensors
   tidemark topic describe sensors events --json
 
-With --json, a line per topic; `earliest` and `latest` are null where a partition has no leader:
+With --json, a line per topic; `earliest` and `latest` are null if a partition has no leader:
   {\"name\":\"sensors\",\"id\":\"…\",\"internal\":false,\"partitions\":[{\"partition\":0,\"leader\":1,\"leader_epoch\":0,\
 \"replicas\":[1],\"isr\":[1],\"earliest\":0,\"latest\":7}],\"configs\":{\"retention.ms\":\"86400000\"}}";
 
@@ -32,14 +32,14 @@ pub(crate) struct Describe {
     /// Names of the topics
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// One JSON object per topic and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     bootstrap: Bootstrap,
 }
 
-/// What is shown of one topic. Offsets stand beside the partitions, None where one has no leader.
+/// A topic with its settings. `offsets` has the start and end of each partition, or `None` if it has no leader.
 struct Description {
     topic: TopicMetadata,
     offsets: Vec<(Option<i64>, Option<i64>)>,
@@ -81,7 +81,13 @@ async fn describe(admin: &Admin, topic: TopicMetadata) -> Result<Description, Fa
     let latest = admin.list_offsets(&asked(OffsetSpec::Latest)).await.into_iter().map(found);
     let offsets = earliest.zip(latest).collect();
     let configs = admin.describe_configs(&[ConfigResource::Topic(topic.name.clone())]).await?;
-    let entries = configs.into_iter().next().map_or_else(|| Ok(Vec::new()), |(_, entries)| entries)?;
+    let entries = match configs.into_iter().next().map_or_else(|| Ok(Vec::new()), |(_, entries)| entries) {
+        Err(error) if error.kafka_error().is_some_and(|error| error.code == KafkaError::TOPIC_AUTHORIZATION_FAILED) => {
+            output::note(&format!("warning: the settings of {} are not shown without describe-configs", topic.name));
+            Vec::new()
+        }
+        entries => entries?,
+    };
     let settings = entries.into_iter().filter(|entry| entry.source == ConfigSource::Topic).collect();
     Ok(Description { topic, offsets, settings })
 }

@@ -16,24 +16,24 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   tidemark topic list
-  tidemark topic list --internal                    the cluster's own topics too
+  tidemark topic list --internal                    includes internal topics
   tidemark topic list --size                        how much disk each topic takes, with all its replicas
   tidemark topic list --json | jq -r .name
 
-With --json, a line per topic; `size_bytes` is there with --size:
+With --json, a line per topic; --size adds `size_bytes`:
   {\"name\":\"sensors\",\"id\":\"…\",\"internal\":false,\"partitions\":8,\"size_bytes\":1048576}";
 
 /// Lists topics
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct List {
-    /// The cluster's own topics too
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
-    /// The bytes that each topic takes on the disks of all brokers
+    /// Show each topic's size on disk, summed over all replicas
     #[arg(long)]
     size: bool,
-    /// One JSON object per line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -59,7 +59,7 @@ impl List {
                 writeln!(out, "{line}")?;
             }
         } else {
-            // scripts read the first two columns, so that there are no more unless somebody asks
+            // Scripts depend on the two default columns, so further columns need an option.
             let heads = ["TOPIC", "PARTITIONS"].into_iter().chain(self.size.then_some("SIZE"));
             let mut rows = vec![heads.map(str::to_owned).collect::<Vec<_>>()];
             rows.extend(shown.map(|topic| {
@@ -67,7 +67,7 @@ impl List {
                 [topic.name.clone(), topic.partitions.to_string()].into_iter().chain(size).collect()
             }));
             if rows.len() == 1 {
-                output::note("no topics; `tidemark topic create NAME` makes one");
+                output::note("no topics; `tidemark topic create NAME` creates one");
             } else {
                 table(&mut out, &rows)?;
             }
@@ -76,10 +76,10 @@ impl List {
     }
 }
 
-/// Bytes of all replicas of each topic. A broker that does not say what it holds is named, and the others still count.
+/// Returns the bytes of all replicas of each topic. An unreachable broker is skipped with a warning.
 async fn sizes(admin: &Admin) -> Result<BTreeMap<String, u64>, Failure> {
     for broker in admin.fenced_brokers().await? {
-        output::note(&format!("warning: broker {} is down: what it holds is not counted", broker.id));
+        output::note(&format!("warning: broker {} is down: its replicas are not counted", broker.id));
     }
     let mut sizes = BTreeMap::new();
     for (broker, dirs) in admin.describe_all_log_dirs(ANSWER_MAX).await? {
@@ -87,7 +87,7 @@ async fn sizes(admin: &Admin) -> Result<BTreeMap<String, u64>, Failure> {
             Ok(dirs) => dirs.into_iter().flat_map(|dir| dir.replicas).for_each(|replica| {
                 *sizes.entry(replica.topic).or_default() += u64::try_from(replica.size_bytes).unwrap_or(0);
             }),
-            Err(error) => output::note(&format!("warning: what broker {broker} holds is not counted: {error}")),
+            Err(error) => output::note(&format!("warning: the replicas of broker {broker} are not counted: {error}")),
         }
     }
     Ok(sizes)

@@ -1,4 +1,4 @@
-//! `tidemark topic`: one file per verb.
+//! `tidemark topic`, with one file per subcommand.
 
 mod alter;
 mod command;

@@ -8,7 +8,7 @@ use tidemark_client::Admin;
 
 use super::{
     describe,
-    hanging::{self, Open},
+    hanging::{self, OpenTransaction},
 };
 use crate::{
     connect::Bootstrap,
@@ -19,46 +19,46 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  tidemark txn abort billing-1                    shows what is open under this id, and does nothing
+  tidemark txn abort billing-1                    shows the open transaction of this id
   tidemark txn abort billing-1 --yes              aborts it; the producer that has the id is fenced
   tidemark txn abort --topic orders               looks for transactions that hang in the topic
-  tidemark txn abort --topic orders --yes         ends them
+  tidemark txn abort --topic orders --yes         aborts them
   tidemark txn abort --topic orders --partition 0 --start-offset 1200 --yes
 
-An open transaction holds up readers of committed records (isolation.level=read_committed). Its coordinator aborts it after its \
-timeout. One hangs if a partition waits for its end and no coordinator knows of it any more: only then, and if its producer has \
-written nothing for --older-than, --topic ends it. With --start-offset the transaction that begins there is ended, whoever \
-knows of it: its producer may lose a part of what it commits.
+An open transaction blocks read_committed consumers until it ends or its coordinator aborts it after a timeout. A \
+transaction hangs if it is open in a partition but no coordinator tracks it. --topic aborts only hanging transactions \
+that have been idle for --older-than. --start-offset aborts the transaction at that offset in any case, so its \
+producer may lose part of a commit.
 
 With --json, a line per id:
   {\"transactional_id\":\"billing-1\",\"state\":\"Ongoing\",\"open\":true,\"done\":true}
-With --json and --topic, a line per open transaction; `hangs` where no coordinator knows of it:
+With --json and --topic, a line per open transaction; `hangs` is true if no coordinator tracks it:
   {\"topic\":\"orders\",\"partition\":0,\"start_offset\":1200,\"producer_id\":7,\"producer_epoch\":0,\"last_timestamp\":1795428000000,\
 \"transactional_id\":null,\"hangs\":true,\"done\":true}";
 
-/// Ends transactions that nobody ends
+/// Aborts open or hanging transactions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Abort {
-    /// Names that producers have given themselves
+    /// The transactional ids
     #[arg(required_unless_present = "topic", conflicts_with = "topic", value_name = "TRANSACTIONAL_ID")]
     ids: Vec<String>,
-    /// Look for transactions that hang in this topic
+    /// Look for hanging transactions in this topic
     #[arg(long, short, value_name = "TOPIC")]
     topic: Option<String>,
     /// Only in this partition; may be repeated
     #[arg(long, short, value_name = "N", requires = "topic", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// The transaction whose first record is here, whoever knows of it
+    /// Abort the transaction that starts at this offset, even if a coordinator tracks it
     #[arg(long, value_name = "OFFSET", requires = "partition")]
     start_offset: Option<i64>,
-    /// Only what has not been written to for this long: transaction.max.timeout.ms of the brokers
+    /// Only transactions that have been idle this long; use the brokers' transaction.max.timeout.ms
     #[arg(long, value_name = "SPAN", default_value = "15m", value_parser = time::span)]
     older_than: Duration,
-    /// Do it
+    /// Apply the changes instead of only printing them
     #[arg(long, short)]
     yes: bool,
-    /// One JSON object per transaction and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -68,21 +68,21 @@ pub(crate) struct Abort {
 impl Abort {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
-        let fine = match &self.topic {
+        let succeeded = match &self.topic {
             Some(topic) => self.end_hanging(&admin, topic).await?,
             None => self.fence(&admin).await?,
         };
-        if fine { Ok(()) } else { Err(Failure::said()) }
+        if succeeded { Ok(()) } else { Err(Failure::said()) }
     }
 
-    /// Aborts what is open under the ids.
+    /// Aborts the open transactions of the ids by fencing their producers. Returns false if any attempt failed.
     async fn fence(&self, admin: &Admin) -> Result<bool, Failure> {
         let ids: Vec<_> = self.ids.iter().map(String::as_str).collect();
-        let (mut out, mut fine, mut left) = (output::stdout(), true, false);
+        let (mut out, mut succeeded, mut left) = (output::stdout(), true, false);
         for (id, described) in admin.describe_transactions(&ids).await {
             let ended = match described {
                 Ok(transaction) => {
-                    // of any other, there is nothing to abort, and the producer that has the id goes on
+                    // In any other state there is nothing to abort, so the producer is not fenced.
                     let is_open = transaction.is_ongoing();
                     let ended = if is_open && self.yes { Some(admin.fence_producer(&id).await) } else { None };
                     let done = matches!(ended, Some(Ok(())));
@@ -97,7 +97,7 @@ impl Abort {
                         } else if is_open {
                             "open"
                         } else if transaction.is_ending() {
-                            "its end is decided already, and its coordinator carries it out"
+                            "its coordinator is already completing it"
                         } else {
                             "nothing is open"
                         };
@@ -108,22 +108,22 @@ impl Abort {
                 Err(error) => Err(error),
             };
             if let Err(error) = ended {
-                fine = false;
+                succeeded = false;
                 Failure::from(error).report();
             }
         }
         out.flush()?;
-        self.say_what_is_left(left);
-        Ok(fine)
+        self.suggest_yes(left);
+        Ok(succeeded)
     }
 
-    fn say_what_is_left(&self, left: bool) {
+    fn suggest_yes(&self, left: bool) {
         if left && !self.json {
             output::note("nothing was changed: add --yes to do it");
         }
     }
 
-    /// Ends what hangs in a topic.
+    /// Aborts the hanging transactions of a topic. Returns false if any attempt failed.
     async fn end_hanging(&self, admin: &Admin, topic: &str) -> Result<bool, Failure> {
         let partitions = self.partitions(admin, topic).await?;
         let partitions: Vec<_> = partitions.into_iter().map(|partition| (topic, partition)).collect();
@@ -134,7 +134,7 @@ impl Abort {
         if open.is_empty() && !self.json {
             output::note(&format!("no transaction is open in topic {topic}"));
         }
-        let (now_ms, mut fine, mut shown) = (time::now_ms(), true, Vec::with_capacity(open.len()));
+        let (now_ms, mut succeeded, mut shown) = (time::now_ms(), true, Vec::with_capacity(open.len()));
         for one in open {
             let verdict = self.verdict(&one, now_ms);
             let mut done = false;
@@ -142,7 +142,7 @@ impl Abort {
                 match admin.abort_transaction(&one.topic, one.partition, &one.producer).await {
                     Ok(()) => done = true,
                     Err(error) => {
-                        fine = false;
+                        succeeded = false;
                         Failure::from(error).report();
                     }
                 }
@@ -150,8 +150,8 @@ impl Abort {
             shown.push((one, verdict, done));
         }
         self.print(&shown)?;
-        self.say_what_is_left(!self.yes && shown.iter().any(|(_, verdict, _)| *verdict == Verdict::End));
-        Ok(fine)
+        self.suggest_yes(!self.yes && shown.iter().any(|(_, verdict, _)| *verdict == Verdict::End));
+        Ok(succeeded)
     }
 
     async fn partitions(&self, admin: &Admin, topic: &str) -> Result<Vec<i32>, Failure> {
@@ -166,7 +166,7 @@ impl Abort {
         Ok(there)
     }
 
-    fn verdict(&self, open: &Open, now_ms: i64) -> Verdict {
+    fn verdict(&self, open: &OpenTransaction, now_ms: i64) -> Verdict {
         let idle_ms = now_ms.saturating_sub(open.producer.last_timestamp_ms);
         match self.start_offset {
             Some(offset) if offset == open.start_offset => Verdict::End,
@@ -177,11 +177,11 @@ impl Abort {
         }
     }
 
-    fn print(&self, shown: &[(Open, Verdict, bool)]) -> Result<(), Failure> {
+    fn print(&self, shown: &[(OpenTransaction, Verdict, bool)]) -> Result<(), Failure> {
         let mut out = output::stdout();
         let heads = ["TOPIC", "PARTITION", "START OFFSET", "PRODUCER", "EPOCH", "LAST WRITTEN", "WHO ENDS IT"];
         let mut rows = vec![heads.map(str::to_owned).to_vec()];
-        for (Open { topic, partition, start_offset, producer, transactional_id }, verdict, done) in shown {
+        for (OpenTransaction { topic, partition, start_offset, producer, transactional_id }, verdict, done) in shown {
             if self.json {
                 let line = json!({
                     "topic": topic,
@@ -221,11 +221,11 @@ impl Abort {
     }
 }
 
-/// What becomes of an open transaction.
+/// The decision about an open transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     End,
-    /// Nobody knows of it, but its coordinator may not have heard of it yet.
+    /// No coordinator tracks the transaction, but it is too recent to be sure that it hangs.
     Young,
     Leave,
 }

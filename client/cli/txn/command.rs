@@ -1,23 +1,18 @@
-//! The words behind `tidemark txn`.
+//! The subcommands of `tidemark txn`.
 
 use clap::Subcommand;
 
 use super::{abort::Abort, describe::Describe, list::List};
 use crate::{connect, failure::Failure};
 
-/// Lists, describes and ends transactions
 #[derive(Debug, Subcommand)]
 pub(crate) enum TxnCommand {
-    /// Lists transactional ids with their states
     List(List),
-    /// Shows since when transactions are open, and where they have written
     Describe(Describe),
-    /// Ends transactions that nobody ends
     Abort(Abort),
 }
 
 impl TxnCommand {
-    /// Does it.
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::List(list) => connect::run(list.run()),

@@ -13,21 +13,21 @@ Examples:
   tidemark txn describe billing-1
   tidemark txn describe billing-1 billing-2 --json
 
-Partitions are those to which the open transaction has written: readers of committed records wait there for its end. The \
-coordinator aborts it by itself once it is open for longer than its timeout.
+The listed partitions belong to the open transaction, and read_committed consumers wait there until it ends. The \
+coordinator aborts a transaction that exceeds its timeout.
 
 With --json, a line per id; `start_time` is in milliseconds since 1970, and null before the first transaction:
   {\"transactional_id\":\"billing-1\",\"state\":\"Ongoing\",\"producer_id\":7,\"producer_epoch\":0,\"coordinator\":1,\"timeout_ms\":60000,\
 \"start_time\":1795428000000,\"partitions\":[{\"topic\":\"orders\",\"partition\":0}]}";
 
-/// Shows since when transactions are open, and where they have written
+/// Shows the state, start time and partitions of transactions
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Describe {
-    /// Names that producers have given themselves
+    /// The transactional ids
     #[arg(required = true, value_name = "TRANSACTIONAL_ID")]
     ids: Vec<String>,
-    /// One JSON object per id and line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(super) fn print(out: &mut impl Write, transaction: &TransactionDescription) 
         out,
         "transactional id {transactional_id}: {state}, producer {producer_id} epoch {producer_epoch}, coordinator {coordinator}"
     )?;
-    // one that has ended still says when it began
+    // A completed transaction still reports its start time.
     let is_open = transaction.is_ongoing() || transaction.is_ending();
     if let Some(start_ms) = transaction.start_time_ms.filter(|_| is_open) {
         let open_s = time::now_ms().saturating_sub(start_ms).max(0) / 1000;

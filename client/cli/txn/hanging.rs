@@ -1,4 +1,4 @@
-//! Transactions that hang: a partition waits for their end, and no coordinator knows of it. Not here: ending them (`abort`).
+//! Finds hanging transactions, which are open in a partition but unknown to every coordinator. `abort` ends them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +11,29 @@ use crate::failure::Failure;
 
 /// A transaction that is open in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Open {
+pub(super) struct OpenTransaction {
     pub topic: String,
     pub partition: i32,
-    /// Of its first record.
+    /// The offset of the transaction's first record.
     pub start_offset: i64,
     pub producer: ProducerState,
-    /// Under which its coordinator will end it; None: it hangs.
+    /// The id under which a coordinator tracks the transaction, or `None` if it hangs.
     pub transactional_id: Option<String>,
 }
 
-/// What is open in these partitions, in order.
-pub(super) async fn open(admin: &Admin, partitions: &[(&str, i32)]) -> Result<Vec<Open>, Failure> {
+/// Returns the open transactions in the order of the partitions.
+pub(super) async fn open(admin: &Admin, partitions: &[(&str, i32)]) -> Result<Vec<OpenTransaction>, Failure> {
     let mut found = Vec::new();
     for (topic, partition, producers) in admin.describe_producers(partitions).await {
         for producer in producers? {
             let Some(start_offset) = producer.transaction_start else { continue };
-            found.push(Open { topic: topic.clone(), partition, start_offset, producer, transactional_id: None });
+            found.push(OpenTransaction {
+                topic: topic.clone(),
+                partition,
+                start_offset,
+                producer,
+                transactional_id: None,
+            });
         }
     }
     if found.is_empty() {
@@ -41,8 +47,8 @@ pub(super) async fn open(admin: &Admin, partitions: &[(&str, i32)]) -> Result<Ve
     Ok(found)
 }
 
-/// What coordinators know of the producers, by producer id.
-async fn owners(admin: &Admin, open: &[Open]) -> Result<BTreeMap<i64, TransactionDescription>, Failure> {
+/// Returns the coordinators' descriptions of the transactions, by producer id.
+async fn owners(admin: &Admin, open: &[OpenTransaction]) -> Result<BTreeMap<i64, TransactionDescription>, Failure> {
     let producers: BTreeSet<_> = open.iter().map(|open| open.producer.producer_id).collect();
     let filter = TransactionFilter { producer_ids: producers.into_iter().collect(), ..TransactionFilter::default() };
     let listed = admin.list_transactions(&filter).await?;
@@ -51,7 +57,7 @@ async fn owners(admin: &Admin, open: &[Open]) -> Result<BTreeMap<i64, Transactio
     for (_, described) in admin.describe_transactions(&ids).await {
         match described {
             Ok(described) => drop(owners.insert(described.producer_id, described)),
-            // it has expired since
+            // The id expired after it was listed.
             Err(error) if is_unknown(error.kafka_error()) => {}
             Err(error) => return Err(error.into()),
         }
@@ -63,7 +69,7 @@ fn is_unknown(error: Option<&KafkaError>) -> bool {
     error.is_some_and(|error| error.code == KafkaError::TRANSACTIONAL_ID_NOT_FOUND)
 }
 
-/// A coordinator names the partitions that still wait for its marker.
-fn will_end(owner: &TransactionDescription, open: &Open) -> bool {
+/// Returns whether the coordinator still has to write a marker to this partition.
+fn will_end(owner: &TransactionDescription, open: &OpenTransaction) -> bool {
     owner.partitions.iter().any(|(topic, partition)| *topic == open.topic && *partition == open.partition)
 }

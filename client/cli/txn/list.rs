@@ -16,11 +16,11 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   tidemark txn list
-  tidemark txn list --state Ongoing --longer-than 5m   what may hold up readers of committed records
+  tidemark txn list --state Ongoing --longer-than 5m   transactions that may block consumers
   tidemark txn list --json | jq -r .transactional_id
 
-States: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort, PrepareEpochFence, Dead. An id is there from its \
-producer's start on, until it has not been used for a while (transactional.id.expiration.ms: a week).
+States: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort, PrepareEpochFence, Dead. An id \
+exists from the start of its producer until it has been unused for transactional.id.expiration.ms, a week by default.
 
 With --json, a line per id:
   {\"transactional_id\":\"billing-1\",\"state\":\"Ongoing\",\"producer_id\":7,\"coordinator\":1}";
@@ -29,13 +29,13 @@ With --json, a line per id:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct List {
-    /// Only those in this state; may be repeated
+    /// Only transactions in this state; may be repeated
     #[arg(long, value_name = "STATE")]
     state: Vec<String>,
-    /// Only those that are open for longer
+    /// Only transactions that have been open for longer than this
     #[arg(long, value_name = "SPAN", value_parser = time::span)]
     longer_than: Option<Duration>,
-    /// One JSON object per line
+    /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
     #[command(flatten)]

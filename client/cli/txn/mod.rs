@@ -1,4 +1,4 @@
-//! `tidemark txn`: one file per verb.
+//! `tidemark txn`, with one file per subcommand.
 
 mod abort;
 mod command;

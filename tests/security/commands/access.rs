@@ -41,6 +41,7 @@ fn acls_take_effect_with_the_next_command() {
     denied("produce eu.orders one");
     broker.run("acl allow CN=shop produce eu. --prefix --json").success();
     shop("produce eu.orders one").success();
+    assert!(shop("topic describe eu.orders").success().contains("LEADER"));
     denied("produce us.orders one");
 
     broker.run("acl allow CN=shop read eu.orders --host 127.0.0.77").success();

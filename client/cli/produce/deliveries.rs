@@ -1,4 +1,4 @@
-//! What became of the records: how many were acknowledged, where they lie, and which lines failed.
+//! Tracks the outcome of records: how many were acknowledged, their offsets, and the lines that failed.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -11,21 +11,21 @@ use tidemark_client::{Delivery, KafkaError, ProduceError, RecordPosition};
 
 use crate::failure::Failure;
 
-/// Failed lines are named one by one up to so many groups of them.
+/// The maximum number of line ranges that an error lists.
 const GROUPS_MAX: usize = 8;
-/// What a record needs beside its key, value and headers to fit the topic's limit.
+/// An allowance for the batch and record headers, which count towards the topic's size limit.
 const OVERHEAD_BYTES: usize = 512;
 
-/// Records of one partition: how many, and their first and last offset where the broker says.
+/// The records written to one partition, with the first and last offset if the broker reported them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Written {
+struct PartitionTotals {
     records: u64,
     offsets: Option<(i64, i64)>,
 }
 
 /// A record that was queued.
 #[derive(Debug)]
-struct Waiting {
+struct QueuedRecord {
     line: u64,
     bytes: usize,
     delivery: Delivery,
@@ -33,50 +33,49 @@ struct Waiting {
 
 /// Deliveries in the order of the lines.
 #[derive(Debug, Default)]
-pub(super) struct Sent {
+pub(super) struct Deliveries {
     topic: String,
-    waiting: VecDeque<Waiting>,
-    written: BTreeMap<i32, Written>,
+    waiting: VecDeque<QueuedRecord>,
+    written: BTreeMap<i32, PartitionTotals>,
     /// The oldest timestamp of a record that was written.
     oldest_ms: Option<i64>,
     /// The last line that was written.
     last_written: u64,
     failed: BTreeSet<u64>,
-    /// Why the first of them did.
+    /// The error of the first failed line.
     failure: Option<ProduceError>,
-    /// One of them may be in the log all the same.
-    unsure: bool,
+    /// Whether a failed record may have been written anyway.
+    maybe_written: bool,
     /// Size of the largest record that is above the topic's limit.
     too_large: Option<usize>,
     /// The last line that was tried.
     last: u64,
 }
 
-impl Sent {
-    /// Nothing was sent to the topic yet.
+impl Deliveries {
     pub(super) fn new(topic: &str) -> Self {
         Self { topic: topic.to_owned(), ..Self::default() }
     }
 
-    /// A record of so many bytes was queued.
+    /// Tracks a queued record.
     pub(super) fn push(&mut self, line: u64, bytes: usize, delivery: Delivery) {
         self.last = line;
-        self.waiting.push_back(Waiting { line, bytes, delivery });
+        self.waiting.push_back(QueuedRecord { line, bytes, delivery });
     }
 
-    /// A record that was not.
+    /// Records a failed line.
     pub(super) fn refused(&mut self, line: u64, error: ProduceError) {
         self.last = self.last.max(line);
-        self.unsure |= error.maybe_written();
+        self.maybe_written |= error.maybe_written();
         if self.failed.first().is_none_or(|first| line < *first) {
             self.failure = Some(error);
         }
         self.failed.insert(line);
     }
 
-    /// Takes what is known by now. False once something failed.
+    /// Collects the completed deliveries without waiting. Returns false once a record has failed.
     pub(super) fn take_ready(&mut self) -> bool {
-        while let Some(Waiting { line, bytes, delivery }) = self.waiting.front_mut() {
+        while let Some(QueuedRecord { line, bytes, delivery }) = self.waiting.front_mut() {
             let (line, bytes) = (*line, *bytes);
             let Some(outcome) = delivery.now_or_never() else { break };
             self.waiting.pop_front();
@@ -85,9 +84,9 @@ impl Sent {
         self.failed.is_empty()
     }
 
-    /// Waits for the rest.
+    /// Waits for the remaining deliveries.
     pub(super) async fn finish(&mut self) {
-        while let Some(Waiting { line, bytes, delivery }) = self.waiting.pop_front() {
+        while let Some(QueuedRecord { line, bytes, delivery }) = self.waiting.pop_front() {
             let outcome = delivery.await;
             self.note(line, bytes, outcome);
         }
@@ -119,30 +118,30 @@ impl Sent {
         self.oldest_ms
     }
 
-    /// How many were acknowledged.
+    /// Returns the number of acknowledged records.
     pub(super) fn records(&self) -> u64 {
         self.written.values().map(|written| written.records).sum()
     }
 
-    /// The lines that failed, why, and where to go on; None: all went well.
+    /// Returns an error with the failed lines, the cause and the line to resume from, if any line failed.
     pub(super) fn failure(&self) -> Option<Failure> {
         let error = self.failure.as_ref()?;
         let first = *self.failed.first()?;
-        let unsure = if self.unsure { "; perhaps written all the same" } else { "" };
-        let failure = Failure::new(format!("{}: {error}{unsure}", lines(&self.failed)));
-        let go_on = if first > self.last_written {
-            format!("go on from line {first}, the first that was not written")
+        let maybe_written = if self.maybe_written { "; possibly written anyway" } else { "" };
+        let failure = Failure::new(format!("{}: {error}{maybe_written}", lines(&self.failed)));
+        let resume = if first > self.last_written {
+            format!("continue from line {first}, the first that was not written")
         } else if groups(&self.failed).count() <= GROUPS_MAX {
-            format!("go on behind line {}; all others up to there were written", self.last)
+            format!("continue after line {}; all others up to there were written", self.last)
         } else {
             format!(
-                "go on from line {first}, the first that was not written; some behind it were, and will be there twice"
+                "continue from line {first}, the first that was not written; some later lines were written and will be duplicated"
             )
         };
-        Some(failure.next(self.larger_limit().map_or(go_on.clone(), |raise| format!("{raise}; then {go_on}"))))
+        Some(failure.next(self.larger_limit().map_or(resume.clone(), |raise| format!("{raise}; then {resume}"))))
     }
 
-    /// The same for the only record there was.
+    /// Returns the error for a single message, without line numbers.
     pub(super) fn failure_of_message(&self) -> Option<Failure> {
         let failure = Failure::from(self.failure.clone()?);
         Some(match self.larger_limit() {
@@ -151,14 +150,13 @@ impl Sent {
         })
     }
 
-    /// What to do where the topic's limit is too low.
+    /// Returns advice if a record exceeded the topic's size limit.
     fn larger_limit(&self) -> Option<String> {
         let bytes = (self.too_large? + OVERHEAD_BYTES).next_multiple_of(1024);
         let set = format!("tidemark topic config set {} max.message.bytes={bytes}", self.topic);
         Some(format!("raise the topic's limit with `{set}`, or try --compression zstd"))
     }
 
-    /// For programs.
     pub(super) fn json(&self) -> Value {
         let partitions = self.written.iter().map(|(partition, written)| {
             let (first, last) = written.offsets.unzip();
@@ -173,7 +171,6 @@ impl Sent {
         })
     }
 
-    /// For people.
     pub(super) fn summary(&self, acknowledged: bool) -> String {
         let records = self.records();
         let verb = if acknowledged { "written to" } else { "sent to" };
@@ -189,14 +186,14 @@ impl Sent {
     }
 }
 
-/// Numbers that follow each other, as their first and last.
+/// Returns the first and last number of each run of consecutive numbers.
 fn groups(numbers: &BTreeSet<u64>) -> impl Iterator<Item = (u64, u64)> {
     let firsts = numbers.iter().copied().filter(|number| !numbers.contains(&(number - 1)));
     let mut lasts = numbers.iter().copied().filter(|number| !numbers.contains(&(number + 1)));
     firsts.map(move |first| (first, lasts.next().unwrap_or(first)))
 }
 
-/// `line 2`, or `lines 2, 5 to 9, 12`.
+/// Formats line numbers as `line 2` or `lines 2, 5 to 9, 12`.
 fn lines(numbers: &BTreeSet<u64>) -> String {
     let mut text = if numbers.len() == 1 { "line".to_owned() } else { "lines".to_owned() };
     let mut separator = " ";
@@ -222,42 +219,42 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_says_where_records_lie() {
-        let mut sent = Sent::new("t");
+    fn the_summary_lists_partitions_and_offsets() {
+        let mut deliveries = Deliveries::new("t");
         for (line, (partition, offset)) in [(1, Some(9)), (0, Some(4)), (1, Some(10))].into_iter().enumerate() {
-            sent.note(line as u64, 1, at(partition, offset));
+            deliveries.note(line as u64, 1, at(partition, offset));
         }
         let summary = "3 records written to t\n  partition 0: offset 4\n  partition 1: offsets 9 to 10";
-        assert_eq!(sent.summary(true), summary);
+        assert_eq!(deliveries.summary(true), summary);
         let partition = json!({"partition": 1, "records": 2, "first_offset": 9, "last_offset": 10});
-        assert_eq!((&sent.json()["records"], &sent.json()["partitions"][1]), (&json!(3), &partition));
+        assert_eq!((&deliveries.json()["records"], &deliveries.json()["partitions"][1]), (&json!(3), &partition));
     }
 
     #[test]
     fn without_acknowledgements_there_are_no_offsets() {
-        let mut sent = Sent::new("t");
-        sent.note(1, 1, at(0, None));
-        assert_eq!(sent.summary(false), "1 record sent to t\n  partition 0: 1 records");
+        let mut deliveries = Deliveries::new("t");
+        deliveries.note(1, 1, at(0, None));
+        assert_eq!(deliveries.summary(false), "1 record sent to t\n  partition 0: 1 records");
     }
 
     #[test]
-    fn every_line_that_failed_is_told_with_the_first_reason() {
-        let mut sent = Sent::default();
-        assert!(sent.failure().is_none());
+    fn all_failed_lines_are_reported_with_the_first_error() {
+        let mut deliveries = Deliveries::default();
+        assert!(deliveries.failure().is_none());
         let refused = |partition| ProduceError::NoSuchPartition { topic: "t".to_owned(), partition, partitions: 1 };
-        sent.refused(12, refused(12));
+        deliveries.refused(12, refused(12));
         for line in [2, 5, 6, 7] {
-            sent.note(line, 1, Err(refused(line as i32)));
+            deliveries.note(line, 1, Err(refused(line as i32)));
         }
-        sent.note(13, 1, at(0, Some(1)));
-        sent.last = 13;
-        let told = sent.failure().unwrap().to_string();
+        deliveries.note(13, 1, at(0, Some(1)));
+        deliveries.last = 13;
+        let told = deliveries.failure().unwrap().to_string();
         assert!(told.contains("lines 2, 5 to 7, 12: topic t has no partition 2"), "{told}");
-        assert!(told.contains("behind line 13; all others"), "{told}");
+        assert!(told.contains("after line 13; all others"), "{told}");
     }
 
     #[test]
-    fn where_nothing_more_was_written_it_goes_on_from_the_first_line_that_failed() {
+    fn the_advice_resumes_at_the_first_failed_line() {
         let timeout = |partition| ProduceError::Timeout {
             topic: "t".to_owned(),
             partition,
@@ -265,28 +262,28 @@ mod tests {
             cause: String::new(),
             maybe_written: false,
         };
-        let mut sent = Sent::new("t");
-        sent.last = 200_000;
-        (1..72_121).for_each(|line| sent.note(line, 1, at(0, None)));
-        (72_121..=200_000).for_each(|line| sent.note(line, 1, Err(timeout(0))));
-        let told = sent.failure().unwrap().to_string();
-        assert!(told.contains("lines 72121 to 200000: ") && told.contains("go on from line 72121, "), "{told}");
-        // every other line went to a partition without a leader
-        let mut sent = Sent::new("t");
-        (1..=1000).for_each(|line| sent.note(line, 1, if line % 2 == 0 { Err(timeout(1)) } else { at(0, None) }));
-        let told = sent.failure().unwrap().to_string();
+        let mut deliveries = Deliveries::new("t");
+        deliveries.last = 200_000;
+        (1..72_121).for_each(|line| deliveries.note(line, 1, at(0, None)));
+        (72_121..=200_000).for_each(|line| deliveries.note(line, 1, Err(timeout(0))));
+        let told = deliveries.failure().unwrap().to_string();
+        assert!(told.contains("lines 72121 to 200000: ") && told.contains("continue from line 72121, "), "{told}");
+        // Every second line went to a partition without a leader.
+        let mut deliveries = Deliveries::new("t");
+        (1..=1000).for_each(|line| deliveries.note(line, 1, if line % 2 == 0 { Err(timeout(1)) } else { at(0, None) }));
+        let told = deliveries.failure().unwrap().to_string();
         assert!(told.contains("lines 2, 4, 6, 8, 10, 12, 14, 16 and 492 more: "), "{told}");
-        assert!(told.contains("go on from line 2, ") && told.contains("twice"), "{told}");
+        assert!(told.contains("continue from line 2, ") && told.contains("duplicated"), "{told}");
     }
 
     #[test]
-    fn a_limit_that_is_too_low_is_named_with_one_that_is_not() {
+    fn an_oversized_record_suggests_a_sufficient_limit() {
         let error = KafkaError::new(KafkaError::MESSAGE_TOO_LARGE);
         let refused = ProduceError::Refused { topic: "t".to_owned(), partition: 0, error, maybe_written: false };
-        let mut sent = Sent::new("t");
-        sent.note(1, 2_000_000, Err(refused));
+        let mut deliveries = Deliveries::new("t");
+        deliveries.note(1, 2_000_000, Err(refused));
         let command = "`tidemark topic config set t max.message.bytes=2000896`";
-        for told in [sent.failure(), sent.failure_of_message()] {
+        for told in [deliveries.failure(), deliveries.failure_of_message()] {
             let told = told.unwrap().to_string();
             assert!(told.contains(command), "{told}");
         }

@@ -1,50 +1,50 @@
-//! The records of one partition's range, in order or in the opposite order. Not here: other partitions.
+//! Reads a range of one partition forwards or backwards. `merge` combines partitions.
 
 use std::collections::VecDeque;
 
 use tidemark_client::{ReadError, Record};
 
 use super::{
-    fetching::{Ahead, Source},
+    fetching::{Prefetch, Source},
     range::Range,
 };
 
-/// Offsets of the first window that is read backwards.
+/// The number of offsets in the first window of a backward read.
 const WINDOW_FIRST: i64 = 256;
 const WINDOW_MAX: i64 = 1 << 20;
-/// A window with fewer bytes is followed by a larger one, one with eight times as many by a smaller one.
+/// The window grows while it holds fewer bytes than this, and shrinks above eight times as many.
 const WINDOW_BYTES: usize = 512 * 1024;
 
 /// One partition's range as a stream of records.
-pub(super) struct Lane {
+pub(super) struct Cursor {
     source: Source,
     range: Range,
-    way: Way,
+    direction: Direction,
     records: VecDeque<Record>,
 }
 
-enum Way {
-    /// Goes on at `next`.
-    Forward { next: i64, ahead: Ahead },
-    /// Everything at or above `below` was given.
+enum Direction {
+    /// Reading continues at `next`.
+    Forward { next: i64, prefetch: Prefetch },
+    /// All records at or above `below` have been read.
     Backward { below: i64, window: i64 },
 }
 
-impl Lane {
-    /// From the range's start to its end.
+impl Cursor {
     pub(super) fn forward(source: Source, range: Range) -> Self {
         Self {
             source,
             range,
-            way: Way::Forward { next: range.start, ahead: Ahead::default() },
+            direction: Direction::Forward { next: range.start, prefetch: Prefetch::default() },
             records: VecDeque::new(),
         }
     }
 
-    /// From the range's end to its start. `wanted` records are likely to be enough.
+    /// Reads from the end of the range to its start. `wanted` is the expected number of records and sizes the first
+    /// window.
     pub(super) fn backward(source: Source, range: Range, wanted: Option<u64>) -> Self {
         let window = wanted.map_or(WINDOW_FIRST, |wanted| wanted.clamp(1, WINDOW_FIRST as u64) as i64);
-        Self { source, range, way: Way::Backward { below: range.end, window }, records: VecDeque::new() }
+        Self { source, range, direction: Direction::Backward { below: range.end, window }, records: VecDeque::new() }
     }
 
     pub(super) fn topic(&self) -> &str {
@@ -55,7 +55,7 @@ impl Lane {
         self.range.partition
     }
 
-    /// The timestamp of the next record; `None` when there is none left.
+    /// Returns the timestamp of the next record, or `None` at the end.
     pub(super) async fn head(&mut self) -> Result<Option<i64>, ReadError> {
         while self.records.is_empty() && !self.is_read() {
             self.refill().await?;
@@ -63,32 +63,32 @@ impl Lane {
         Ok(self.records.front().map(|record| record.timestamp_ms))
     }
 
-    /// The next record, after [`Self::head`] said that there is one.
+    /// Returns the next record. Call [`Self::head`] first.
     pub(super) fn take(&mut self) -> Option<Record> {
         self.records.pop_front()
     }
 
     fn is_read(&self) -> bool {
-        match &self.way {
-            Way::Forward { next, .. } => *next >= self.range.end,
-            Way::Backward { below, .. } => *below <= self.range.start.max(self.range.from),
+        match &self.direction {
+            Direction::Forward { next, .. } => *next >= self.range.end,
+            Direction::Backward { below, .. } => *below <= self.range.start.max(self.range.from),
         }
     }
 
     async fn refill(&mut self) -> Result<(), ReadError> {
-        let Self { source, range, way, records } = self;
-        match way {
-            Way::Forward { next, ahead } => {
-                let fetched = ahead.take(source, *next).await?;
+        let Self { source, range, direction, records } = self;
+        match direction {
+            Direction::Forward { next, prefetch } => {
+                let fetched = prefetch.take(source, *next).await?;
                 *next = fetched.next_offset;
                 if *next < range.end {
-                    ahead.start(source, *next).await;
+                    prefetch.start(source, *next).await;
                 }
                 let wanted = range.from..range.end;
                 let kept = fetched.into_records()?.into_iter().filter(|record| wanted.contains(&record.offset));
                 records.extend(kept);
             }
-            Way::Backward { below, window } => {
+            Direction::Backward { below, window } => {
                 let from = below.saturating_sub(*window).max(range.start).max(range.from);
                 let (found, bytes) = read_window(source, from, *below).await?;
                 records.extend(found.into_iter().rev());
@@ -100,7 +100,7 @@ impl Lane {
     }
 }
 
-/// All records at or above `from` and below `end`, and about how many bytes they are.
+/// Returns the records in `from..end` and their approximate size in bytes.
 async fn read_window(source: &Source, from: i64, end: i64) -> Result<(Vec<Record>, usize), ReadError> {
     let (mut found, mut next) = (Vec::new(), from);
     while next < end {

@@ -1,4 +1,4 @@
-//! Partitions that a topic gets while it is followed.
+//! Detects partitions that are added to a topic during `--follow`.
 
 use std::{ops::Range, time::Duration};
 
@@ -6,35 +6,34 @@ use futures_util::{Stream, stream};
 use tidemark_client::Client;
 use tokio::time::sleep;
 
-/// How often it is looked for them.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Knows the partitions of a topic, from 0 on.
-pub(super) struct Added {
+/// Polls the partition count of a topic.
+pub(super) struct NewPartitions {
     client: Client,
     topic: String,
     known: i32,
-    looks: bool,
+    enabled: bool,
 }
 
-impl Added {
-    /// `known`: how many partitions there were. Without `looks`, it never finds any.
-    pub(super) fn new(client: Client, topic: &str, known: i32, looks: bool) -> Self {
-        Self { client, topic: topic.to_owned(), known, looks }
+impl NewPartitions {
+    /// `known` is the initial partition count. Unless `enabled` is set, no partition is ever reported.
+    pub(super) fn new(client: Client, topic: &str, known: i32, enabled: bool) -> Self {
+        Self { client, topic: topic.to_owned(), known, enabled }
     }
 
-    /// The numbers of new partitions, as they come.
+    /// Yields the ranges of new partition numbers.
     pub(super) fn into_stream(self) -> impl Stream<Item = Range<i32>> {
-        stream::unfold(self, async |mut added| Some((added.next().await, added)))
+        stream::unfold(self, async |mut new_partitions| Some((new_partitions.next().await, new_partitions)))
     }
 
     async fn next(&mut self) -> Range<i32> {
-        if !self.looks {
+        if !self.enabled {
             std::future::pending::<()>().await;
         }
         loop {
-            sleep(LOOK_EVERY).await;
-            // where no broker answers, those who read find out
+            sleep(POLL_INTERVAL).await;
+            // Errors are ignored here, because the readers report an unreachable cluster.
             let described =
                 self.client.admin().describe_topics(&[&self.topic]).await.ok().and_then(|mut topics| topics.pop());
             let Some((_, Ok(topic))) = described else { continue };

@@ -1,4 +1,4 @@
-//! What the directory is that was named, and its lock: a running broker is never looked at behind its back.
+//! Identifies a data or partition directory and locks it, so that the files of a running broker are never touched.
 
 use std::{
     io,
@@ -16,20 +16,20 @@ use crate::{failure::Failure, output};
 const META: &str = "meta.properties";
 const JOURNAL: &str = "journal";
 
-/// A directory with logs that nobody else has open.
-pub(super) struct Place {
+/// A locked directory with logs.
+pub(super) struct Directory {
     pub disk: SharedDisk,
-    /// The data directory, where there is one: `meta.properties`, journal and partitions.
+    /// The enclosing data directory with `meta.properties` and the journal, if there is one.
     pub data_dir: Option<PathBuf>,
     /// Directories with segments.
     pub partitions: Vec<PathBuf>,
-    /// The whole data directory was named, not one partition.
+    /// Whether the user named the data directory rather than one partition.
     pub whole: bool,
     _lock: Option<DiskLock>,
 }
 
-impl Place {
-    /// Finds out what `dir` is, and locks it.
+impl Directory {
+    /// Identifies `dir` and locks it.
     pub(super) fn open(dir: &Path) -> Result<Self, Failure> {
         let disk: SharedDisk = Arc::new(RealDisk);
         let unreadable = |cause: io::Error| {
@@ -57,12 +57,12 @@ impl Place {
         Ok(Self { disk, data_dir, partitions: vec![dir], whole: false, _lock: lock })
     }
 
-    /// Where the journal is, if there is one.
+    /// Returns the journal's directory, if it exists.
     pub(super) fn journal(&self) -> Option<PathBuf> {
         self.data_dir.as_ref().map(|dir| dir.join(JOURNAL)).filter(|path| self.disk.exists(path))
     }
 
-    /// The node that `meta.properties` names.
+    /// Reads the broker id from `meta.properties`.
     pub(super) fn node_id(&self) -> Result<i32, Failure> {
         let path = self.data_dir.as_deref().unwrap_or(Path::new("")).join(META);
         let wrong = |cause: String| {
@@ -78,7 +78,7 @@ impl Place {
     }
 }
 
-/// A relative path's parent must be found too.
+/// The path must be absolute, so that its parent can be found.
 fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf())
 }
@@ -87,7 +87,7 @@ fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Failure> {
     log::segments_in(disk, dir).map(|bases| !bases.is_empty()).map_err(Failure::new)
 }
 
-/// A directory that cannot be written cannot be in use either; it is looked at without a lock.
+/// Takes the broker's lock. A read-only directory is inspected without it.
 fn lock(disk: &dyn Disk, dir: &Path) -> Result<Option<DiskLock>, Failure> {
     match disk.lock(&dir.join(".lock")) {
         Ok(lock) => Ok(Some(lock)),
@@ -96,14 +96,14 @@ fn lock(disk: &dyn Disk, dir: &Path) -> Result<Option<DiskLock>, Failure> {
                 .next("stop the broker, or copy the partition's directory elsewhere and look at the copy"))
         }
         Err(cause) if matches!(cause.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) => {
-            output::note(&format!("{} cannot be written: going on without its lock", dir.display()));
+            output::note(&format!("{} cannot be written: continuing without its lock", dir.display()));
             Ok(None)
         }
         Err(cause) => Err(Failure::new(format!("{}: {cause}", dir.join(".lock").display()))),
     }
 }
 
-/// A partition's name for people.
+/// Returns a partition's name for display.
 pub(super) fn name(dir: &Path) -> String {
     dir.file_name().map_or_else(|| dir.display().to_string(), |name| name.to_string_lossy().into_owned())
 }
