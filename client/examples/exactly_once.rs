@@ -1,7 +1,7 @@
-//! Copies a topic in upper case, each record once: what was read is committed together with what was written.
+//! Copies a topic in upper case, exactly once: the consumed offsets are committed together with the output.
 //!
-//! `cargo run -p tidemark-client --example exactly_once -- 127.0.0.1:9092 sensors loud`; killed and started again, it goes on as if
-//! nothing had been.
+//! Run `cargo run -p tidemark-client --example exactly_once -- 127.0.0.1:9092 sensors loud`. After a kill and a
+//! restart, it neither loses nor repeats a record.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(ClientConfig::new([bootstrap])).await?;
     let producer = ProducerConfig { transactional_id: Some(format!("{from}-{to}")), ..ProducerConfig::default() };
     let producer = Producer::new(client.clone(), producer);
-    // the transactions commit what was read
+    // Offsets are committed by the transactions.
     let consumer =
         ConsumerConfig { offset_reset: OffsetReset::Earliest, commit_interval: None, ..ConsumerConfig::new("loud") };
     let mut consumer = Consumer::subscribe(client, [from], consumer);
@@ -27,7 +27,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         producer.begin().await?;
         for record in fetched.records() {
             let value = record?.value.unwrap_or_default().to_ascii_uppercase();
-            // what cannot be written is told by the commit
+            // The commit reports records that could not be written.
             drop(producer.queue(ProducerRecord::new(to.as_str()).value(value)).await?);
         }
         producer.send_offsets(&mut consumer).await?;

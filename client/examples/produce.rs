@@ -1,4 +1,4 @@
-//! Writes numbered records and says where the last one lies and how fast it went.
+//! Writes numbered records, and prints the position of the last one and the throughput.
 //!
 //! `cargo run -p tidemark-client --example produce -- 127.0.0.1:9092 sensors 10000`
 
@@ -21,13 +21,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let record = ProducerRecord::new(topic.as_str()).key(format!("device-{}", number % 100)).value(format!(
             "{{\"number\":{number},\"temperature\":21.5,\"humidity\":40,\"note\":\"a reading of the roof\"}}"
         ));
-        // queueing waits only for room; the position comes later
+        // `queue` waits only for buffer space. The delivery resolves later.
         last = Some(producer.queue(record).await?);
     }
     producer.flush().await;
     let took = begun.elapsed().max(Duration::from_micros(1));
     if let Some(last) = last {
-        println!("the last one lies at {:?}", last.await?);
+        println!("the last record is at {:?}", last.await?);
     }
     println!("{count} records in {took:.1?}: {:.0} a second", count as f64 / took.as_secs_f64());
     Ok(())

@@ -1,7 +1,7 @@
-//! Reads one partition from a place up to its end.
+//! Reads one partition from a start position to its end.
 //!
-//! `cargo run -p tidemark-client --example replay -- 127.0.0.1:9092 sensors 0 earliest`; the place may also be `latest`, an
-//! offset, or `@` and milliseconds since 1970.
+//! Run `cargo run -p tidemark-client --example replay -- 127.0.0.1:9092 sensors 0 earliest`. The start may also be
+//! `latest`, an offset, or `@` followed by milliseconds since 1970.
 
 use std::time::Duration;
 

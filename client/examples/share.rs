@@ -1,6 +1,6 @@
-//! Reads a topic together with everybody else in a consumer group, until Ctrl-C.
+//! Reads a topic as a member of a consumer group, until Ctrl-C.
 //!
-//! `cargo run -p tidemark-client --example share -- 127.0.0.1:9092 billing sensors`; start it twice, and the partitions are shared.
+//! Run `cargo run -p tidemark-client --example share -- 127.0.0.1:9092 billing sensors` twice to share the partitions.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             let record = record?;
             println!("{} {:?}", record.offset, record.value);
         }
-        // the next poll says that these records are done with
+        // The next poll marks these records as processed.
     }
     consumer.close().await?;
     Ok(())

@@ -1,4 +1,4 @@
-//! The handle that everything else starts from.
+//! The client handle, from which producers, readers, consumers and the admin handle are created.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,10 +22,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Asks the bootstrap brokers for the cluster until one answers.
+    /// Connects to a bootstrap broker, with retries.
     ///
     /// # Errors
-    /// None answered within the retry timeout; the last one's error.
+    /// Returns the last error if no broker responded within the retry timeout.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
         let retry = config.retry;
         let mut backoff = Backoff::new(&retry);
@@ -38,10 +38,10 @@ impl Client {
         }
     }
 
-    /// Asks each of the bootstrap brokers once, for somebody who would rather know at once than wait.
+    /// Tries each bootstrap broker once, for callers that want to fail fast.
     ///
     /// # Errors
-    /// None answered; the error of the one that is most likely to answer later.
+    /// No broker responded. The error is that of the broker which is most likely to respond later.
     pub async fn connect_once(config: ClientConfig) -> Result<Self, ClientError> {
         Self::over(&Arc::new(Cluster::new(config))).await
     }
@@ -60,24 +60,24 @@ impl Client {
         self.cluster.throttled_until(traffic).map(|until| until - Instant::now())
     }
 
-    /// Calls that look at the cluster or change it.
+    /// Returns a handle for administrative operations.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())
     }
 
-    /// A topic's partitions and leaders, from the cache where that is young enough. Never creates the topic.
+    /// Returns a topic's partitions and leaders, from the cache if it is fresh. It never creates the topic.
     ///
     /// # Errors
-    /// A topic that is still unknown after `unknown_topic_wait`, or no broker that answers.
+    /// The topic is still unknown after `unknown_topic_wait`, or no broker responds.
     pub async fn topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         self.cluster.topic(name, Creation::Never).await
     }
 
-    /// One fetch of one partition from its leader, without any state in between: waits up to `limits.wait_max` for
-    /// `limits.bytes_min`. Leader changes and lost connections are retried; records below `offset` are left out.
+    /// Fetches one partition from its leader, waiting up to `limits.wait_max` for `limits.bytes_min`. Leader changes
+    /// and lost connections are retried, and records below `offset` are left out.
     ///
     /// # Errors
-    /// Those of [`ReadError`].
+    /// See [`ReadError`].
     pub async fn fetch_once(
         &self,
         topic: &str,
@@ -88,10 +88,10 @@ impl Client {
         fetch_once(&self.cluster, topic, partition, offset, limits).await
     }
 
-    /// One fetch of several partitions of a topic, each named once with its offset; one outcome for each, in the same order.
-    /// `limits.bytes_max` is what each broker may send, shared evenly by its partitions.
+    /// Fetches distinct partitions of a topic at their offsets, and returns one result for each, in order.
+    /// `limits.bytes_max` applies to each broker and is divided evenly among its partitions.
     ///
-    /// Each leader waits by itself, and all are waited for: to be answered by the first record, name partitions of one leader.
+    /// The call waits for all leaders. To return at the first record, pass only partitions of one leader.
     pub async fn fetch_partitions(
         &self,
         topic: &str,
@@ -101,10 +101,10 @@ impl Client {
         fetch_partitions(&self.cluster, topic, places, limits).await
     }
 
-    /// The offset that a partition has for `spec`.
+    /// Looks up an offset of a partition.
     ///
     /// # Errors
-    /// An unknown topic or partition, or what any request may meet.
+    /// The topic or partition is unknown, or the request failed.
     pub async fn list_offset(
         &self,
         topic: &str,

@@ -1,5 +1,4 @@
-//! What is known of the cluster: brokers, topics, leaders. The connections to brokers are in `pool`. Not here: what
-//! brokers are asked for besides their metadata.
+//! The metadata cache: brokers, topics and leaders. `pool` holds the connections.
 
 mod metadata;
 mod pool;
@@ -21,14 +20,14 @@ use crate::{
     retry::{Backoff, RetryConfig, after},
 };
 
-/// Where a topic's metadata came from: asking may create it, as Kafka's producers do, or never does.
+/// Whether a metadata request may create a missing topic, as those of Kafka's producers do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Creation {
     Allowed,
     Never,
 }
 
-/// The cluster as this client sees it. No lock is held while a broker is asked.
+/// The client's view of the cluster. No lock is held during a request.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) config: ClientConfig,
@@ -46,7 +45,7 @@ struct Known {
 #[derive(Debug)]
 struct Cached {
     topic: Arc<TopicMetadata>,
-    /// None: shown to be stale.
+    /// `None` marks the entry as stale.
     fetched: Option<Instant>,
 }
 
@@ -55,7 +54,7 @@ impl Cluster {
         Self { pool: Pool::new(), known: RwLock::default(), config }
     }
 
-    /// A topic from the cache, if it is there and young enough.
+    /// Returns a topic from the cache if the entry is fresh.
     pub(crate) fn cached(&self, name: &str) -> Option<Arc<TopicMetadata>> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let cached = known.topics.get(name)?;
@@ -63,28 +62,28 @@ impl Cluster {
         (fetched.elapsed() < self.config.metadata_age_max).then(|| Arc::clone(&cached.topic))
     }
 
-    /// Marks what is known of a topic as stale.
-    pub(crate) fn distrust(&self, name: &str) {
+    /// Marks a topic's metadata as stale.
+    pub(crate) fn invalidate(&self, name: &str) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(cached) = known.topics.get_mut(name) {
             cached.fetched = None;
         }
     }
 
-    /// A topic from the cache or a broker. One that no broker knows is asked for until `unknown_topic_wait` is over: a
-    /// topic just created is not known everywhere at once.
+    /// Returns a topic from the cache or from a broker. An unknown topic is retried for `unknown_topic_wait`, because a
+    /// new topic does not reach all brokers at once.
     pub(crate) async fn topic(&self, name: &str, creation: Creation) -> Result<Arc<TopicMetadata>, ClientError> {
         if let Some(topic) = self.cached(name) {
             return Ok(topic);
         }
         let mut backoff = Backoff::new(&self.config.retry);
         let believed = after(self.config.unknown_topic_wait);
-        // a broker that makes a topic because it was asked for it says so in its next answer, however long it took
+        // An automatically created topic appears in the next response, so one retry is allowed after any delay.
         let mut may_be_made = creation == Creation::Allowed;
         loop {
             match self.fetch_topic(name, creation).await {
                 Err(error) if is_unknown(&error) && !std::mem::take(&mut may_be_made) && Instant::now() >= believed => {
-                    return Err(error.believed());
+                    return Err(error.into_permanent());
                 }
                 Err(error) if error.retryable() => backoff.pause(error).await?,
                 done => return done,
@@ -92,7 +91,7 @@ impl Cluster {
         }
     }
 
-    /// A topic from a broker, once.
+    /// Fetches a topic's metadata without retries.
     pub(crate) async fn fetch_topic(&self, name: &str, creation: Creation) -> Result<Arc<TopicMetadata>, ClientError> {
         let connection = self.any().await?;
         let answer = metadata::fetch(&connection, Some(&[name]), creation).await?;
@@ -117,7 +116,7 @@ impl Cluster {
         result
     }
 
-    /// Metadata straight from a broker; brokers are remembered, topics are not.
+    /// Fetches metadata. It updates the cached brokers but not the cached topics.
     pub(crate) async fn describe(&self, topics: Option<&[&str]>) -> Result<metadata::Answer, ClientError> {
         let connection = self.any().await?;
         let answer = metadata::fetch(&connection, topics, Creation::Never).await?;
@@ -136,18 +135,18 @@ impl Cluster {
         let subject = || Subject::Partition(topic.to_owned(), partition);
         let mut metadata = self.topic(topic, creation).await?;
         if metadata.partition(partition).is_none() {
-            // it may have been added since
-            self.distrust(topic);
+            // The partition may be newer than the cache entry.
+            self.invalidate(topic);
             metadata = self.topic(topic, creation).await?;
         }
         let Some(found) = metadata.partition(partition) else {
             let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
-            return Err(ClientError::kafka(subject(), error).believed());
+            return Err(ClientError::kafka(subject(), error).into_permanent());
         };
         match found.leader {
             Some(leader) => Ok((leader, metadata)),
             None => {
-                self.distrust(topic);
+                self.invalidate(topic);
                 Err(ClientError::kafka(subject(), KafkaError::new(KafkaError::LEADER_NOT_AVAILABLE)))
             }
         }
@@ -158,7 +157,7 @@ impl Cluster {
         self.pool.connection(&self.address_of(id)?, &self.config).await
     }
 
-    /// A connection of one's own, for a request that the broker may hold back; give it back with [`Self::give_back`].
+    /// Borrows an exclusive connection for a request that the broker may delay. Return it with [`Self::give_back`].
     pub(crate) async fn lend(&self, id: i32, purpose: Purpose) -> Result<Connection, ClientError> {
         self.pool.lend(&self.address_of(id)?, purpose, &self.config).await
     }
@@ -171,12 +170,13 @@ impl Cluster {
         })
     }
 
-    /// The end of a loan; a connection that is not given back closes.
+    /// Returns a borrowed connection to the pool. A connection that is dropped instead closes.
     pub(crate) fn give_back(&self, purpose: Purpose, connection: Connection) {
         self.pool.give_back(purpose, connection);
     }
 
-    /// A connection to any broker: known ones first, then the bootstrap list. One that is throttled only where no other is open.
+    /// Connects to any broker, trying known brokers before the bootstrap list. It prefers connections that are not
+    /// throttled.
     pub(crate) async fn any(&self) -> Result<Connection, ClientError> {
         let known: Vec<_> = {
             let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
@@ -200,7 +200,7 @@ impl Cluster {
         Err(error.unwrap_or_else(|| ClientError::Invalid("no bootstrap broker is given".to_owned())))
     }
 
-    /// A connection to the controller, or to any broker where none is known: it passes requests on (KIP-590).
+    /// Connects to the controller, or else to any broker, which forwards the request (KIP-590).
     pub(crate) async fn controller(&self) -> Result<Connection, ClientError> {
         let controller = self.known.read().unwrap_or_else(PoisonError::into_inner).controller;
         match controller {

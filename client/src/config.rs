@@ -1,4 +1,4 @@
-//! What a client is told when it is made. Producer and reader have their own settings beside them.
+//! The settings of a client. Producers, readers and consumers have additional settings of their own.
 
 use std::time::Duration;
 
@@ -11,24 +11,23 @@ use crate::{
 /// Settings of a [`Client`](crate::Client). Start from [`ClientConfig::new`] and change fields.
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
-    /// `host:port` of brokers to ask first; one that answers is enough.
+    /// The `host:port` of the bootstrap brokers. One reachable broker is enough.
     pub bootstrap: Vec<String>,
     /// Sent with every request; brokers log it and count quotas by it.
     pub client_id: String,
-    /// How long to wait for a stream and the first answer on it. Default 10 s.
+    /// The timeout for connecting and for the first response. Default 10 s.
     pub connect_timeout: Duration,
-    /// How long to wait for an answer; then the connection is closed. Default 30 s.
+    /// The timeout for a response, after which the connection is closed. Default 30 s.
     pub request_timeout: Duration,
     /// The most bytes one response may have; memory grows only as they arrive. Default 100 MiB.
     pub response_bytes_max: usize,
-    /// Requests that may await answers on one connection. Default 64.
+    /// The limit on requests in flight per connection. Default 64.
     pub in_flight_max: usize,
-    /// Metadata older than this are fetched anew when next used; no timer runs for it. Default 5 min.
+    /// Metadata older than this is refreshed when it is next used. Default 5 min.
     pub metadata_age_max: Duration,
-    /// How long a topic that no broker knows is asked for before that is believed: one just created is not known
-    /// everywhere at once. Default 1 s; zero: believed at once.
+    /// How long an unknown topic is retried, because a new topic does not reach all brokers at once. Default 1 s.
     pub unknown_topic_wait: Duration,
-    /// How requests that may be repeated are repeated.
+    /// The backoff and the timeout of retries.
     pub retry: RetryConfig,
     /// How streams are opened. The default is TCP. The connector also holds the [`Security`], so assign it before you
     /// call [`Self::with_properties`], [`Self::with_security`] or [`Self::with_login`].

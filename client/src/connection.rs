@@ -1,8 +1,8 @@
-//! One connection to one broker: requests pipelined, answers in order. Not here: which broker, what is asked of it, and
-//! whether it is asked again.
+//! One connection to a broker, with pipelined requests and ordered responses. Callers choose the broker and handle
+//! retries.
 //!
-//! One task per connection writes what callers hand it and gives each answer to its caller. It ends, and with it every
-//! call under way, when the stream does, when an answer is late or no answer, or when the last handle is dropped.
+//! One task per connection writes the requests and delivers the responses. It ends, and fails all pending calls, when
+//! the stream ends, when a response is late or invalid, or when the last handle is dropped.
 
 mod sasl;
 mod task;
@@ -52,34 +52,34 @@ struct Shared {
     address: Arc<str>,
     client_id: String,
     request_timeout: Duration,
-    /// Bounds the requests that await answers.
+    /// Limits the requests in flight.
     in_flight: Arc<Semaphore>,
     requests: mpsc::Sender<Outgoing>,
-    /// What the broker speaks: key to first and last version.
+    /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
     state: Arc<State>,
 }
 
-/// What the broker will send back.
+/// Whether a request has a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reply {
-    /// A frame.
+    /// The broker sends a response frame.
     Frame,
-    /// Nothing: Produce with acks 0.
+    /// The broker sends nothing, as for Produce with acks 0.
     None,
 }
 
 /// A request that was started.
 #[derive(Debug)]
-pub(crate) struct Started<C> {
+pub(crate) struct PendingRequest<C> {
     connection: Connection,
     version: i16,
     replied: oneshot::Receiver<Bytes>,
     call: PhantomData<fn() -> C>,
 }
 
-impl<C: Call> Started<C> {
-    /// Waits for the answer.
+impl<C: Call> PendingRequest<C> {
+    /// Waits for the response.
     ///
     /// # Errors
     /// As [`Connection::call`].
@@ -89,10 +89,10 @@ impl<C: Call> Started<C> {
         connection.0.decoded::<C>(version, body)
     }
 
-    /// Waits until the bytes were handed to the stream, for a request that has no answer.
+    /// Waits until a request without a response has been written to the stream.
     ///
     /// # Errors
-    /// The connection was lost before.
+    /// The connection was lost first.
     pub(crate) async fn written(self, wait_max: Duration) -> Result<(), ClientError> {
         self.connection.0.waited(C::NAME, self.replied, wait_max).await.map(drop)
     }
@@ -140,11 +140,11 @@ impl Connection {
         Ok(Self(Arc::new(shared)))
     }
 
-    /// Sends a request and waits for its answer. `build` gets the version that both sides know.
+    /// Sends a request and waits for its response. `build` receives the negotiated version.
     ///
     /// # Errors
-    /// No shared version, no answer in the request timeout, a lost connection, or bytes that are no answer. Except for
-    /// the first, the request may have been done.
+    /// There is no common version, the request timed out, the connection was lost, or the response is invalid. Except
+    /// in the first case, the broker may have executed the request.
     pub async fn call<C: Call>(&self, build: impl FnOnce(i16) -> C) -> Result<C::Response, ClientError> {
         self.call_within(self.0.request_timeout, build).await
     }
@@ -162,7 +162,7 @@ impl Connection {
         self.0.exchange(version, &build(version), wait_max).await
     }
 
-    /// As [`Self::call`], in a version that the broker has told otherwise than by ApiVersions.
+    /// Like [`Self::call`], with a version that was not negotiated through ApiVersions.
     ///
     /// # Errors
     /// As [`Self::call`].
@@ -170,31 +170,36 @@ impl Connection {
         self.0.exchange(version, request, self.0.request_timeout).await
     }
 
-    /// Puts a request behind those that were started before it, at once; what is returned waits for its answer. With
-    /// [`Reply::None`], for a request that has no answer, it waits until the bytes were handed to the stream.
+    /// Queues a request immediately, after all earlier ones. The returned handle waits for the response, or with
+    /// [`Reply::None`] for the write.
     ///
     /// # Errors
-    /// No shared version up to `version_max`, a lost connection, or as many requests in flight as there may be.
+    /// There is no common version up to `version_max`, the connection was lost, or too many requests are in flight.
     pub(crate) fn start<C: Call>(
         &self,
         reply: Reply,
         version_max: i16,
         build: impl FnOnce(i16) -> C,
-    ) -> Result<Started<C>, ClientError> {
+    ) -> Result<PendingRequest<C>, ClientError> {
         let version = self.0.version_up_to::<C>(version_max)?;
         self.start_at(reply, version, &build(version))
     }
 
-    /// The same in a version that the broker has told otherwise than by ApiVersions.
+    /// Like [`Self::start`], with a version that was not negotiated through ApiVersions.
     ///
     /// # Errors
-    /// A lost connection, or as many requests in flight as there may be.
-    pub(crate) fn start_at<C: Call>(&self, reply: Reply, version: i16, request: &C) -> Result<Started<C>, ClientError> {
+    /// The connection was lost, or too many requests are in flight.
+    pub(crate) fn start_at<C: Call>(
+        &self,
+        reply: Reply,
+        version: i16,
+        request: &C,
+    ) -> Result<PendingRequest<C>, ClientError> {
         let permit = Arc::clone(&self.0.in_flight).try_acquire_owned();
         let permit = permit.map_err(|_| ClientError::Invalid("too many requests are in flight".to_owned()))?;
         let frame = encode_request(&self.0.client_id, version, request).map_err(ClientError::Invalid)?;
         let replied = self.0.enqueue(frame, reply, permit)?;
-        Ok(Started { connection: self.clone(), version, replied, call: PhantomData })
+        Ok(PendingRequest { connection: self.clone(), version, replied, call: PhantomData })
     }
 
     /// The newest version of a request that both sides know.
@@ -205,12 +210,12 @@ impl Connection {
         self.0.version_up_to::<C>(C::VERSION_MAX)
     }
 
-    /// Whether it has ended; further calls fail.
+    /// Whether the connection is closed, so that further calls fail.
     pub fn is_closed(&self) -> bool {
         self.0.state.closure().is_some()
     }
 
-    /// Until when the broker takes no requests over it, because this client has exceeded a quota; None: it takes them now.
+    /// Returns the end of the current throttle time, if the broker throttles this connection.
     pub(crate) fn throttled_until(&self) -> Option<Instant> {
         self.0.state.throttle.ahead()
     }
@@ -257,7 +262,7 @@ impl Shared {
                 .with_client_software_name(StrBytes::from_static_str(env!("CARGO_PKG_NAME")))
                 .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
             let body = self.transmit(version, &request, self.request_timeout).await?;
-            // a broker that does not know the version answers with version 0 and this code
+            // A broker that does not support the version responds in version 0 with this code.
             let refused = body.starts_with(&KafkaError::UNSUPPORTED_VERSION.to_be_bytes());
             let answer: ApiVersionsResponse =
                 self.decoded::<ApiVersionsRequest>(if refused { 0 } else { version }, body)?;
@@ -314,7 +319,7 @@ impl Shared {
         self.state.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(api, wait_max)))
     }
 
-    /// There is room for as many requests as there are permits.
+    /// The queue has one slot per permit, so it is never full.
     fn enqueue(
         &self,
         frame: BytesMut,
@@ -339,7 +344,7 @@ impl Shared {
         }
     }
 
-    /// Answers come in order: behind a late one, all are late. So the connection ends.
+    /// Closes the connection after a timeout. Responses arrive in order, so all later ones would be late too.
     fn late(&self, api: &'static str, after: Duration) -> ClientError {
         self.state.close(Closure::Other(format!("no response to {api} in {after:?}")));
         ClientError::Timeout { address: self.address.to_string(), api, after }

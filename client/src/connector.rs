@@ -1,4 +1,4 @@
-//! How a connection to a broker is made: TCP, or what the caller hands in. Not here: what is spoken over it.
+//! Opens streams to brokers, over TCP or through a function that the caller provides.
 
 use std::{fmt, future::Future, io, pin::Pin, sync::Arc};
 
@@ -9,13 +9,13 @@ use tokio::{
 
 use crate::Security;
 
-/// What a connection runs over.
+/// The byte stream of a connection.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 type Opening = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
-/// Opens streams to brokers by their `host:port`. Clones share what it holds.
+/// Opens streams to brokers by their `host:port`. Clones share their state.
 #[derive(Clone)]
 pub struct Connector {
     open: Arc<dyn Fn(String) -> Opening + Send + Sync>,
@@ -34,8 +34,8 @@ impl Connector {
         })
     }
 
-    /// Streams from a closure that gets the `host:port` of the broker. One that reaches a lone broker in the same process
-    /// ignores it; where there are others, see [`Self::only_for`].
+    /// Opens streams with a closure that receives the broker's `host:port`. For a single broker in the same process,
+    /// the closure can ignore the address. For more brokers, see [`Self::only_for`].
     ///
     /// ```
     /// use tidemark_client::Connector;
@@ -62,7 +62,7 @@ impl Connector {
         Self { open: Arc::new(open), security: Security::default() }
     }
 
-    /// The same for these `host:port`, and plain TCP for all others.
+    /// Uses this connector for the given addresses, and plain TCP for all others.
     #[must_use]
     pub fn only_for(self, addresses: impl IntoIterator<Item = String>) -> Self {
         let (tcp, addresses) = (Self::tcp(), addresses.into_iter().collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! Who coordinates a group, or the transactions of an id, and asking that broker. Not here: what is asked.
+//! Finds the coordinator of a group or of a transactional id, and sends requests to it.
 
 use std::{
     sync::{
@@ -19,45 +19,45 @@ use crate::{
     wire::Call,
 };
 
-/// Nobody is known to coordinate it.
+/// The coordinator is not known.
 const NOBODY: i32 = -1;
 
-/// What is coordinated, as FindCoordinator numbers it.
+/// The key type of FindCoordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Coordinated {
+pub(crate) enum CoordinatorType {
     Group = 0,
     Transactions = 1,
 }
 
-/// The broker that coordinates one thing: looked for when it is first needed, and again once it has moved.
+/// The coordinator of one key. It is looked up on first use and after it has moved.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     cluster: Arc<Cluster>,
-    coordinated: Coordinated,
+    coordinated: CoordinatorType,
     key: String,
     /// Node id.
     known: AtomicI32,
 }
 
-/// When a coordinator is asked again.
+/// When a request is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Again {
-    /// The same twice changes nothing more.
+    /// The request is idempotent.
     Always,
-    /// Only where it was refused for now: what was not answered may have been done.
+    /// Only after a retriable error code, because a request without a response may have been executed.
     IfRefused,
 }
 
 impl Coordinator {
     pub(crate) fn of_group(cluster: &Arc<Cluster>, group: &str) -> Self {
-        Self::new(cluster, Coordinated::Group, group)
+        Self::new(cluster, CoordinatorType::Group, group)
     }
 
-    pub(crate) fn new(cluster: &Arc<Cluster>, coordinated: Coordinated, key: &str) -> Self {
+    pub(crate) fn new(cluster: &Arc<Cluster>, coordinated: CoordinatorType, key: &str) -> Self {
         Self { cluster: Arc::clone(cluster), coordinated, key: key.to_owned(), known: AtomicI32::new(NOBODY) }
     }
 
-    /// Asks, and looks for it again while that may help.
+    /// Sends a request. After a retriable error, it looks up the coordinator again and retries.
     pub(crate) async fn ask<C: Call, T>(
         &self,
         again: Again,
@@ -80,7 +80,7 @@ impl Coordinator {
         }
     }
 
-    /// Asks once. The answer may be held back for `wait_max`.
+    /// Sends a request once. The coordinator may delay the response for `wait_max`.
     pub(crate) async fn ask_once<C: Call, T>(
         &self,
         wait_max: Duration,
@@ -109,7 +109,7 @@ impl Coordinator {
         answered
     }
 
-    /// Its id, and a connection that nobody else uses: what it holds back holds up nobody.
+    /// Returns the coordinator's id and an exclusive connection, so that a delayed response blocks no other request.
     async fn connect(&self) -> Result<(i32, Connection), ClientError> {
         let id = match self.known.load(Ordering::Relaxed) {
             NOBODY => self.find().await?,
@@ -118,7 +118,7 @@ impl Coordinator {
         let connected = match self.cluster.lend(id, Purpose::Coordinator).await {
             Ok(connection) => Ok(connection),
             Err(_) => {
-                // it may have come since the brokers were asked for
+                // The coordinator may be newer than the cached list of brokers.
                 self.known.store(NOBODY, Ordering::Relaxed);
                 self.cluster.describe(Some(&[])).await?;
                 self.cluster.lend(id, Purpose::Coordinator).await
@@ -152,8 +152,8 @@ impl Coordinator {
     /// What an error is about.
     fn subject(&self) -> Subject {
         match self.coordinated {
-            Coordinated::Group => Subject::Named(format!("group {}", self.key)),
-            Coordinated::Transactions => Subject::Named(format!("transactional id {}", self.key)),
+            CoordinatorType::Group => Subject::Named(format!("group {}", self.key)),
+            CoordinatorType::Transactions => Subject::Named(format!("transactional id {}", self.key)),
         }
     }
 }

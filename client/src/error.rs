@@ -1,5 +1,5 @@
-//! What can go wrong, one enum per operation. Each says whether trying again can help, and what the broker said if it
-//! spoke. Not here: the table of Kafka's codes.
+//! The error types, one per kind of operation. Each reports whether a retry can help, and the broker's error if there
+//! is one. `kafka_error` has the table of codes.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl std::fmt::Display for Subject {
     }
 }
 
-/// What any request may meet.
+/// An error that any request can return.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// No stream to a broker could be opened.
@@ -37,29 +37,29 @@ pub enum ClientError {
     Connect {
         /// `host:port`.
         address: String,
-        /// What the operating system says.
+        /// The underlying error.
         cause: String,
     },
-    /// The connection ended before the answer came: the request may have been done.
+    /// The connection ended before the response. The broker may have executed the request.
     #[error("connection to {address} ended: {cause}")]
     Disconnected {
         /// `host:port`.
         address: String,
-        /// What the operating system says.
+        /// The underlying error.
         cause: String,
     },
-    /// No answer in time: the request may have been done.
-    #[error("no answer to {api} from {address} in {after:?}")]
+    /// The request timed out. The broker may have executed it.
+    #[error("no response to {api} from {address} in {after:?}")]
     Timeout {
         /// `host:port`.
         address: String,
         /// The request's name.
         api: &'static str,
-        /// How long it was waited for.
+        /// The timeout.
         after: Duration,
     },
-    /// The broker's bytes are not what the protocol allows; the connection was closed.
-    #[error("{address} answered {api} with bytes that are no answer: {cause}")]
+    /// The response violates the protocol, and the connection was closed.
+    #[error("{address} sent an invalid response to {api}: {cause}")]
     Malformed {
         /// `host:port`.
         address: String,
@@ -68,7 +68,7 @@ pub enum ClientError {
         /// What is wrong.
         cause: String,
     },
-    /// Broker and client share no version of a request that both know.
+    /// The broker and the client have no common version of the request.
     #[error("{address} and this client share no version of {api}")]
     UnsupportedVersion {
         /// `host:port`.
@@ -76,12 +76,12 @@ pub enum ClientError {
         /// The request's name.
         api: &'static str,
     },
-    /// The broker answered with an error.
+    /// The broker returned an error.
     #[error("{subject}: {error}")]
     Kafka {
-        /// What it is about.
+        /// The affected resource.
         subject: Subject,
-        /// What the broker said.
+        /// The broker's error.
         error: KafkaError,
     },
     /// A setting or an argument that can never work.
@@ -90,13 +90,13 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// An error that a broker answered.
+    /// Wraps an error from a broker.
     pub(crate) fn kafka(subject: Subject, error: KafkaError) -> Self {
         Self::Kafka { subject, error }
     }
 
-    /// The same, as something that was asked for long enough.
-    pub(crate) fn believed(mut self) -> Self {
+    /// Marks the error as not retriable.
+    pub(crate) fn into_permanent(mut self) -> Self {
         if let Self::Kafka { error, .. } = &mut self {
             error.retryable = false;
         }
@@ -117,7 +117,7 @@ impl ClientError {
         }
     }
 
-    /// What the broker said, if it spoke.
+    /// Returns the broker's error, if there is one.
     pub fn kafka_error(&self) -> Option<&KafkaError> {
         match self {
             Self::Kafka { error, .. } => Some(error),
@@ -136,9 +136,9 @@ pub enum ProduceError {
         topic: String,
         /// The partition it was sent to.
         partition: i32,
-        /// What the broker said.
+        /// The broker's error.
         error: KafkaError,
-        /// An earlier attempt went unanswered, so the record may have been written.
+        /// An earlier attempt got no response, so the record may have been written.
         maybe_written: bool,
     },
     /// No acknowledgement within the delivery timeout.
@@ -150,9 +150,9 @@ pub enum ProduceError {
         partition: i32,
         /// The delivery timeout.
         after: Duration,
-        /// What the last attempt met.
+        /// The error of the last attempt.
         cause: String,
-        /// An attempt went unanswered, so the record may have been written.
+        /// An attempt got no response, so the record may have been written.
         maybe_written: bool,
     },
     /// The record alone is larger than a request may be.
@@ -160,7 +160,7 @@ pub enum ProduceError {
     RecordTooLarge {
         /// The record's topic.
         topic: String,
-        /// Its size.
+        /// The size.
         bytes: usize,
         /// The producer's limit.
         bytes_max: usize,
@@ -172,10 +172,10 @@ pub enum ProduceError {
         topic: String,
         /// The partition asked for.
         partition: i32,
-        /// How many there are.
+        /// The topic's partition count.
         partitions: i32,
     },
-    /// The topic's metadata could not be had: nothing was sent.
+    /// The topic's metadata is not available, so nothing was sent.
     #[error(transparent)]
     Client(#[from] ClientError),
     /// The producer was closed before the record was acknowledged.
@@ -184,7 +184,7 @@ pub enum ProduceError {
 }
 
 impl ProduceError {
-    /// The same refusal in other words.
+    /// Replaces the message of a rejection.
     pub(crate) fn with_words(mut self, words: &str) -> Self {
         if let Self::Refused { error, .. } = &mut self {
             *error = error.clone().with_message(Some(words));
@@ -192,7 +192,7 @@ impl ProduceError {
         self
     }
 
-    /// Whether the same record may be taken later. A record that may have been written already could then be there twice.
+    /// Whether sending the record again may succeed. That can duplicate a record which may already have been written.
     pub fn retryable(&self) -> bool {
         match self {
             Self::Refused { error, .. } => error.retryable,
@@ -211,7 +211,7 @@ impl ProduceError {
         }
     }
 
-    /// What the broker said, if it spoke.
+    /// Returns the broker's error, if there is one.
     pub fn kafka_error(&self) -> Option<&KafkaError> {
         match self {
             Self::Refused { error, .. } => Some(error),
@@ -233,7 +233,7 @@ pub enum ReadError {
         partition: i32,
         /// The offset asked for.
         offset: i64,
-        /// The first offset there is.
+        /// The log start offset.
         earliest: i64,
         /// The offset that the next record will get.
         latest: i64,
@@ -245,12 +245,12 @@ pub enum ReadError {
         topic: String,
         /// The partition.
         partition: i32,
-        /// The batch's base offset, or the offset asked for where none can be told.
+        /// The batch's base offset, or the fetch offset if the header is unreadable.
         offset: i64,
         /// What is wrong.
         cause: String,
     },
-    /// What any request may meet.
+    /// The request failed.
     #[error(transparent)]
     Client(#[from] ClientError),
 }
@@ -264,7 +264,7 @@ impl ReadError {
         }
     }
 
-    /// What the broker said, if it spoke.
+    /// Returns the broker's error, if there is one.
     pub fn kafka_error(&self) -> Option<KafkaError> {
         match self {
             Self::OffsetOutOfRange { .. } => Some(KafkaError::new(KafkaError::OFFSET_OUT_OF_RANGE)),
@@ -274,11 +274,11 @@ impl ReadError {
     }
 }
 
-/// Why a consumer of a group cannot go on.
+/// Why a group consumer cannot continue.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConsumeError {
-    /// The group has committed nothing of a partition, and the consumer is not to begin anywhere by itself.
-    #[error("group {group} has committed no offset of partition {topic}-{partition}, and nothing says where to begin")]
+    /// A partition has no committed offset, and the consumer has no reset policy.
+    #[error("group {group} has committed no offset of partition {topic}-{partition}, and no reset policy is set")]
     NoOffset {
         /// The group.
         group: String,
@@ -287,13 +287,13 @@ pub enum ConsumeError {
         /// The partition.
         partition: i32,
     },
-    /// Records could not be read, or the group does not take the consumer.
+    /// Records could not be read, or the group rejected the consumer.
     #[error(transparent)]
     Read(#[from] ReadError),
 }
 
 impl ConsumeError {
-    /// What the broker said, if it spoke.
+    /// Returns the broker's error, if there is one.
     pub fn kafka_error(&self) -> Option<KafkaError> {
         match self {
             Self::NoOffset { .. } => None,

@@ -1,5 +1,5 @@
-//! A cluster of two brokers in memory for tests: one topic of one partition, the rules of idempotent producers, and
-//! faults on demand. It speaks through in-memory streams.
+//! An in-memory cluster of two brokers for tests. It has one topic, enforces the rules for idempotent producers, and
+//! injects faults.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -31,29 +31,29 @@ use crate::{ClientConfig, Connector, RetryConfig, tasks};
 
 pub(crate) const TOPIC: &str = "readings";
 
-/// What happens to one produce request instead of a plain answer.
+/// A fault for one produce request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// It is answered as always.
+    /// The request succeeds.
     None,
     /// The connection ends before anything is written.
     CutBefore,
     /// The connection ends after the records were written.
     CutAfter,
-    /// This code is answered, and nothing is written.
+    /// The broker returns this code and writes nothing.
     Refuse(i16),
-    /// This code is answered, though the records were written.
+    /// The broker returns this code although it wrote the records.
     Disown(i16),
     /// The other broker becomes the leader first.
     MoveLeader,
-    /// No answer ever comes.
+    /// The broker never responds.
     Swallow,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) leader: i32,
-    /// A broker that lets whoever connects wait.
+    /// A broker whose connection attempts hang.
     pub(crate) hanging: Option<i32>,
     /// Batches with their offsets.
     pub(crate) log: Vec<Bytes>,
@@ -66,23 +66,23 @@ pub(crate) struct State {
     next_producer_id: i64,
     /// Newest version of ApiVersions that is known.
     pub(crate) api_versions_max: i16,
-    /// So many fetches are answered with nothing but a second of throttling.
+    /// This many fetches return no records and a throttle time of one second.
     pub(crate) throttled_fetches: usize,
-    /// What to send in place of the next fetch answer's body.
+    /// Replaces the body of the next Fetch response.
     pub(crate) hostile_body: Option<Bytes>,
     pub(crate) produce_requests: usize,
-    /// Beside the first one.
+    /// The number of partitions in addition to the first.
     pub(crate) added_partitions: i32,
     /// How long every request takes.
     pub(crate) takes: std::time::Duration,
     pub(crate) unknown_topics: bool,
-    /// Topics are made by who asks and may do so, and known from the next question on.
+    /// Whether Metadata requests create topics, which appear in the next response.
     pub(crate) makes_topics: bool,
-    /// What AddPartitionsToTxn is answered next; then 0.
+    /// The next error codes for AddPartitionsToTxn, followed by 0.
     pub(crate) adding: VecDeque<i16>,
-    /// The same of EndTxn.
+    /// The next error codes for EndTxn.
     pub(crate) ending: VecDeque<i16>,
-    /// Nil: this cluster knows no ids.
+    /// Nil for a cluster without topic ids.
     pub(crate) topic_id: uuid::Uuid,
 }
 
@@ -252,7 +252,7 @@ impl State {
         answer
     }
 
-    /// As one does that is asked for one partition.
+    /// Responds to a request for one partition.
     fn add_partitions(&mut self) -> AddPartitionsToTxnResponse {
         let code = self.adding.pop_front().unwrap_or_default();
         let partition = AddPartitionsToTxnPartitionResult::default().with_partition_error_code(code);
@@ -292,7 +292,7 @@ impl State {
         if request.acks == 0 { Reaction::Silence } else { encoded::<ProduceRequest>(correlation_id, version, &answer) }
     }
 
-    /// As a broker does: the last five batches of a producer are known again, and a gap is refused.
+    /// Like a real broker, recognises a producer's last five batches and rejects a gap in the sequence.
     fn append(&mut self, records: &Bytes) -> (i16, i64) {
         let header = batch::verify(records).unwrap();
         if records.len() > self.batch_bytes_max {

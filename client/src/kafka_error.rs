@@ -1,23 +1,23 @@
-//! Kafka's error codes: name, meaning, and whether the same request may succeed later. The facts are those of
-//! `org.apache.kafka.common.protocol.Errors` in 4.3. Not here: what each operation makes of them.
+//! Kafka's error codes with their names, meanings and retriability, as in `org.apache.kafka.common.protocol.Errors` of
+//! Kafka 4.3.
 
 use std::{borrow::Cow, fmt};
 
-/// An error as a broker answers it.
+/// An error from a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KafkaError {
     /// Kafka's number; never 0.
     pub code: i16,
     /// Kafka's name, or `UNKNOWN` for a code that this client does not know.
     pub name: &'static str,
-    /// The broker's own words where it gave some, else the code's meaning.
+    /// The broker's message, or else the meaning of the code.
     pub message: Cow<'static, str>,
     /// Whether the same request may succeed later.
     pub retryable: bool,
 }
 
 impl KafkaError {
-    /// The broker met an error it has no code for.
+    /// The broker had an unexpected error.
     pub const UNKNOWN_SERVER_ERROR: i16 = -1;
     /// The offset is not between the log's start and its end.
     pub const OFFSET_OUT_OF_RANGE: i16 = 1;
@@ -27,17 +27,17 @@ impl KafkaError {
     pub const LEADER_NOT_AVAILABLE: i16 = 5;
     /// The broker does not lead the partition, or not any more.
     pub const NOT_LEADER_OR_FOLLOWER: i16 = 6;
-    /// The broker gave up waiting.
+    /// The request timed out at the broker.
     pub const REQUEST_TIMED_OUT: i16 = 7;
-    /// The broker went away before it answered.
+    /// The broker disconnected before it responded.
     pub const NETWORK_EXCEPTION: i16 = 13;
     /// The group has another generation.
     pub const ILLEGAL_GENERATION: i16 = 22;
     /// The group is rebalancing.
     pub const REBALANCE_IN_PROGRESS: i16 = 27;
-    /// There are not as many brokers as replicas are asked for, or none are asked for.
+    /// The replication factor is zero or exceeds the number of brokers.
     pub const INVALID_REPLICATION_FACTOR: i16 = 38;
-    /// The client has changed more than its quota allows; nothing was done.
+    /// The request exceeded the mutation quota and had no effect.
     pub const THROTTLING_QUOTA_EXCEEDED: i16 = 89;
     /// The member must join again with the id it was given.
     pub const MEMBER_ID_REQUIRED: i16 = 79;
@@ -57,7 +57,7 @@ impl KafkaError {
     pub const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
     /// The batch is larger than the topic allows.
     pub const MESSAGE_TOO_LARGE: i16 = 10;
-    /// The broker does not speak this version of the request.
+    /// The broker does not support this version of the request.
     pub const UNSUPPORTED_VERSION: i16 = 35;
     /// A topic of this name exists.
     pub const TOPIC_ALREADY_EXISTS: i16 = 36;
@@ -71,7 +71,7 @@ impl KafkaError {
     pub const UNKNOWN_TOPIC_ID: i16 = 100;
     /// The producer's epoch is not the current one.
     pub const INVALID_PRODUCER_EPOCH: i16 = 47;
-    /// The broker remembers nothing of the producer id.
+    /// The broker has no state for the producer id.
     pub const UNKNOWN_PRODUCER_ID: i16 = 59;
     /// The ACLs do not allow the operation on the topic.
     pub const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
@@ -90,7 +90,7 @@ impl KafkaError {
     /// The broker rejected the password or token.
     pub const SASL_AUTHENTICATION_FAILED: i16 = 58;
 
-    /// The error of a code, in this table's words. Code 0 is no error; see [`Self::from_code`].
+    /// Returns the error for a code with its default message. See [`Self::from_code`] for code 0.
     pub fn new(code: i16) -> Self {
         let row = TABLE.binary_search_by_key(&code, |row| row.code).ok().and_then(|at| TABLE.get(at));
         let (name, message, retryable) = row
@@ -105,7 +105,7 @@ impl KafkaError {
         (code != 0).then(|| Self::new(code))
     }
 
-    /// The broker's own words in place of the table's, if it gave some.
+    /// Replaces the default message with the broker's, if there is one.
     #[must_use]
     pub fn with_message(mut self, message: Option<impl Into<String>>) -> Self {
         if let Some(message) = message.map(Into::into).filter(|message: &String| !message.is_empty()) {
@@ -114,7 +114,7 @@ impl KafkaError {
         self
     }
 
-    /// Whether it shows that what is known of leaders or topics is stale.
+    /// Whether the error shows that the cached metadata is stale.
     pub fn metadata_stale(&self) -> bool {
         matches!(self.code, 3 | 5 | 6 | 9 | 13 | 56 | 72 | 74 | 80 | 83 | 84 | 100 | 103 | 75)
     }
@@ -139,7 +139,7 @@ const fn fatal(code: i16, name: &'static str, message: &'static str) -> Row {
     Row { code, name, retryable: false, message }
 }
 
-const fn passing(code: i16, name: &'static str, message: &'static str) -> Row {
+const fn retriable(code: i16, name: &'static str, message: &'static str) -> Row {
     Row { code, name, retryable: true, message }
 }
 
@@ -148,25 +148,25 @@ const fn passing(code: i16, name: &'static str, message: &'static str) -> Row {
 static TABLE: &[Row] = &[
     fatal(-1, "UNKNOWN_SERVER_ERROR", "the broker met an error it has no code for"),
     fatal(1, "OFFSET_OUT_OF_RANGE", "the offset is not between the log's start and its end"),
-    passing(2, "CORRUPT_MESSAGE", "the batch fails its checksum or its own length, or a compacted topic got no key"),
-    passing(3, "UNKNOWN_TOPIC_OR_PARTITION", "the broker knows no such topic or partition"),
+    retriable(2, "CORRUPT_MESSAGE", "the batch fails its checksum or its own length, or a compacted topic got no key"),
+    retriable(3, "UNKNOWN_TOPIC_OR_PARTITION", "the broker knows no such topic or partition"),
     fatal(4, "INVALID_FETCH_SIZE", "the fetch size is not valid"),
-    passing(5, "LEADER_NOT_AVAILABLE", "the partition has no leader at the moment"),
-    passing(6, "NOT_LEADER_OR_FOLLOWER", "the broker is not the partition's leader, or holds no replica of it"),
-    passing(7, "REQUEST_TIMED_OUT", "the broker gave up waiting"),
+    retriable(5, "LEADER_NOT_AVAILABLE", "the partition has no leader at the moment"),
+    retriable(6, "NOT_LEADER_OR_FOLLOWER", "the broker is not the partition's leader, or holds no replica of it"),
+    retriable(7, "REQUEST_TIMED_OUT", "the broker gave up waiting"),
     fatal(8, "BROKER_NOT_AVAILABLE", "the broker is not available"),
-    passing(9, "REPLICA_NOT_AVAILABLE", "the replica is not available"),
+    retriable(9, "REPLICA_NOT_AVAILABLE", "the replica is not available"),
     fatal(10, "MESSAGE_TOO_LARGE", "the batch is larger than the topic allows"),
     fatal(11, "STALE_CONTROLLER_EPOCH", "the controller has moved to another broker"),
     fatal(12, "OFFSET_METADATA_TOO_LARGE", "the metadata beside a committed offset are too long"),
-    passing(13, "NETWORK_EXCEPTION", "the broker went away before it answered"),
-    passing(14, "COORDINATOR_LOAD_IN_PROGRESS", "the coordinator is still loading"),
-    passing(15, "COORDINATOR_NOT_AVAILABLE", "there is no coordinator at the moment"),
-    passing(16, "NOT_COORDINATOR", "the broker is not the coordinator"),
+    retriable(13, "NETWORK_EXCEPTION", "the broker went away before it answered"),
+    retriable(14, "COORDINATOR_LOAD_IN_PROGRESS", "the coordinator is still loading"),
+    retriable(15, "COORDINATOR_NOT_AVAILABLE", "there is no coordinator at the moment"),
+    retriable(16, "NOT_COORDINATOR", "the broker is not the coordinator"),
     fatal(17, "INVALID_TOPIC_EXCEPTION", "the topic's name is not valid, or the topic must not be written"),
     fatal(18, "RECORD_LIST_TOO_LARGE", "the batch is larger than a segment"),
-    passing(19, "NOT_ENOUGH_REPLICAS", "fewer replicas are in sync than the topic demands; nothing was written"),
-    passing(20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "written, but to fewer replicas than the topic demands"),
+    retriable(19, "NOT_ENOUGH_REPLICAS", "fewer replicas are in sync than the topic demands; nothing was written"),
+    retriable(20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "written, but to fewer replicas than the topic demands"),
     fatal(21, "INVALID_REQUIRED_ACKS", "acks must be -1, 0 or 1"),
     fatal(22, "ILLEGAL_GENERATION", "the group has another generation"),
     fatal(23, "INCONSISTENT_GROUP_PROTOCOL", "the members share no protocol"),
@@ -187,7 +187,7 @@ static TABLE: &[Row] = &[
     fatal(38, "INVALID_REPLICATION_FACTOR", "the replication factor is below one or above the number of brokers"),
     fatal(39, "INVALID_REPLICA_ASSIGNMENT", "the replica assignment is not valid"),
     fatal(40, "INVALID_CONFIG", "a config has no valid value"),
-    passing(41, "NOT_CONTROLLER", "the broker is not the controller"),
+    retriable(41, "NOT_CONTROLLER", "the broker is not the controller"),
     fatal(42, "INVALID_REQUEST", "the request contradicts itself or the protocol"),
     fatal(43, "UNSUPPORTED_FOR_MESSAGE_FORMAT", "the stored message format cannot answer this"),
     fatal(44, "POLICY_VIOLATION", "a policy of the cluster forbids it"),
@@ -197,12 +197,12 @@ static TABLE: &[Row] = &[
     fatal(48, "INVALID_TXN_STATE", "the transaction is not in a state that allows this"),
     fatal(49, "INVALID_PRODUCER_ID_MAPPING", "the producer id does not belong to the transactional id"),
     fatal(50, "INVALID_TRANSACTION_TIMEOUT", "the transaction timeout is above the broker's limit"),
-    passing(51, "CONCURRENT_TRANSACTIONS", "another change of the same transaction is running"),
+    retriable(51, "CONCURRENT_TRANSACTIONS", "another change of the same transaction is running"),
     fatal(52, "TRANSACTION_COORDINATOR_FENCED", "the transaction coordinator is no longer the current one"),
     fatal(53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "the principal may not use the transactional id"),
     fatal(54, "SECURITY_DISABLED", "security is switched off"),
     fatal(55, "OPERATION_NOT_ATTEMPTED", "not tried, because another part of the request failed"),
-    passing(56, "KAFKA_STORAGE_ERROR", "the broker's disk failed"),
+    retriable(56, "KAFKA_STORAGE_ERROR", "the broker's disk failed"),
     fatal(57, "LOG_DIR_NOT_FOUND", "the broker has no such log directory"),
     fatal(58, "SASL_AUTHENTICATION_FAILED", "authentication failed"),
     fatal(59, "UNKNOWN_PRODUCER_ID", "the broker remembers nothing of the producer id"),
@@ -216,26 +216,26 @@ static TABLE: &[Row] = &[
     fatal(67, "INVALID_PRINCIPAL_TYPE", "the kind of principal is not supported"),
     fatal(68, "NON_EMPTY_GROUP", "the group has members"),
     fatal(69, "GROUP_ID_NOT_FOUND", "there is no such group"),
-    passing(70, "FETCH_SESSION_ID_NOT_FOUND", "the broker has no such fetch session"),
-    passing(71, "INVALID_FETCH_SESSION_EPOCH", "the fetch session is at another epoch"),
-    passing(72, "LISTENER_NOT_FOUND", "the leader has no listener of the name that was asked through"),
+    retriable(70, "FETCH_SESSION_ID_NOT_FOUND", "the broker has no such fetch session"),
+    retriable(71, "INVALID_FETCH_SESSION_EPOCH", "the fetch session is at another epoch"),
+    retriable(72, "LISTENER_NOT_FOUND", "the leader has no listener of the name that was asked through"),
     fatal(73, "TOPIC_DELETION_DISABLED", "topics may not be deleted here"),
-    passing(74, "FENCED_LEADER_EPOCH", "the leader epoch is older than the broker's"),
-    passing(75, "UNKNOWN_LEADER_EPOCH", "the leader epoch is newer than the broker's"),
+    retriable(74, "FENCED_LEADER_EPOCH", "the leader epoch is older than the broker's"),
+    retriable(75, "UNKNOWN_LEADER_EPOCH", "the leader epoch is newer than the broker's"),
     fatal(76, "UNSUPPORTED_COMPRESSION_TYPE", "the batch's codec is not supported here"),
     fatal(77, "STALE_BROKER_EPOCH", "the broker has registered anew"),
-    passing(78, "OFFSET_NOT_AVAILABLE", "the new leader does not know its high watermark yet"),
+    retriable(78, "OFFSET_NOT_AVAILABLE", "the new leader does not know its high watermark yet"),
     fatal(79, "MEMBER_ID_REQUIRED", "the member must join again with the id it was given"),
-    passing(80, "PREFERRED_LEADER_NOT_AVAILABLE", "the preferred leader is not available"),
+    retriable(80, "PREFERRED_LEADER_NOT_AVAILABLE", "the preferred leader is not available"),
     fatal(81, "GROUP_MAX_SIZE_REACHED", "the group is full"),
     fatal(82, "FENCED_INSTANCE_ID", "another member uses the same instance id"),
-    passing(83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", "no replica may be elected"),
-    passing(84, "ELECTION_NOT_NEEDED", "the leader is the one that was asked for"),
+    retriable(83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", "no replica may be elected"),
+    retriable(84, "ELECTION_NOT_NEEDED", "the leader is the one that was asked for"),
     fatal(85, "NO_REASSIGNMENT_IN_PROGRESS", "no partition is being moved"),
     fatal(86, "GROUP_SUBSCRIBED_TO_TOPIC", "the group is subscribed to the topic"),
     fatal(87, "INVALID_RECORD", "a record breaks a rule of the topic"),
-    passing(88, "UNSTABLE_OFFSET_COMMIT", "a transaction has pending offsets"),
-    passing(89, "THROTTLING_QUOTA_EXCEEDED", "a quota is used up"),
+    retriable(88, "UNSTABLE_OFFSET_COMMIT", "a transaction has pending offsets"),
+    retriable(89, "THROTTLING_QUOTA_EXCEEDED", "a quota is used up"),
     fatal(90, "PRODUCER_FENCED", "a newer producer has taken over"),
     fatal(91, "RESOURCE_NOT_FOUND", "there is no such resource"),
     fatal(92, "DUPLICATE_RESOURCE", "the same resource is named twice"),
@@ -246,13 +246,13 @@ static TABLE: &[Row] = &[
     fatal(97, "PRINCIPAL_DESERIALIZATION_FAILURE", "the forwarded principal could not be read"),
     fatal(98, "SNAPSHOT_NOT_FOUND", "there is no such snapshot"),
     fatal(99, "POSITION_OUT_OF_RANGE", "the position is outside the snapshot"),
-    passing(100, "UNKNOWN_TOPIC_ID", "the broker knows no topic with this id"),
+    retriable(100, "UNKNOWN_TOPIC_ID", "the broker knows no topic with this id"),
     fatal(101, "DUPLICATE_BROKER_REGISTRATION", "another broker uses this node id"),
     fatal(102, "BROKER_ID_NOT_REGISTERED", "no broker has registered with this node id"),
-    passing(103, "INCONSISTENT_TOPIC_ID", "the log belongs to a topic with another id"),
+    retriable(103, "INCONSISTENT_TOPIC_ID", "the log belongs to a topic with another id"),
     fatal(104, "INCONSISTENT_CLUSTER_ID", "the request is meant for another cluster"),
     fatal(105, "TRANSACTIONAL_ID_NOT_FOUND", "there is no such transactional id"),
-    passing(106, "FETCH_SESSION_TOPIC_ID_ERROR", "the fetch session mixes topic names and ids"),
+    retriable(106, "FETCH_SESSION_TOPIC_ID_ERROR", "the fetch session mixes topic names and ids"),
     fatal(107, "INELIGIBLE_REPLICA", "a replica may not join the in-sync replicas"),
     fatal(108, "NEW_LEADER_ELECTED", "done, but there is a new leader"),
     fatal(109, "OFFSET_MOVED_TO_TIERED_STORAGE", "the offset lies in tiered storage"),
@@ -268,8 +268,8 @@ static TABLE: &[Row] = &[
     fatal(119, "INVALID_REGISTRATION", "the broker's registration is not valid"),
     fatal(120, "TRANSACTION_ABORTABLE", "the transaction cannot go on; abort it"),
     fatal(121, "INVALID_RECORD_STATE", "the record is not in a state that allows this"),
-    passing(122, "SHARE_SESSION_NOT_FOUND", "there is no such share session"),
-    passing(123, "INVALID_SHARE_SESSION_EPOCH", "the share session is at another epoch"),
+    retriable(122, "SHARE_SESSION_NOT_FOUND", "there is no such share session"),
+    retriable(123, "INVALID_SHARE_SESSION_EPOCH", "the share session is at another epoch"),
     fatal(124, "FENCED_STATE_EPOCH", "the share state's epoch is fenced"),
     fatal(125, "INVALID_VOTER_KEY", "the voter's key is another one"),
     fatal(126, "DUPLICATE_VOTER", "the broker is a voter already"),
@@ -279,7 +279,7 @@ static TABLE: &[Row] = &[
     fatal(130, "STREAMS_INVALID_TOPOLOGY", "the topology is not valid"),
     fatal(131, "STREAMS_INVALID_TOPOLOGY_EPOCH", "the topology's epoch is not valid"),
     fatal(132, "STREAMS_TOPOLOGY_FENCED", "the topology's epoch is outdated"),
-    passing(133, "SHARE_SESSION_LIMIT_REACHED", "there are too many share sessions"),
+    retriable(133, "SHARE_SESSION_LIMIT_REACHED", "there are too many share sessions"),
 ];
 
 #[cfg(test)]

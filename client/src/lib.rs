@@ -1,7 +1,4 @@
-//! A pure Rust Kafka client: wire, connection, cluster metadata, producer, reader by offset and time, consumer as a member of a
-//! group, admin.
-//!
-//! It works against any Kafka-compatible cluster.
+//! A pure Rust client for any Kafka-compatible cluster: producer, partition reader, group consumer and admin.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -23,8 +20,8 @@
 //! # }
 //! ```
 //!
-//! A [`Reader`] reads one partition by itself. A [`Consumer`] is a member of a group: it shares the partitions of its topics with
-//! the other members, whatever Kafka client they are, and goes on where the group has committed.
+//! A [`Reader`] reads one partition without a group. A [`Consumer`] shares partitions with the other members of its
+//! group, which may use any Kafka client, and starts at the committed offsets.
 //!
 //! ```no_run
 //! # use std::time::Duration;
@@ -36,22 +33,22 @@
 //!     for record in fetched.records() {
 //!         println!("{} of partition {}: {:?}", record?.offset, fetched.partition, fetched.high_watermark);
 //!     }
-//!     // the next poll says that these are done with; `commit` says it at once
+//!     // The next poll marks these records as processed. `commit` commits them immediately.
 //! }
 //! consumer.close().await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! A producer with a [`transactional_id`](ProducerConfig::transactional_id) writes in transactions: [`Producer::begin`],
-//! [`Producer::send_offsets`] for what a consumer has read, [`Producer::commit`] or [`Producer::abort`].
+//! A producer with a [`transactional_id`](ProducerConfig::transactional_id) writes in transactions with
+//! [`Producer::begin`], [`Producer::send_offsets`], [`Producer::commit`] and [`Producer::abort`].
 //!
-//! Errors are one small enum per operation: [`ClientError`] for what any request may meet, [`ProduceError`],
-//! [`ReadError`] and [`ConsumeError`] on top of it. Each names its topic and partition, says whether trying again can help (`retryable`), and
-//! carries the broker's own code where it gave one (`kafka_error`).
+//! Any request can return a [`ClientError`]. [`ProduceError`], [`ReadError`] and [`ConsumeError`] extend it. Errors
+//! name the topic and partition, report whether a retry can help (`retryable`), and carry the broker's code
+//! (`kafka_error`).
 //!
-//! Tasks: one per open connection, one per producer, one per consumer. No timer runs while nothing is asked for, but for a
-//! consumer's heartbeats.
+//! The client runs one task per connection, producer and consumer. While it is idle, only consumer heartbeats use a
+//! timer.
 
 pub mod admin;
 mod append;

@@ -1,5 +1,4 @@
-//! Requests that only a Tidemark serves: asking a broker for them, and a mirror's connection for batches. Not here: who may feed a topic
-//! (`admin::mirrors`), and what is copied.
+//! Negotiates Tidemark's own requests, and sends the batches of an exact mirror. `admin::mirrors` claims the topics.
 
 use std::{future::Future, time::Duration};
 
@@ -17,9 +16,9 @@ use crate::{
 
 pub use crate::wire::mirror::{MirrorAppendPartition, MirrorAppendedPartition};
 
-/// First version of DescribeCluster that says which brokers are meant.
+/// The first version of DescribeCluster that has an endpoint type.
 const ENDPOINT_TYPE_SINCE: i16 = 1;
-/// Those that clients connect to.
+/// The endpoint type of brokers.
 const BROKERS: i8 = 1;
 
 /// A connection to one broker, for batches that keep the offsets of their source.
@@ -31,10 +30,10 @@ pub struct MirrorLink {
 }
 
 impl Client {
-    /// Opens a connection of its own to a broker, for batches that it shall append to copies of topics.
+    /// Opens an exclusive connection for appending batches to copies.
     ///
     /// # Errors
-    /// [`ClientError::UnsupportedVersion`] if the broker is no Tidemark that takes them; or what any request may meet.
+    /// The connection failed, with [`ClientError::UnsupportedVersion`] if the broker does not support copies.
     pub async fn mirror_link(&self, broker: i32) -> Result<MirrorLink, ClientError> {
         let connection = self.cluster().lend(broker, Purpose::Produce).await?;
         let version = version_served::<MirrorAppendRequest>(&connection).await?;
@@ -43,11 +42,10 @@ impl Client {
 }
 
 impl MirrorLink {
-    /// Sends batches at once, behind those that were sent before; what is returned waits for the answer, with one result for each
-    /// partition in the same order.
+    /// Sends batches immediately, after all earlier ones. The future resolves to one result per partition, in order.
     ///
     /// # Errors
-    /// A lost connection, or as many requests on their way as there may be.
+    /// The connection was lost, or too many requests are in flight.
     pub fn append(
         &self,
         partitions: Vec<MirrorAppendPartition>,
@@ -58,16 +56,16 @@ impl MirrorLink {
         Ok(async move { Ok(started.answer(wait_max).await?.partitions) })
     }
 
-    /// Whether it has ended; further appends fail.
+    /// Whether the connection is closed, so that further appends fail.
     pub fn is_closed(&self) -> bool {
         self.connection.is_closed()
     }
 }
 
-/// The newest version of a request of Tidemark's own that both sides know. ApiVersions does not tell: see [`mirror::TAG`].
+/// Negotiates the version of one of Tidemark's own requests, which ApiVersions does not list; see [`mirror::TAG`].
 ///
 /// # Errors
-/// There is none, or what any request may meet.
+/// There is no common version, or the request failed.
 pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i16, ClientError> {
     let unsupported = || ClientError::UnsupportedVersion { address: connection.address().to_owned(), api: C::NAME };
     let ask = |version| {
@@ -75,7 +73,7 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
         if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
     };
     let answer = match connection.call(ask).await {
-        // older than the request that would tell
+        // The broker is too old for DescribeCluster.
         Err(ClientError::UnsupportedVersion { .. }) => return Err(unsupported()),
         answer => answer?,
     };

@@ -1,4 +1,4 @@
-//! A record as a reader gets it, and its headers. Keys and values are slices of the bytes that came from the broker.
+//! A fetched record and its headers. Keys and values are slices of the response.
 
 use std::borrow::Cow;
 
@@ -7,24 +7,24 @@ use bytes::Bytes;
 /// One record of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Its place in the partition.
+    /// The offset.
     pub offset: i64,
     /// Milliseconds since 1970, by the topic's `message.timestamp.type`; -1: none.
     pub timestamp_ms: i64,
-    /// None is Kafka's null.
+    /// The key, or `None` for null.
     pub key: Option<Bytes>,
-    /// None is Kafka's null: a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Bytes>,
-    /// In stored order; names may repeat.
+    /// The headers in stored order. Names may repeat.
     pub headers: Vec<Header>,
 }
 
 /// One header of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
-    /// UTF-8 by the protocol; kept as it came, so that a copy is exact.
+    /// The name. The protocol requires UTF-8, but the bytes are kept unchanged so that copies are exact.
     pub name: Bytes,
-    /// None is Kafka's null.
+    /// The value, or `None` for null.
     pub value: Option<Bytes>,
 }
 
@@ -34,7 +34,7 @@ impl Header {
         Self { name: name.into().into(), value: Some(value.into()) }
     }
 
-    /// The name as text; bytes that are no UTF-8 become U+FFFD.
+    /// Returns the name as text, with U+FFFD for invalid UTF-8.
     pub fn name_lossy(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.name)
     }

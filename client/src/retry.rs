@@ -1,5 +1,4 @@
-//! How long to wait before something is tried again, and for how long at all. Not here: what may be tried again; the
-//! errors know.
+//! Backoff and timeouts for retries. The error types decide what is retriable.
 
 use std::{
     hash::{BuildHasher, Hasher, RandomState},
@@ -11,10 +10,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::ClientError;
 
-/// Pauses that double from `pause_min` to `pause_max`, spread by a fifth either way, within `timeout`.
+/// Exponential backoff from `pause_min` to `pause_max` with 20 % jitter, within `timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetryConfig {
-    /// Before the second attempt. Default 50 ms.
+    /// The pause before the first retry. Default 50 ms.
     pub pause_min: Duration,
     /// The longest pause. Default 1 s.
     pub pause_max: Duration,
@@ -41,7 +40,7 @@ impl RetryConfig {
     }
 }
 
-/// The attempts at one thing.
+/// The retry state of one operation.
 #[derive(Debug)]
 pub(crate) struct Backoff<'a> {
     config: &'a RetryConfig,
@@ -50,7 +49,7 @@ pub(crate) struct Backoff<'a> {
 }
 
 impl<'a> Backoff<'a> {
-    /// Before the first attempt.
+    /// Starts the timeout. Call it before the first attempt.
     pub(crate) fn new(config: &'a RetryConfig) -> Self {
         Self { config, deadline: after(config.timeout), failures: 0 }
     }
@@ -58,7 +57,7 @@ impl<'a> Backoff<'a> {
     /// Waits before the next attempt.
     ///
     /// # Errors
-    /// Gives the error back where the next attempt would be too late.
+    /// Returns `error` if the next attempt would start after the timeout.
     pub(crate) async fn pause<E>(&mut self, error: E) -> Result<(), E> {
         self.failures += 1;
         let pause = self.config.pause(self.failures);
@@ -70,7 +69,7 @@ impl<'a> Backoff<'a> {
     }
 }
 
-/// A number that nobody can foresee, from what the standard library seeds its maps with.
+/// Returns a random number from the standard library's hash seed.
 #[allow(clippy::disallowed_methods, reason = "this is the client's seam")]
 pub(crate) fn random() -> u64 {
     RandomState::new().build_hasher().finish()
@@ -82,12 +81,12 @@ pub(crate) fn secure_random() -> Result<[u8; 32], ClientError> {
     random.map_err(|_| ClientError::Invalid("the operating system provides no random numbers".to_owned()))
 }
 
-/// The moment that lies `wait` ahead; far ahead where `wait` is more than a clock can hold.
+/// Returns the instant after `wait`, or one in the far future if that overflows.
 pub(crate) fn after(wait: Duration) -> Instant {
     later(Instant::now(), wait)
 }
 
-/// The same from another moment.
+/// Like [`after`], counted from `begun`.
 pub(crate) fn later(begun: Instant, wait: Duration) -> Instant {
     begun.checked_add(wait).unwrap_or(begun + FAR_AHEAD)
 }

@@ -1,5 +1,5 @@
-//! Times that people and devices give as a number. Kafka counts milliseconds since 1970, but most clocks give seconds, which
-//! read as milliseconds are a day in January 1970. This is the one place that tells the units apart. Not here: times as text.
+//! Detects the unit of numeric timestamps. Kafka uses milliseconds since 1970, but many devices send seconds, which
+//! would be read as a day in January 1970.
 
 /// From 1973 to 2286. The same numbers in milliseconds are the first months of 1970.
 const SECONDS: std::ops::Range<i64> = 100_000_000..10_000_000_000;
@@ -38,8 +38,8 @@ pub fn for_record(number: i64) -> Result<i64, NotMilliseconds> {
     Err(NotMilliseconds { number, unit, milliseconds })
 }
 
-/// The time from which records are looked for, in milliseconds since 1970. Seconds are understood: a search changes nothing,
-/// and hardly a record is from the first months of 1970.
+/// Converts the start time of a search to milliseconds. Seconds are accepted, because a search changes nothing and
+/// hardly any record is from early 1970.
 pub fn for_search(number: i64) -> i64 {
     if SECONDS.contains(&number) { number * 1000 } else { number }
 }

@@ -1,10 +1,10 @@
-//! Characters of a key or a value, with the escapes undone. Not here: which character ends a key.
+//! Resolves the escape sequences in keys and values.
 
 use std::{iter::Peekable, str::Chars};
 
 use crate::Cause;
 
-/// What is left of a setting's text.
+/// The unread part of a logical line.
 pub(crate) struct Characters<'a> {
     rest: Peekable<Chars<'a>>,
 }
@@ -22,7 +22,7 @@ impl<'a> Characters<'a> {
         self.rest.next_if(|next| unwanted(*next)).is_some()
     }
 
-    /// Up to the first character that ends it; one behind a backslash does not.
+    /// Reads up to the first unescaped character for which `ends` is true.
     pub fn take_until(&mut self, ends: fn(char) -> bool) -> Result<String, Cause> {
         let mut taken = String::new();
         while let Some(next) = self.rest.next_if(|next| !ends(*next)) {
@@ -40,7 +40,7 @@ impl<'a> Characters<'a> {
         Ok(taken)
     }
 
-    /// Four hexadecimal digits, and as many again where UTF-16 needs a pair.
+    /// Reads four hexadecimal digits, and four more for a surrogate pair.
     fn unicode(&mut self) -> Result<char, Cause> {
         let mut seen = "\\u".to_owned();
         let high = self.unit(&mut seen)?;

@@ -1,8 +1,8 @@
-//! Reads files of settings by the rules of `java.util.Properties`, as Kafka reads its own: `server.properties`,
-//! `client.properties`, `mm2.properties`.
+//! Reads files such as `server.properties`, `client.properties` and `mm2.properties` by the rules of
+//! `java.util.Properties`, as Kafka does.
 //!
-//! `text` turns the bytes of a file into characters, `lines` joins the lines that belong together, `escapes` undoes
-//! backslashes. Not here: what a key means.
+//! `text` decodes the bytes, `lines` joins continuation lines, and `escapes` resolves backslashes. Callers interpret
+//! the keys.
 
 mod escapes;
 pub mod jaas;
@@ -17,9 +17,9 @@ use lines::LogicalLines;
 pub struct Property {
     /// The key, without escapes.
     pub key: String,
-    /// The value, without escapes and without blanks at either end, which Kafka does not count either.
+    /// The value, with escapes resolved and trimmed as in Kafka.
     pub value: String,
-    /// The line where the key stands, from 1.
+    /// The line number of the key, from 1.
     pub line: usize,
 }
 
@@ -37,10 +37,10 @@ pub struct ParseError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Cause {
-    /// `\u` without four hexadecimal digits, or with half of a pair.
+    /// A `\u` escape lacks four hexadecimal digits, or is an unpaired surrogate.
     #[error("{0} is not the code of a character; write a backslash that is meant as \\\\")]
     Unicode(String),
-    /// Text in UTF-16 without a mark, or what a power cut left of a file.
+    /// The file has zero bytes. It may be UTF-16 without a byte-order mark, or damaged by a power cut.
     #[error("the file holds bytes of value 0, so it is not text in UTF-8 or Latin-1; save it again as UTF-8")]
     Zero,
 }

@@ -1,6 +1,6 @@
-//! Lines that hold a setting, with those joined that a backslash at the end continues. Not here: key and value.
+//! Splits a file into logical lines. A backslash at the end of a line joins it with the next.
 
-/// A byte-order mark is blank too: it stands at the start of a file, or where two files were joined.
+/// A byte-order mark counts as a blank. It occurs at the start of a file and where two files were concatenated.
 pub(crate) fn is_blank(next: char) -> bool {
     matches!(next, ' ' | '\t' | '\x0c' | '\u{feff}')
 }
@@ -16,7 +16,7 @@ impl<'a> LogicalLines<'a> {
         Self { rest: Some(text), read: 0 }
     }
 
-    /// One line as it stands, without blanks at its start. It ends at `\n`, `\r\n` or `\r`.
+    /// Returns the next physical line without leading blanks. It ends at `\n`, `\r\n` or `\r`.
     fn natural(&mut self) -> Option<&'a str> {
         let text = self.rest?;
         let end = text.find(['\n', '\r']);
@@ -34,7 +34,7 @@ impl Iterator for LogicalLines<'_> {
         let mut logical = String::new();
         let mut begins = 0;
         while let Some(line) = self.natural() {
-            // a line that continues another is no comment, unless nothing stood before it
+            // A continuation line is a comment only if the logical line is still empty.
             if logical.is_empty() {
                 begins = self.read;
                 if line.is_empty() || line.starts_with(['#', '!']) {
@@ -51,7 +51,7 @@ impl Iterator for LogicalLines<'_> {
     }
 }
 
-/// An odd number of backslashes at the end: an even one is backslashes that are meant.
+/// A line continues if it ends in an odd number of backslashes. Each pair is one literal backslash.
 fn continues(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }

@@ -1,8 +1,8 @@
-//! The characters of a file, whichever program saved it. Not here: lines and escapes.
+//! Detects the encoding of a file and decodes it.
 
 use std::borrow::Cow;
 
-/// Java knows Latin-1 alone. Editors of today save UTF-8, and some on Windows UTF-16, which begins with a mark.
+/// Java reads only Latin-1, but editors save UTF-8, and some on Windows save UTF-16 with a byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Cow<'_, str> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),

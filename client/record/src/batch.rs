@@ -1,4 +1,4 @@
-//! The 61-byte header of a v2 batch: parse, encode, patch, checksum. Not here: the records behind it.
+//! Parses, encodes and checksums the 61-byte header of a v2 record batch. `record` reads the records that follow it.
 //!
 //! ```text
 //!  0 base offset i64      8 batch length i32 (bytes after itself)   12 partition leader epoch i32   16 magic i8
@@ -18,7 +18,7 @@ pub const CRC_START: usize = 21;
 /// Why bytes are not a batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// Fewer bytes than a header, or than the header's own length says.
+    /// The input is shorter than a header, or than the length in the header.
     #[error("batch is cut short: {have} bytes of {need}")]
     Truncated {
         /// Bytes present.
@@ -27,7 +27,7 @@ pub enum BatchError {
         need: usize,
     },
     /// The length field is below the header's own size.
-    #[error("batch length {0} is below a header's")]
+    #[error("batch length {0} is less than the header size")]
     Length(i32),
     /// Only magic 2 is stored or served.
     #[error("magic {0} is not 2")]
@@ -35,9 +35,9 @@ pub enum BatchError {
     /// CRC-32C over bytes 21..end differs from the header's.
     #[error("crc {found:#010x} is not the stored {stored:#010x}")]
     Crc {
-        /// In the header.
+        /// The checksum in the header.
         stored: u32,
-        /// Computed.
+        /// The computed checksum.
         found: u32,
     },
 }
@@ -45,9 +45,9 @@ pub enum BatchError {
 /// Which clock a batch's timestamps come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The producer sets the timestamps.
     Create,
-    /// The broker's: every record's timestamp is the batch's max timestamp.
+    /// The broker sets the time. Every record has the batch's max timestamp.
     LogAppend,
 }
 
@@ -60,15 +60,15 @@ impl Attributes {
     pub fn compression(self) -> Option<Compression> {
         Compression::from_id((self.0 & 0x07) as u8)
     }
-    /// Bit 3.
+    /// Returns the timestamp type (bit 3).
     pub fn timestamp_type(self) -> TimestampType {
         if self.0 & 0x08 == 0 { TimestampType::Create } else { TimestampType::LogAppend }
     }
-    /// Bit 4.
+    /// Whether the batch belongs to a transaction (bit 4).
     pub fn is_transactional(self) -> bool {
         self.0 & 0x10 != 0
     }
-    /// Bit 5.
+    /// Whether the batch holds a control record (bit 5).
     pub fn is_control(self) -> bool {
         self.0 & 0x20 != 0
     }
@@ -85,7 +85,7 @@ pub struct BatchHeader {
     pub base_offset: i64,
     /// Bytes after the length field.
     pub batch_length: i32,
-    /// Leader epoch = Raft term; outside the checksum.
+    /// The leader epoch, which is the Raft term. The checksum does not cover it.
     pub partition_leader_epoch: i32,
     /// Always 2 here.
     pub magic: i8,
@@ -110,10 +110,10 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// Reads a header from the first 61 bytes; what follows it is not looked at.
+    /// Parses a header from the first 61 bytes and ignores the rest.
     ///
     /// # Errors
-    /// Fewer than 61 bytes, a length below a header's own, or another magic than 2.
+    /// There are fewer than 61 bytes, the length is less than a header's, or the magic is not 2.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let Some(head) = bytes.first_chunk::<HEADER_LEN>() else {
             return Err(BatchError::Truncated { have: bytes.len(), need: HEADER_LEN });
@@ -183,7 +183,7 @@ impl BatchHeader {
         self.last_offset_delta == -1
     }
 
-    /// A control batch: its record is for clients, and takes an offset. An internal frame is none.
+    /// Whether this is a control batch, which clients see and which takes an offset. An internal frame is not one.
     pub fn is_control(&self) -> bool {
         self.attributes.is_control() && !self.is_internal()
     }
@@ -219,10 +219,10 @@ pub fn checksum(batch: &[u8]) -> u32 {
     crc32c::crc32c(batch.get(CRC_START..).unwrap_or_default())
 }
 
-/// Reads the header of exactly one batch and checks its size and checksum.
+/// Parses the header of exactly one batch and checks its size and checksum.
 ///
 /// # Errors
-/// Those of [`BatchHeader::parse`], a size that is not the bytes', or another checksum.
+/// [`BatchHeader::parse`] fails, or the size or the checksum does not match.
 pub fn verify(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(batch)?;
     if header.size_in_bytes() != batch.len() {

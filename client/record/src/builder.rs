@@ -1,4 +1,4 @@
-//! Builds batches: for producers from records, for brokers from a batch that must carry another codec or clock.
+//! Builds batches from records, and rewrites batches with another codec or timestamp type.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ use crate::{
 const LOG_APPEND_TIME: i16 = 0x08;
 pub(crate) const TRANSACTIONAL: i16 = 0x10;
 pub(crate) const CONTROL: i16 = 0x20;
-/// Bytes of a rewrite that are held inflated.
+/// The size of the buffer for decompressed data during a rewrite.
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// Collects records into one batch with base offset 0.
@@ -86,7 +86,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Adds a record behind the last.
+    /// Appends a record.
     pub fn append<'h>(
         &mut self,
         timestamp_ms: i64,
@@ -110,7 +110,7 @@ impl BatchBuilder {
         self.append(timestamp_ms, key, value, std::iter::empty());
     }
 
-    /// Records so far.
+    /// Returns the number of records added so far.
     pub fn records_count(&self) -> i32 {
         self.header.records_count
     }
@@ -152,27 +152,27 @@ pub fn sealed(mut header: BatchHeader, payload: &[u8]) -> Bytes {
 /// Why a batch could not be rewritten.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteError {
-    /// It is not a batch.
+    /// The input is not a batch.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// Its records could not be inflated or deflated.
+    /// The records could not be decompressed or compressed.
     #[error(transparent)]
     Compression(#[from] CompressionError),
-    /// Its codec bits are not defined.
+    /// The codec bits have an undefined value.
     #[error("codec {0} is not defined")]
     Codec(i16),
-    /// It would become larger than it may.
-    #[error("rewritten, the batch has more than {size_max} bytes")]
+    /// The result would exceed the size limit.
+    #[error("the rewritten batch exceeds {size_max} bytes")]
     TooLarge {
-        /// What it may have.
+        /// The limit in bytes.
         size_max: usize,
     },
 }
 
-/// The records of a whole batch, inflated where need be.
+/// Returns the records of a batch, decompressed if necessary.
 ///
 /// # Errors
-/// Damaged data, an undefined codec, or more than `cap` bytes.
+/// The data is corrupt, the codec is undefined, or the records exceed `cap` bytes.
 pub fn inflated<'a>(
     header: &BatchHeader,
     whole: &'a [u8],
@@ -186,11 +186,11 @@ pub fn inflated<'a>(
     })
 }
 
-/// The same records under another codec; for a topic whose `compression.type` is not `producer`. Goes piece by piece, so
-/// that neither a bomb nor a batch that would become too large is ever held.
+/// Rewrites a batch with another codec, for a topic whose `compression.type` is not `producer`. The data is streamed,
+/// so neither a decompression bomb nor an oversized result is held in memory.
 ///
 /// # Errors
-/// As [`inflated`], with [`INFLATED_BYTES_MAX`] as the cap; [`RewriteError::TooLarge`] beyond `size_max` bytes.
+/// As [`inflated`] with [`INFLATED_BYTES_MAX`] as the limit, and [`RewriteError::TooLarge`] beyond `size_max` bytes.
 pub fn recompressed(
     whole: &[u8],
     codec: Compression,
@@ -216,10 +216,10 @@ pub fn recompressed(
     Ok(sealed(header, &output.finish().map_err(too_large)?))
 }
 
-/// The records of an uncompressed batch under the offset deltas 0, 1, 2, …, whatever they had.
+/// Rewrites an uncompressed batch with the offset deltas 0, 1, 2, …
 ///
 /// # Errors
-/// Bytes that are not the records that the header counts.
+/// The payload does not consist of as many valid records as the header counts.
 pub fn renumbered(header: BatchHeader, payload: &[u8]) -> Result<Bytes, RecordError> {
     let mut out = Vec::with_capacity(payload.len());
     let mut records = Records::new(payload, header.records_count);
@@ -233,11 +233,11 @@ pub fn renumbered(header: BatchHeader, payload: &[u8]) -> Result<Bytes, RecordEr
     Ok(sealed(header, &out))
 }
 
-/// The same batch with the broker's clock: the attribute bit and max timestamp, nothing else, as Kafka's
-/// `DefaultRecordBatch.setMaxTimestamp`.
+/// Sets the log append time. Like Kafka's `DefaultRecordBatch.setMaxTimestamp`, it changes only the attribute bit and
+/// the max timestamp.
 ///
 /// # Errors
-/// Bytes that are no batch.
+/// The input is not a batch.
 pub fn with_log_append_time(whole: &[u8], now_ms: i64) -> Result<Bytes, BatchError> {
     let mut header = BatchHeader::parse(whole)?;
     header.attributes.0 |= LOG_APPEND_TIME;

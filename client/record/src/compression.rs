@@ -1,4 +1,4 @@
-//! The four codecs of the record format, and deflation. Not here: inflation (`inflate`), which needs more care.
+//! The four codecs of the record format, and compression. `inflate` handles decompression.
 
 use std::io::{self, Write};
 
@@ -11,7 +11,7 @@ const SNAPPY_BLOCK: usize = 32 * 1024;
 /// A codec, by its bits in a batch's attributes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Compression {
-    /// Records lie there as they are.
+    /// Records are not compressed.
     #[default]
     None,
     /// RFC 1952.
@@ -24,30 +24,30 @@ pub enum Compression {
     Zstd,
 }
 
-/// Why bytes could not be inflated or deflated.
+/// Why compression or decompression failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CompressionError {
-    /// The bytes are not of that codec.
+    /// The data is not valid for the codec.
     #[error("{codec} data are damaged: {cause}")]
     Damaged {
         /// The codec's name.
         codec: &'static str,
-        /// What its reader says.
+        /// The decoder's error message.
         cause: String,
     },
-    /// More than the cap would come out.
+    /// The output would exceed the limit.
     #[error("inflates to more than {cap} bytes")]
     TooLarge {
-        /// The cap.
+        /// The limit in bytes.
         cap: usize,
     },
 }
 
 impl Compression {
-    /// All, in the order of their ids.
+    /// All codecs in the order of their ids.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    /// From attribute bits 0–2.
+    /// Returns the codec for attribute bits 0–2.
     pub fn from_id(id: u8) -> Option<Self> {
         Self::ALL.get(usize::from(id)).copied()
     }
@@ -70,10 +70,10 @@ impl Compression {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
     }
 
-    /// Inflates all of `bytes`.
+    /// Decompresses `bytes`, using at most `cap` bytes of memory plus the codec's window.
     ///
     /// # Errors
-    /// Damaged data, or more than `cap` bytes; memory held meanwhile is at most `cap` and a codec's window.
+    /// The data is corrupt, or the output exceeds `cap` bytes.
     pub fn decompress(self, bytes: &[u8], cap: usize) -> Result<Vec<u8>, CompressionError> {
         let mut inflater = Inflater::new(self, bytes, cap)?;
         let mut out = Vec::new();
@@ -92,10 +92,10 @@ impl Compression {
         Ok(out)
     }
 
-    /// Deflates. `level` is the codec's own; `None` is its default, and snappy and lz4 have none.
+    /// Compresses `bytes`. A `level` of `None` is the codec's default. Snappy and lz4 have no levels.
     ///
     /// # Errors
-    /// A level the codec does not know.
+    /// The codec does not support the level.
     pub fn compress(self, bytes: &[u8], level: Option<i32>) -> Result<Vec<u8>, CompressionError> {
         let mut deflater = Deflater::new(self, level, usize::MAX)?;
         deflater.write(bytes)?;
@@ -103,11 +103,11 @@ impl Compression {
     }
 }
 
-/// Bytes by which an inflated batch grows, at least and at most.
+/// The smallest and the largest step by which the output buffer grows.
 const PIECE: usize = 4096;
 const PIECES_MAX: usize = 8 << 20;
 
-/// Deflates piece by piece into memory, up to a cap.
+/// A streaming compressor that writes to memory, up to a limit.
 pub struct Deflater {
     codec: Compression,
     target: Target,
@@ -129,15 +129,15 @@ impl std::fmt::Debug for Deflater {
 }
 
 impl Deflater {
-    /// With the codec's own `level`; `None` is its default, and snappy and lz4 have none. At most `cap` bytes may come out.
+    /// Creates a compressor for at most `cap` bytes of output. `level` is as in [`Compression::compress`].
     ///
     /// # Errors
-    /// A level the codec does not know.
+    /// The codec does not support the level.
     pub fn new(codec: Compression, level: Option<i32>, cap: usize) -> Result<Self, CompressionError> {
         let target = match codec {
             Compression::None => Target::Plain(Vec::new()),
             Compression::Gzip => {
-                // 0 to 9; Kafka's default is -1, the codec's own
+                // Levels are 0 to 9. Kafka's -1 selects the codec's default.
                 let level = level.and_then(|level| u32::try_from(level).ok()).filter(|level| *level <= 9);
                 let level = level.map_or_else(flate2::Compression::default, flate2::Compression::new);
                 Target::Gzip(flate2::write::GzEncoder::new(Vec::new(), level))
@@ -170,10 +170,10 @@ impl Deflater {
         }
     }
 
-    /// Takes more.
+    /// Compresses more input.
     ///
     /// # Errors
-    /// More than the cap came out.
+    /// The output exceeds the limit.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), CompressionError> {
         let written = match &mut self.target {
             Target::Plain(out) => out.write_all(bytes),
@@ -189,10 +189,10 @@ impl Deflater {
         if self.len() > self.cap { Err(CompressionError::TooLarge { cap: self.cap }) } else { Ok(()) }
     }
 
-    /// All that came out.
+    /// Returns the compressed data.
     ///
     /// # Errors
-    /// More than the cap.
+    /// The output exceeds the limit.
     pub fn finish(self) -> Result<Vec<u8>, CompressionError> {
         let (codec, cap) = (self.codec, self.cap);
         let out = match self.target {
@@ -228,7 +228,7 @@ fn snappy_blocks(out: &mut Vec<u8>, block: &mut Vec<u8>, mut bytes: &[u8]) {
 fn snappy_block(out: &mut Vec<u8>, block: &[u8]) {
     let at = out.len() + 4;
     out.resize(at + snap::raw::max_compress_len(block.len()), 0);
-    // cannot fail: the output has the size that the encoder itself asks for
+    // This cannot fail, because the encoder computed the size of the buffer.
     let length = snap::raw::Encoder::new().compress(block, &mut out[at..]).unwrap_or_default();
     out[at - 4..at].copy_from_slice(&(length as u32).to_be_bytes());
     out.truncate(at + length);

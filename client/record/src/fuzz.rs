@@ -1,4 +1,4 @@
-//! Entry points for a fuzzer: each takes any bytes and must return. Not here: who feeds them.
+//! Entry points for the fuzzer in `tests/fuzz`. Each must return for any input.
 
 use crate::{
     batch::{self, BatchHeader, HEADER_LEN},
@@ -7,20 +7,24 @@ use crate::{
     stream::RecordStream,
 };
 
-/// Bytes that may come out of a fuzzed payload: enough to meet every path, and quick.
+/// The decompression limit. It is large enough to reach every code path and small enough to be fast.
 const INFLATED_BYTES_MAX: usize = 1 << 20;
 
-/// The bytes as a batch header.
+/// Parses the bytes as a batch header.
 pub fn fuzz_batch_header(bytes: &[u8]) {
     if let Ok(header) = BatchHeader::parse(bytes) {
         let encoded = header.encode();
-        assert_eq!(Some(encoded.as_slice()), bytes.get(..HEADER_LEN), "what was parsed is not what is encoded");
+        assert_eq!(
+            Some(encoded.as_slice()),
+            bytes.get(..HEADER_LEN),
+            "the encoded header differs from the parsed bytes"
+        );
         let _ = (header.last_offset(), header.next_offset(), header.last_sequence(), header.size_in_bytes());
     }
     let _ = batch::verify(bytes);
 }
 
-/// The bytes as a batch whose checksum is made right: both walks over its records must agree.
+/// Treats the bytes as a batch with a corrected checksum. Both record parsers must agree on it.
 pub fn fuzz_record_walk(bytes: &[u8]) {
     let Ok(header) = BatchHeader::parse(bytes) else { return };
     let Some(codec) = header.compression() else { return };
@@ -36,7 +40,7 @@ pub fn fuzz_record_walk(bytes: &[u8]) {
     while let Ok(Some(_)) = stream.next_outline() {
         streamed += 1;
     }
-    assert_eq!(walked, streamed, "the two walks differ");
+    assert_eq!(walked, streamed, "the two record parsers disagree");
 }
 
 #[cfg(test)]

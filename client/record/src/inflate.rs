@@ -1,20 +1,20 @@
-//! Inflation piece by piece, under a cap: what a frame claims about its size is never believed, and a reader that keeps
-//! nothing costs a window whatever comes out. Not here: what the bytes mean.
+//! Streaming decompression with a limit. Sizes declared in the data are never trusted, and a caller that discards the
+//! output needs only the codec's window of memory.
 
 use std::io::{self, Read};
 
 use crate::compression::{Compression, CompressionError};
 
-/// The most that one batch may inflate to where a rule needs its records: 64 MiB.
+/// The limit on the decompressed size of one batch: 64 MiB.
 pub const INFLATED_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Largest zstd window that is followed, as a power of two: 128 MiB, what level 22 and Kafka's own reader use. Its pages
-/// are touched only as far as data come out.
+/// The largest zstd window, as a power of two. Level 22 and Kafka's reader use 128 MiB. Its pages are touched only as
+/// output is produced.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
-/// What xerial's snappy-java writes before its blocks: magic, version, lowest compatible version.
+/// The start of snappy-java's header, which continues with the version and the lowest compatible version.
 pub(crate) const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 pub(crate) const XERIAL_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
 
-/// Reads what comes out of compressed bytes.
+/// A streaming decompressor.
 pub struct Inflater<'a> {
     codec: Compression,
     source: Source<'a>,
@@ -37,10 +37,10 @@ impl std::fmt::Debug for Inflater<'_> {
 }
 
 impl<'a> Inflater<'a> {
-    /// Over all of `bytes`; at most `cap` may come out.
+    /// Creates a decompressor for at most `cap` bytes of output.
     ///
     /// # Errors
-    /// Bytes that do not begin as the codec's do.
+    /// The data does not start with a valid header of the codec.
     pub fn new(codec: Compression, bytes: &'a [u8], cap: usize) -> Result<Self, CompressionError> {
         let source = match codec {
             Compression::None => Source::Plain(bytes),
@@ -57,12 +57,12 @@ impl<'a> Inflater<'a> {
         Ok(Self { codec, source, cap, left: cap })
     }
 
-    /// Puts some bytes at the front of `buf`; 0 at the end.
+    /// Reads into `buf` and returns the number of bytes, or 0 at the end.
     ///
     /// # Errors
-    /// Damaged data, or more than the cap.
+    /// The data is corrupt, or the output exceeds the limit.
     pub fn read(&mut self, buf: &mut [u8]) -> Result<usize, CompressionError> {
-        // one more than may come, so that its coming is seen
+        // Reading one byte beyond the limit detects that it is exceeded.
         let room = buf.len().min(self.left.saturating_add(1));
         let codec = self.codec;
         let buf = &mut buf[..room];
@@ -141,7 +141,7 @@ impl<'a> SnappyBlocks<'a> {
         Ok(block)
     }
 
-    /// A block says its size up front. Snappy's densest form is a 3-byte copy of 64 bytes, so a larger claim is a lie.
+    /// A block declares its size. Snappy encodes at most 64 bytes in 3, so a larger declared size is invalid.
     fn inflate(&mut self, block: &[u8], cap: usize) -> Result<(), CompressionError> {
         let claim = snap::raw::decompress_len(block).map_err(|cause| snappy_damage(&cause.to_string()))?;
         if claim > cap {

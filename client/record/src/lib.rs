@@ -1,10 +1,9 @@
-//! Kafka v2 record batches as bytes: header, checksum, a lazy walk over records, codecs under a cap, and a builder.
+//! Kafka's v2 record batches: header, checksum, lazy record parsers, codecs with size limits, and a builder.
 //!
-//! Lives here because broker and client must agree on these bytes to the last bit. What is not here: sockets, files,
-//! requests, offsets' meaning. Nothing here allocates from a number that came from outside before it was checked
-//! against the bytes that remain.
+//! The broker and the client share this crate, which does no I/O. Every length from the input is checked against the
+//! remaining bytes before memory is allocated for it.
 //!
-//! Source of the format: Kafka `DefaultRecordBatch`, `DefaultRecord`; KIP-98, KIP-534.
+//! The format is that of Kafka's `DefaultRecordBatch` and `DefaultRecord` (KIP-98, KIP-534).
 
 pub mod batch;
 pub mod builder;

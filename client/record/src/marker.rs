@@ -1,5 +1,5 @@
-//! The end of a transaction in a log: a control batch with one record (Kafka `EndTransactionMarker`, KIP-98). Not here: what
-//! it ends.
+//! The marker that ends a transaction in a log: a control batch with one record (Kafka's `EndTransactionMarker`,
+//! KIP-98).
 //!
 //! ```text
 //! key: version i16 = 0, type i16 (0 abort, 1 commit)      value: version i16 = 0, coordinator epoch i32
@@ -21,23 +21,23 @@ const VALUE_VERSION: i16 = 0;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i16)]
 pub enum TransactionResult {
-    /// Its records are void.
+    /// The transaction was aborted.
     Abort = 0,
-    /// Its records count.
+    /// The transaction was committed.
     Commit = 1,
 }
 
 /// The end of one producer's transaction in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndTransactionMarker {
-    /// How it ended.
+    /// The result of the transaction.
     pub result: TransactionResult,
-    /// Epoch of the coordinator that says so: a higher one fences those below.
+    /// The epoch of the coordinator that wrote the marker. A higher epoch fences lower ones.
     pub coordinator_epoch: i32,
 }
 
 impl EndTransactionMarker {
-    /// The control batch that says so in a log.
+    /// Encodes the marker as a control batch.
     pub fn batch(self, producer_id: i64, producer_epoch: i16, timestamp_ms: i64) -> Bytes {
         let key = [KEY_VERSION.to_be_bytes(), (self.result as i16).to_be_bytes()].concat();
         let value = [&VALUE_VERSION.to_be_bytes()[..], &self.coordinator_epoch.to_be_bytes()].concat();
@@ -61,7 +61,7 @@ impl EndTransactionMarker {
         sealed(header, &record)
     }
 
-    /// What a whole batch says, if it is such a marker. One that compaction has emptied says nothing any more.
+    /// Decodes a batch as a marker. Returns `None` for other batches, and for a marker that compaction has emptied.
     pub fn of(header: &BatchHeader, whole: &[u8]) -> Option<Self> {
         let may_be = header.is_control() && header.has_producer_id() && header.compression() == Some(Compression::None);
         if !may_be {
@@ -70,7 +70,7 @@ impl EndTransactionMarker {
         Self::of_record(&Records::new(whole.get(HEADER_LEN..)?, header.records_count).next()?.ok()?)
     }
 
-    /// What the record of a control batch says, if it is such a marker.
+    /// Decodes a control record as a marker.
     pub fn of_record(record: &Record<'_>) -> Option<Self> {
         let mut key = record.key?;
         let (version, kind) = (i16::from_be_bytes(take(&mut key)?), i16::from_be_bytes(take(&mut key)?));
@@ -82,7 +82,7 @@ impl EndTransactionMarker {
             1 => TransactionResult::Commit,
             _ => return None,
         };
-        // what later versions add stands behind
+        // Later versions may only append fields.
         (version >= 0 && value_version >= 0).then_some(Self { result, coordinator_epoch })
     }
 }

@@ -1,21 +1,21 @@
-//! A lazy walk over the uncompressed records of a batch. Nothing is allocated; every length is held against the bytes
-//! that remain before it is used.
+//! A lazy parser for the uncompressed records of a batch. It allocates nothing and checks every length against the
+//! remaining bytes.
 
 use crate::varint;
 
 /// Why bytes are not records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// A length, a count or an integer runs past the bytes there are.
+    /// A length, a count or an integer extends past the end of the input.
     #[error("record {index} is malformed")]
     Malformed {
         /// Which record, from 0.
         index: i32,
     },
-    /// Bytes remain behind the last record that the header counts.
+    /// Bytes remain after the last record that the header counts.
     #[error("{bytes} bytes follow the last record")]
     Trailing {
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
     /// Offset deltas are not 0, 1, 2, …
@@ -23,7 +23,7 @@ pub enum RecordError {
     OffsetDelta {
         /// Which record, from 0.
         index: i32,
-        /// What it says.
+        /// The record's offset delta.
         offset_delta: i32,
     },
 }
@@ -35,9 +35,9 @@ pub struct Record<'a> {
     pub offset_delta: i32,
     /// Timestamp minus the batch's base timestamp, in milliseconds.
     pub timestamp_delta: i64,
-    /// None is Kafka's null.
+    /// The key, or `None` for null.
     pub key: Option<&'a [u8]>,
-    /// None is Kafka's null: a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<&'a [u8]>,
     headers_count: i32,
     headers: &'a [u8],
@@ -46,14 +46,14 @@ pub struct Record<'a> {
 /// One record header; names may repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// UTF-8 by the protocol, not checked here.
+    /// The name. The protocol requires UTF-8, which is not checked here.
     pub name: &'a [u8],
-    /// None is Kafka's null.
+    /// The value, or `None` for null.
     pub value: Option<&'a [u8]>,
 }
 
 impl<'a> Record<'a> {
-    /// The headers in stored order. The walk that yielded this record has checked them.
+    /// Returns the headers in stored order. They were validated when the record was parsed.
     pub fn headers(&self) -> impl Iterator<Item = Header<'a>> + use<'a> {
         let mut rest = self.headers;
         (0..self.headers_count).map_while(move |_| read_header(&mut rest))
@@ -95,7 +95,7 @@ fn read_bytes<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     Some(Some(bytes))
 }
 
-/// Walks `count` records. After the first error the walk ends.
+/// An iterator over `count` records. It ends after the first error.
 #[derive(Debug, Clone)]
 pub struct Records<'a> {
     rest: &'a [u8],
@@ -109,10 +109,10 @@ impl<'a> Records<'a> {
         Self { rest: payload, index: 0, count }
     }
 
-    /// Walks to the end and checks that exactly `count` records fill the payload, with offset deltas 0..n-1.
+    /// Checks that exactly `count` records with the offset deltas 0..n-1 fill the payload.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns the first violation.
     pub fn check_dense(mut self) -> Result<(), RecordError> {
         for index in 0..self.count.max(0) {
             match self.next() {
@@ -125,7 +125,7 @@ impl<'a> Records<'a> {
         self.finish()
     }
 
-    /// Nothing may follow the last record.
+    /// Checks that no bytes follow the last record.
     ///
     /// # Errors
     /// [`RecordError::Trailing`].

@@ -1,6 +1,6 @@
-//! A walk over compressed records that keeps none of them: what a rule asks of each (its deltas, whether it has a key)
-//! comes out of a fixed buffer, so that a bomb costs time up to the cap and no memory. Not here: records as values
-//! (`record`), which need them in one piece.
+//! A streaming parser for compressed records. It extracts what validation needs (the deltas, and whether there is a
+//! key) through a fixed buffer, so a decompression bomb costs limited time and no memory. `record` returns whole
+//! records.
 
 use crate::{
     compression::{Compression, CompressionError},
@@ -8,14 +8,14 @@ use crate::{
     record::{Record, RecordError},
 };
 
-/// Bytes inflated at once.
+/// The size of the decompression buffer.
 const BUFFER_BYTES: usize = 16 * 1024;
 /// Bytes of a 32-bit integer, at most.
 const VARINT_BYTES_MAX: usize = 5;
 /// Bytes of a 64-bit integer, at most.
 const VARLONG_BYTES_MAX: u32 = 10;
 
-/// What is left of a record that was walked over.
+/// The fields of a record that validation needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordOutline {
     /// Offset minus the batch's base offset.
@@ -26,18 +26,18 @@ pub struct RecordOutline {
     pub has_key: bool,
 }
 
-/// Why a walk ended early.
+/// Why parsing failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
-    /// What came out is not records.
+    /// The decompressed data is not a sequence of valid records.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The codec's data.
+    /// Decompression failed.
     #[error(transparent)]
     Compression(#[from] CompressionError),
 }
 
-/// Walks `count` records. After an error, what comes next is not told.
+/// Parses `count` records. Its results after an error are unspecified.
 #[derive(Debug)]
 pub struct RecordStream<'a> {
     input: Inflater<'a>,
@@ -58,17 +58,18 @@ impl From<&Record<'_>> for RecordOutline {
 }
 
 impl<'a> RecordStream<'a> {
-    /// `payload` is what follows the batch header; `count` is the header's. At most `cap` bytes may come out of it.
+    /// `payload` follows the batch header, `count` is the header's record count, and `cap` limits the decompressed
+    /// size.
     ///
     /// # Errors
-    /// Bytes that do not begin as the codec's do.
+    /// The data does not start with a valid header of the codec.
     pub fn new(codec: Compression, payload: &'a [u8], count: i32, cap: usize) -> Result<Self, CompressionError> {
         let input = Inflater::new(codec, payload, cap)?;
         let buffer = vec![0; BUFFER_BYTES].into_boxed_slice();
         Ok(Self { input, buffer, at: 0, end: 0, left: 0, index: 0, count })
     }
 
-    /// The next record; `None` behind the last.
+    /// Returns the next record, or `None` after the last.
     ///
     /// # Errors
     /// See [`StreamError`].
@@ -76,7 +77,7 @@ impl<'a> RecordStream<'a> {
         if self.index >= self.count {
             return Ok(None);
         }
-        // the length itself lies outside the record
+        // The length field does not count towards the record's length.
         self.left = VARINT_BYTES_MAX;
         let length = self.signed_32()?;
         self.left = self.length(length)?;
@@ -102,10 +103,10 @@ impl<'a> RecordStream<'a> {
         Ok(Some(RecordOutline { offset_delta, timestamp_delta, has_key: key }))
     }
 
-    /// Nothing may follow the last record.
+    /// Checks that no bytes follow the last record.
     ///
     /// # Errors
-    /// [`RecordError::Trailing`] with the bytes that are seen already, or the codec's.
+    /// [`RecordError::Trailing`] with the extra bytes seen so far, or a decompression error.
     pub fn finish(mut self) -> Result<(), StreamError> {
         if self.at == self.end {
             self.fill()?;
@@ -160,7 +161,7 @@ impl<'a> RecordStream<'a> {
         i32::try_from(self.signed(VARINT_BYTES_MAX as u32)?).map_err(|_| self.malformed())
     }
 
-    /// A length and as many bytes; whether they are not null.
+    /// Skips a length-prefixed field and returns false if it is null.
     fn skip_bytes(&mut self) -> Result<bool, StreamError> {
         match self.signed_32()? {
             -1 => Ok(false),
@@ -205,7 +206,7 @@ mod tests {
         out
     }
 
-    /// What both walks say of the same payload.
+    /// Returns the result of the streaming parser, for comparison with the other one.
     fn streamed(codec: Compression, payload: &[u8], count: i32) -> Option<Vec<(i32, i64, bool)>> {
         let packed = codec.compress(payload, None).unwrap();
         let mut stream = RecordStream::new(codec, &packed, count, 1 << 24).unwrap();

@@ -26,7 +26,7 @@ pub fn read_u32(bytes: &mut &[u8]) -> Option<u32> {
     }
 }
 
-/// The way of nearly every integer in a record: one or two bytes, without a loop. `None`: it is longer, or the bytes end.
+/// The fast path for integers of one or two bytes. Returns `None` if the integer is longer or the input ends.
 #[inline]
 fn read_short(bytes: &mut &[u8]) -> Option<u32> {
     match *bytes {

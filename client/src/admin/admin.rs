@@ -1,4 +1,4 @@
-//! The handle; its calls are in the files beside it. Also how answers are put in the order of the questions.
+//! The admin handle, its retry rules, and the ordering of results. The other files of this module add the operations.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -9,12 +9,12 @@ use crate::{
     wire::Call,
 };
 
-/// One result per thing asked for, under its name, in the order asked.
+/// One result per requested item, with its name, in request order.
 pub type Outcomes<T> = Vec<(String, Result<T, ClientError>)>;
-/// The same as a broker answers them, in any order.
+/// The results as the broker returns them, in any order.
 pub(super) type Answers<T> = Vec<(String, Result<T, KafkaError>)>;
 
-/// Calls that look at the cluster or change it. Clones are cheap.
+/// Inspects and changes a cluster. Clones are cheap.
 #[derive(Debug, Clone)]
 pub struct Admin {
     client: Client,
@@ -30,14 +30,14 @@ impl Admin {
         self.client.cluster()
     }
 
-    /// A request that changes something, to the controller. It is repeated only while it cannot have been done.
+    /// Sends a change to the controller. It is retried only if it cannot have been applied.
     pub(super) async fn command<C: Call>(&self, build: impl Fn(i16) -> C) -> Result<C::Response, ClientError> {
         let cluster = self.cluster();
         unless_done(cluster, || cluster.controller(), build).await
     }
 
-    /// A change of several things, each with its own answer. Those that are refused because a quota is used up are asked for again while
-    /// there is time: nothing was done to them, and the connection waits for as long as the broker has said.
+    /// Sends a change of several items and retries those that exceeded a quota, until the retry timeout. Such items
+    /// were not changed, and the connection waits for the broker's throttle time.
     pub(super) async fn within_quota<T, F>(
         &self,
         names: &[&str],
@@ -55,14 +55,14 @@ impl Admin {
             if open.is_empty() || backoff.pause(()).await.is_err() {
                 return Ok(answers);
             }
-            // where the next request fails as a whole, what was answered before still stands
+            // If the retry fails as a whole, the earlier results remain valid.
             let Ok(again) = ask(owned(&open)).await else { return Ok(answers) };
             answers.retain(|answer| !is_over_quota(answer));
             answers.extend(again);
         }
     }
 
-    /// Something that changes nothing: it is asked again while that may help.
+    /// Runs a read-only operation and retries it after retriable errors.
     pub(super) async fn repeated<T, F>(&self, ask: impl Fn() -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<T, ClientError>>,
@@ -81,7 +81,7 @@ impl Admin {
         self.repeated(|| async { self.cluster().any().await?.call(|_| request.clone()).await }).await
     }
 
-    /// How long a broker may take for a change before it answers what it has.
+    /// The timeout that the broker is given for a change.
     pub(super) fn timeout_ms(&self) -> i32 {
         let half: Duration = self.cluster().config.request_timeout / 2;
         i32::try_from(half.as_millis()).unwrap_or(i32::MAX)
@@ -96,12 +96,12 @@ fn is_over_quota<T>((_, answer): &(String, Result<T, KafkaError>)) -> bool {
     answer.as_ref().is_err_and(|error| error.code == KafkaError::THROTTLING_QUOTA_EXCEEDED)
 }
 
-/// What became of a command about one broker.
+/// Converts the error code of a request about one broker.
 pub(super) fn of_broker(broker: i32, code: i16, message: Option<StrBytes>) -> Result<(), ClientError> {
     outcome(code, message, ()).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
 }
 
-/// Asks again only where no connection could be opened: nothing was sent then.
+/// Sends a request, and retries only if no connection could be opened, because nothing was sent then.
 pub(super) async fn unless_done<C: Call, F>(
     cluster: &Cluster,
     connect: impl Fn() -> F,
@@ -120,8 +120,7 @@ where
     }
 }
 
-/// Puts answers in the order of the names; one that is missing is an error of its own. A name that was asked for twice has the one
-/// answer that brokers give to it twice.
+/// Sorts results into request order. A missing result becomes an error, and a repeated name gets its result again.
 pub(super) fn in_order<'a, T: Clone>(
     names: impl Iterator<Item = &'a str>,
     answers: Answers<T>,
@@ -135,12 +134,12 @@ pub(super) fn in_order<'a, T: Clone>(
     names.map(find).collect()
 }
 
-/// What is said of a thing that an answer leaves out.
+/// The error for an item that is missing from a response.
 pub(super) fn left_out() -> KafkaError {
-    KafkaError::new(KafkaError::UNKNOWN_SERVER_ERROR).with_message(Some("the answer leaves it out"))
+    KafkaError::new(KafkaError::UNKNOWN_SERVER_ERROR).with_message(Some("it is missing from the response"))
 }
 
-/// A code and the broker's words as a result.
+/// Converts an error code and its message into a result.
 pub(crate) fn outcome<T>(code: i16, message: Option<StrBytes>, value: T) -> Result<T, KafkaError> {
     match KafkaError::from_code(code) {
         None => Ok(value),

@@ -1,4 +1,4 @@
-//! The cluster as a whole, and what lies in its log directories.
+//! Describes the cluster and its log directories.
 
 use std::time::Duration;
 
@@ -21,11 +21,11 @@ use crate::{
 /// A cluster and its brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterDescription {
-    /// Its id.
+    /// The id.
     pub cluster_id: String,
     /// Node id of the controller, or of a broker that passes requests on to it; None if unknown.
     pub controller_id: Option<i32>,
-    /// In the order of their ids.
+    /// The brokers, sorted by id.
     pub brokers: Vec<Broker>,
 }
 
@@ -37,11 +37,11 @@ pub type LogDirOutcomes = Vec<(i32, Result<Vec<LogDir>, ClientError>)>;
 pub struct LogDir {
     /// Its path on the broker.
     pub path: String,
-    /// Bytes of the volume; None if the broker does not say.
+    /// The size of the volume, if the broker reports it.
     pub total_bytes: Option<i64>,
-    /// Bytes free in the volume; None if the broker does not say.
+    /// The free space of the volume, if the broker reports it.
     pub usable_bytes: Option<i64>,
-    /// What lies there.
+    /// The replicas in the directory.
     pub replicas: Vec<LogDirReplica>,
 }
 
@@ -54,9 +54,9 @@ pub struct LogDirReplica {
     pub partition: i32,
     /// Bytes of its segments.
     pub size_bytes: i64,
-    /// How many offsets it is behind its high watermark; None of a replica that cannot be used.
+    /// The number of offsets by which it trails its high watermark, or `None` if the replica is unusable.
     pub offset_lag: Option<i64>,
-    /// How far the partition's other replicas are behind, where it leads them; Kafka does not tell.
+    /// The lag of the followers, if this replica is the leader. Kafka does not report it.
     pub followers: Vec<FollowerLag>,
 }
 
@@ -64,9 +64,9 @@ impl Admin {
     /// The cluster's id, controller and brokers.
     ///
     /// # Errors
-    /// What any request may meet.
+    /// The request failed.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
-        // Metadata says all that DescribeCluster does, and every broker knows it
+        // Metadata has the same information as DescribeCluster, and every broker supports it.
         let answer = self.repeated(|| async { self.cluster().describe(Some(&[])).await }).await?;
         let mut brokers = answer.brokers;
         brokers.sort_by_key(|broker| broker.id);
@@ -74,11 +74,11 @@ impl Admin {
         Ok(ClusterDescription { cluster_id, controller_id: answer.controller, brokers })
     }
 
-    /// The log directories of all brokers that are up, each with all they hold. All are asked at once, and one that has not answered
-    /// after `wait_max` is a timeout.
+    /// Describes the log directories of all live brokers concurrently. A broker that takes longer than `wait_max` times
+    /// out.
     ///
     /// # Errors
-    /// What any request may meet; each broker has its own result, under its node id.
+    /// The brokers could not be listed. Each broker also has its own result.
     pub async fn describe_all_log_dirs(&self, wait_max: Duration) -> Result<LogDirOutcomes, ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         let asked = brokers.into_iter().map(|broker| async move {
@@ -96,7 +96,7 @@ impl Admin {
     /// The log directories of one broker with all they hold.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, ClientError> {
         let subject = || Subject::Named(format!("broker {broker}"));
         let build = |_| DescribeLogDirsRequest::default().with_topics(None);

@@ -1,4 +1,4 @@
-//! Configs of topics and brokers: read, and change one by one.
+//! Reads and incrementally changes the configs of topics and brokers.
 
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest,
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{ClientError, connection::Connection, error::Subject};
 
-/// What has configs.
+/// A resource that has configs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ConfigResource {
     /// A topic by name.
@@ -44,7 +44,7 @@ pub enum ConfigSource {
 pub struct ConfigEntry {
     /// Kafka's key.
     pub name: String,
-    /// None where the broker hides it or there is none.
+    /// The value, or `None` if it is hidden or unset.
     pub value: Option<String>,
     /// Where the value comes from.
     pub source: ConfigSource,
@@ -54,16 +54,16 @@ pub struct ConfigEntry {
     pub sensitive: bool,
 }
 
-/// What is done to a config.
+/// An operation on a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigOp {
-    /// Sets it.
+    /// Sets the value.
     Set(String),
-    /// Goes back to what it would be without.
+    /// Removes the value, so that the default applies.
     Delete,
     /// Adds to a list.
     Append(String),
-    /// Takes out of a list.
+    /// Removes an item from a list.
     Subtract(String),
 }
 
@@ -72,7 +72,7 @@ pub enum ConfigOp {
 pub struct ConfigChange {
     /// Kafka's key.
     pub name: String,
-    /// What is done to it.
+    /// The operation.
     pub op: ConfigOp,
 }
 
@@ -118,7 +118,7 @@ impl Admin {
     /// All configs of each resource.
     ///
     /// # Errors
-    /// What any request may meet; each resource has its own result, under its name.
+    /// The request failed. Each resource has its own result, under its name.
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -150,7 +150,7 @@ impl Admin {
     /// Changes configs of one resource, all or none; others stay as they are.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn alter_configs(
         &self,
         resource: &ConfigResource,
@@ -174,7 +174,7 @@ impl Admin {
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 
-    /// A broker's own configs are the broker's to answer for; all others any broker's.
+    /// Only a broker itself serves its own configs. Any broker serves the others.
     async fn connection_for(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
         match resource {
             ConfigResource::Broker(Some(id)) => self.cluster().broker(*id).await,

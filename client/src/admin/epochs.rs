@@ -1,4 +1,4 @@
-//! Where leader epochs end in a partition's log (KIP-320): whoever knows in which epoch a record was written learns whether it is still there.
+//! Looks up where leader epochs end in a log (KIP-320), which reveals whether records were truncated.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use super::{
 pub struct EpochEnd {
     /// The largest epoch that the log has at or below the one that was asked for.
     pub epoch: i32,
-    /// The offset behind its last record.
+    /// The offset after the last record of the epoch.
     pub end_offset: i64,
 }
 
 impl Admin {
-    /// Where epochs end, of many partitions, each from its leader; None for an epoch that its log does not reach.
+    /// Asks each partition's leader for the end of an epoch. The result is `None` for an epoch outside its log.
     pub async fn end_offsets_of_epochs(&self, epochs: &[(&str, i32, i32)]) -> PartitionOutcomes<Option<EpochEnd>> {
         let topic = |name: &str, asked: &BTreeMap<i32, i32>| {
             let partition = |(&partition, &epoch): (&i32, &i32)| {
@@ -34,7 +34,7 @@ impl Admin {
             OffsetForLeaderTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
         };
         let build = |asked: &Asked<'_, i32>| {
-            // a consumer's question
+            // Replica id -1 identifies a consumer.
             OffsetForLeaderEpochRequest::default()
                 .with_replica_id(BrokerId(-1))
                 .with_topics(asked.iter().map(|(name, asked)| topic(name, asked)).collect())

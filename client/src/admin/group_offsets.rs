@@ -1,5 +1,4 @@
-//! The offsets that a group committed: read, set and taken back. `Admin` does it as somebody who is no member of the group;
-//! its consumers come here, too.
+//! Reads, commits and deletes the offsets of consumer groups, both for `Admin` and for group members.
 
 use std::collections::BTreeMap;
 
@@ -38,11 +37,11 @@ pub struct CommittedOffset {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Of the next record that it will read.
+    /// The offset of the next record to read.
     pub offset: i64,
-    /// Epoch of the last record that it read; None if it did not say.
+    /// The leader epoch of the last record read, if the consumer committed it.
     pub leader_epoch: Option<i32>,
-    /// The consumer's own note.
+    /// The consumer's metadata string.
     pub metadata: String,
 }
 
@@ -53,7 +52,7 @@ impl CommittedOffset {
     }
 }
 
-/// Who commits.
+/// The identity under which offsets are committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Committer {
     pub(crate) generation: i32,
@@ -62,23 +61,23 @@ pub(crate) struct Committer {
 }
 
 impl Committer {
-    /// Somebody who is no member.
+    /// A client that is not a member of the group.
     pub(crate) const OUTSIDE: Self = Self { generation: -1, member_id: String::new(), instance_id: None };
 }
 
 impl Admin {
-    /// Everything that a group committed, in the order of topics and partitions; nothing of a group that is not there.
+    /// Returns all committed offsets of a group, sorted by topic and partition. An unknown group has none.
     ///
     /// # Errors
-    /// What the coordinator refuses, or what any request may meet.
+    /// The request failed or the coordinator rejected it.
     pub async fn group_offsets(&self, group: &str) -> Result<Vec<CommittedOffset>, ClientError> {
         committed_offsets(&Coordinator::of_group(self.cluster(), group), group, false).await
     }
 
-    /// Sets where a group goes on. It must have no members: else each is UNKNOWN_MEMBER_ID (25).
+    /// Commits offsets for a group. If the group has members, each partition fails with UNKNOWN_MEMBER_ID (25).
     ///
     /// # Errors
-    /// What any request may meet; each partition has its own result.
+    /// The request failed. Each partition also has its own result.
     pub async fn set_group_offsets(
         &self,
         group: &str,
@@ -89,10 +88,10 @@ impl Admin {
         commit_offsets(&Coordinator::of_group(self.cluster(), group), group, &Committer::OUTSIDE, &offsets).await
     }
 
-    /// Takes back what a group committed of partitions. Its members, if it has any, must not read their topics.
+    /// Deletes committed offsets. No member of the group may be subscribed to their topics.
     ///
     /// # Errors
-    /// What the coordinator refuses, or what any request may meet; each partition has its own result.
+    /// The request failed or the coordinator rejected it. Each partition also has its own result.
     pub async fn delete_group_offsets(
         &self,
         group: &str,
@@ -121,7 +120,7 @@ impl Admin {
     }
 }
 
-/// Everything that a group committed, in order. `stable`: what a transaction may still change is waited for.
+/// Returns all committed offsets of a group, sorted. With `stable`, it waits for pending transactional commits.
 pub(crate) async fn committed_offsets(
     coordinator: &Coordinator,
     group: &str,
@@ -142,7 +141,7 @@ pub(crate) async fn committed_offsets(
     Ok(offsets)
 }
 
-/// Commits offsets in the name of a member, or of nobody.
+/// Commits offsets as a member or as a non-member.
 pub(crate) async fn commit_offsets(
     coordinator: &Coordinator,
     group: &str,
@@ -182,7 +181,7 @@ pub(crate) async fn commit_offsets(
 /// Error codes by topic and partition.
 type Codes = BTreeMap<(String, i32), i16>;
 
-/// A coordinator that is not there says so of every partition: then it is looked for again.
+/// Coordinator errors are reported per partition. Turning them into one error triggers a new lookup.
 fn unless_moving(codes: Codes) -> Result<Codes, KafkaError> {
     const COORDINATOR_MOVES: [i16; 3] = [14, 15, 16];
     match codes.values().find(|code| COORDINATOR_MOVES.contains(code)) {

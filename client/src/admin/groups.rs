@@ -1,5 +1,4 @@
-//! Groups: which there are, who is in them, and their end. Each is asked for at the broker that coordinates it. Not here: the
-//! offsets that they committed.
+//! Lists, describes and deletes groups through their coordinators. `group_offsets` handles committed offsets.
 
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
@@ -22,19 +21,19 @@ use crate::{
     },
 };
 
-/// The state of a group that is not there.
+/// The state of a group that does not exist.
 const DEAD: &str = "Dead";
 
 /// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
-    /// Its name.
+    /// The name.
     pub group: String,
     /// `consumer`, `connect`, …; empty where there were never members.
     pub protocol_type: String,
-    /// As the broker says; None from brokers that do not.
+    /// The state, if the broker reports it.
     pub state: Option<String>,
-    /// `classic`, `consumer`, …; None from brokers that do not say.
+    /// The type, such as `classic` or `consumer`, if the broker reports it.
     pub group_type: Option<String>,
     /// Node id of the broker that coordinates it.
     pub coordinator: i32,
@@ -43,32 +42,33 @@ pub struct GroupListing {
 /// A group and its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Its name.
+    /// The name.
     pub group: String,
-    /// As the broker says: `Empty`, `Stable`, ….
+    /// The state, such as `Empty` or `Stable`.
     pub state: String,
     /// `consumer`, `connect`, …; empty where there were never members.
     pub protocol_type: String,
-    /// How partitions are assigned, such as `range`; empty while nothing is. Under the consumer protocol, the broker's assignor.
+    /// The assignor, such as `range`, or empty without an assignment. With the consumer protocol it is the broker's
+    /// assignor.
     pub protocol: String,
     /// Node id of the broker that coordinates it.
     pub coordinator: i32,
-    /// In the order of their ids.
+    /// The members, sorted by id.
     pub members: Vec<GroupMember>,
 }
 
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Its id.
+    /// The id.
     pub id: String,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<String>,
-    /// As its client calls itself.
+    /// The member's `client.id`.
     pub client_id: String,
-    /// Where it runs.
+    /// The member's host.
     pub host: String,
-    /// What it was assigned, if it is a consumer's: topic and partition, in order.
+    /// The sorted topics and partitions that are assigned to a consumer.
     pub partitions: Vec<(String, i32)>,
 }
 
@@ -88,10 +88,10 @@ impl Admin {
         .await
     }
 
-    /// Every group of the cluster, in the order of their names. All brokers are asked, and one that cannot be is an error.
+    /// Lists all groups, sorted by name.
     ///
     /// # Errors
-    /// What any request may meet.
+    /// The request to any of the brokers failed.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         let mut groups = Vec::new();
@@ -108,8 +108,8 @@ impl Admin {
         listed(answer, broker).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
     }
 
-    /// Groups of any kind with their members. One that is not there is GROUP_ID_NOT_FOUND (69), or dead as older brokers say. This
-    /// client cannot ask for the members of a streams group (KIP-1071): its description has none.
+    /// Describes groups of any type. An unknown group is GROUP_ID_NOT_FOUND (69), or has the state `Dead` on older
+    /// brokers. The members of a streams group (KIP-1071) are not listed.
     pub async fn describe_groups(&self, groups: &[&str]) -> Outcomes<GroupDescription> {
         let mut outcomes = Vec::with_capacity(groups.len());
         for group in groups {
@@ -119,7 +119,7 @@ impl Admin {
                 outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
             });
             let described = match described.await {
-                // older versions say that what is not a classic group is dead
+                // Older versions report every group that is not a classic group as dead.
                 Ok(dead) if dead.state == DEAD => self.describe_newer(group).await.unwrap_or(Ok(dead)),
                 Err(error) if is_not_found(&error) => self.describe_newer(group).await.unwrap_or(Err(error)),
                 described => described,
@@ -129,7 +129,7 @@ impl Admin {
         outcomes
     }
 
-    /// A group of a kind that DescribeGroups does not know; None if there is none of this name.
+    /// Describes a group of a type that DescribeGroups does not cover, or returns `None` if there is none.
     async fn describe_newer(&self, group: &str) -> Option<Result<GroupDescription, ClientError>> {
         if let Ok(described) = self.describe_consumers(group).await {
             return Some(Ok(described));
@@ -153,7 +153,7 @@ impl Admin {
         }))
     }
 
-    /// A group whose partitions the broker shares out (KIP-848).
+    /// Describes a group that uses the consumer protocol (KIP-848).
     async fn describe_consumers(&self, group: &str) -> Result<GroupDescription, ClientError> {
         let build = |_| ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
         let described = self.of_group(group, Again::Always, build, |coordinator, answer| {
@@ -163,7 +163,7 @@ impl Admin {
         described.await
     }
 
-    /// Deletes groups with all that they committed. A group with members is NON_EMPTY_GROUP (68).
+    /// Deletes groups and their offsets. A group with members fails with NON_EMPTY_GROUP (68).
     pub async fn delete_groups(&self, groups: &[&str]) -> Outcomes<()> {
         let mut outcomes = Vec::with_capacity(groups.len());
         for group in groups {
@@ -177,7 +177,7 @@ impl Admin {
         outcomes
     }
 
-    /// Asks a group's coordinator, and looks for it again while that may help.
+    /// Sends a request to a group's coordinator, with retries.
     pub(super) async fn of_group<C: Call, T>(
         &self,
         group: &str,

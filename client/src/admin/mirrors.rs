@@ -1,4 +1,5 @@
-//! Topics that are copies of another cluster's: who feeds them, and making them writable. Only a Tidemark has them. Not here: their records.
+//! Claims, describes and promotes topics that are exact copies of another cluster's topics. Only Tidemark supports
+//! this. `mirror_link` sends their records.
 
 use uuid::Uuid;
 
@@ -26,38 +27,38 @@ use crate::{
 pub struct MirrorSource {
     /// The id of its cluster.
     pub cluster_id: String,
-    /// Its id; None if its cluster knows none.
+    /// The topic id, if its cluster has topic ids.
     pub topic_id: Option<Uuid>,
-    /// Its name.
+    /// The name.
     pub topic: String,
 }
 
-/// What a mirror process wants to feed.
+/// A mirror's request to write to a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorClaim {
     /// The name of the copy.
     pub topic: String,
-    /// What it copies.
+    /// The source topic.
     pub source: MirrorSource,
     /// The source's partitions.
     pub partitions: i32,
-    /// Settings for a copy that has yet to be made.
+    /// The settings with which a new copy is created.
     pub configs: Vec<(String, String)>,
     /// The copy's epoch as the caller last saw it, or 0 if it did not exist. The claim fails if the epoch has changed,
     /// so a request that was delayed in the network cannot fence a newer process.
     pub known_epoch: i32,
 }
 
-/// How a copy stands.
+/// The state of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MirrorState {
     /// A mirror process feeds it.
     Mirroring,
-    /// Nobody feeds it until an operator decides; the text says why.
+    /// Mirroring has stopped for this reason until an operator decides.
     Stopped(String),
-    /// Nobody feeds it, and producers are refused still.
+    /// Mirroring has ended, but producers are still refused.
     Promoting,
-    /// It is a topic like any other.
+    /// The topic is an ordinary topic.
     Writable,
     /// A failback is being prepared. Producers are refused.
     Reversing,
@@ -68,28 +69,28 @@ pub enum MirrorState {
 /// A copy, or a topic that was one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirroredTopic {
-    /// Its name.
+    /// The name.
     pub topic: String,
-    /// Its id.
+    /// The id.
     pub topic_id: Uuid,
-    /// Its partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// What it copies.
+    /// The source topic.
     pub source: MirrorSource,
-    /// Of the mirror process that feeds it: those below are fenced.
+    /// The epoch of the current mirror process. Lower epochs are fenced.
     pub epoch: i32,
-    /// How it stands.
+    /// The state.
     pub state: MirrorState,
-    /// Of a copy that was just made: settings of its source that the cluster does not take.
+    /// For a new copy: the settings of the source that the cluster rejected.
     pub configs_left_out: Vec<String>,
 }
 
 impl Admin {
-    /// Takes over copies, each from whoever fed it before, and makes those that are not there.
+    /// Takes over copies from their previous mirror process, and creates those that do not exist.
     ///
     /// # Errors
-    /// [`ClientError::UnsupportedVersion`] if the cluster is no Tidemark that has copies; or what any request may meet. Each topic has its
-    /// own result: one that is there and copies nothing, or something else, is refused.
+    /// The request failed, with [`ClientError::UnsupportedVersion`] if the cluster does not support copies. Each topic
+    /// also has its own result: an existing topic that is not a copy of this source is refused.
     pub async fn claim_mirrors(&self, claims: &[MirrorClaim]) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let config = |(name, value): &(String, String)| MirrorConfig { name: name.clone(), value: value.clone() };
         let claimed = claims.iter().map(|claim| AlterMirror {
@@ -101,35 +102,35 @@ impl Admin {
         self.alter_mirrors(claimed.collect()).await
     }
 
-    /// Says why the mirror process with this epoch cannot go on.
+    /// Stops the mirroring of a topic and records the reason.
     ///
     /// # Errors
-    /// It was fenced, or what any request may meet.
+    /// The epoch was fenced, or the request failed.
     pub async fn stop_mirror(&self, topic: &str, epoch: i32, why: &str) -> Result<MirroredTopic, ClientError> {
         let reason = Some(why.to_owned());
         self.alter_mirror(AlterMirror { mirror_epoch: epoch, reason, ..to(topic, mirror::STOP) }).await
     }
 
-    /// Takes a copy from its mirror process for good. Producers are refused until [`Self::end_promotion`].
+    /// Fences the mirror of a copy permanently. Producers are refused until [`Self::end_promotion`].
     ///
     /// # Errors
-    /// It is no copy, or what any request may meet.
+    /// The topic is not a copy, or the request failed.
     pub async fn begin_promotion(&self, topic: &str) -> Result<MirroredTopic, ClientError> {
         self.alter_mirror(to(topic, mirror::PROMOTE)).await
     }
 
-    /// Lets producers write to a topic that was a copy. `epoch` is what [`Self::begin_promotion`] gave.
+    /// Makes a copy writable. `epoch` comes from [`Self::begin_promotion`].
     ///
     /// # Errors
-    /// Somebody else promotes it, or what any request may meet.
+    /// Another promotion has begun, or the request failed.
     pub async fn end_promotion(&self, topic: &str, epoch: i32) -> Result<MirroredTopic, ClientError> {
         self.alter_mirror(AlterMirror { mirror_epoch: epoch, ..to(topic, mirror::PROMOTED) }).await
     }
 
-    /// Copies by name, or all with an empty list. Topics that are none are left out.
+    /// Describes the named copies, or all if `topics` is empty. Other topics are left out.
     ///
     /// # Errors
-    /// [`ClientError::UnsupportedVersion`] if the cluster is no Tidemark that has copies; or what any request may meet.
+    /// The request failed, with [`ClientError::UnsupportedVersion`] if the cluster does not support copies.
     pub async fn describe_mirrors(&self, topics: &[&str]) -> Result<Vec<MirroredTopic>, ClientError> {
         let build = || DescribeMirrorsRequest { topics: topics.iter().map(|name| named(name)).collect() };
         let answer = self.repeated(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
@@ -190,7 +191,7 @@ impl Admin {
         changed.map_or_else(|| Err(ClientError::kafka(Subject::Topic(topic), left_out())), |(_, changed)| changed)
     }
 
-    /// Asked again only where no connection could be opened: nothing was sent then.
+    /// Retries only if no connection could be opened, because nothing was sent then.
     async fn alter_mirrors(&self, topics: Vec<AlterMirror>) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let request = AlterMirrorsRequest { topics, timeout_ms: self.timeout_ms() };
         let mut backoff = Backoff::new(self.cluster().retry());

@@ -1,7 +1,6 @@
-//! Looks at the cluster and changes it: topics, partitions, configs, offsets, groups, transactions, log directories, quorum,
-//! moves.
+//! Administrative operations, with one file per kind of resource.
 //!
-//! One file per kind of thing. A call about several things answers for each by name, in the order asked.
+//! An operation on several items returns one result per item, with its name, in request order.
 
 mod acl;
 mod acls;

@@ -1,4 +1,4 @@
-//! Offsets of partitions: look up by kind or time, and delete the records below one.
+//! Looks up the offsets of partitions, and deletes records.
 
 use std::collections::BTreeMap;
 
@@ -26,24 +26,24 @@ use crate::{
 /// Which offset is asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The first there is.
+    /// The log start offset.
     Earliest,
-    /// The one that the next record will get.
+    /// The offset that the next record will get.
     Latest,
-    /// That of the record with the largest timestamp.
+    /// The offset of the record with the largest timestamp.
     MaxTimestamp,
-    /// That of the first record at or after this time, in milliseconds since 1970.
+    /// The offset of the first record at or after this time, in milliseconds since 1970.
     Timestamp(i64),
 }
 
-/// An offset that a partition answered.
+/// The result of an offset lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOffset {
-    /// None where no record fits the question.
+    /// The offset, or `None` if no record matches.
     pub offset: Option<i64>,
-    /// The record's timestamp, where the question was about one.
+    /// The record's timestamp, for lookups by time.
     pub timestamp_ms: Option<i64>,
-    /// The leader's epoch; None if the broker does not say.
+    /// The leader epoch, if the broker reports it.
     pub leader_epoch: Option<i32>,
 }
 
@@ -51,7 +51,7 @@ pub struct ListedOffset {
 pub type PartitionOutcomes<T> = Vec<(String, i32, Result<T, ClientError>)>;
 
 impl OffsetSpec {
-    /// As the wire has it: a time, or one of Kafka's special numbers.
+    /// Returns the wire value: a timestamp, or one of Kafka's negative constants.
     fn code(self) -> i64 {
         match self {
             Self::Latest => -1,
@@ -68,8 +68,8 @@ impl Admin {
         self.list_offsets_for(partitions, Isolation::ReadUncommitted).await
     }
 
-    /// The same for readers with this isolation: the latest offset of those of committed records lies before the first record of a
-    /// transaction that is open.
+    /// Like [`Self::list_offsets`] with an isolation level. For `ReadCommitted`, the latest offset is the last stable
+    /// offset.
     pub async fn list_offsets_for(
         &self,
         partitions: &[(&str, i32, OffsetSpec)],
@@ -78,7 +78,7 @@ impl Admin {
         list_offsets(self.cluster(), partitions, isolation).await
     }
 
-    /// Deletes the records below an offset of each partition, -1: all there are. Answers the new log start offsets.
+    /// Deletes the records below an offset in each partition, or all for -1. Returns the new log start offsets.
     pub async fn delete_records(&self, partitions: &[(&str, i32, i64)]) -> PartitionOutcomes<i64> {
         let topic = |name: &str, asked: &BTreeMap<i32, i64>| {
             let partition = |(&partition, &offset): (&i32, &i64)| {
@@ -155,12 +155,11 @@ fn listed(partition: &ListOffsetsPartitionResponse) -> (i32, Result<ListedOffset
     (partition.partition_index, outcome(partition.error_code, None, listed))
 }
 
-/// What one request asks: topics, and of each the partitions with their questions. Each partition stands there once,
-/// because brokers refuse a request that names one twice.
+/// The arguments of one request by topic and partition. Brokers reject a request that repeats a partition.
 pub(super) type Asked<'a, Q> = BTreeMap<&'a str, BTreeMap<i32, Q>>;
 pub(super) type Answers<T> = Vec<(String, (i32, Result<T, KafkaError>))>;
 
-/// Asks each partition's leader, and asks again for those where that can help.
+/// Sends a request to each partition's leader, and retries the partitions with retriable errors.
 pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
     cluster: &Cluster,
     questions: &[(&'a str, i32, Q)],
@@ -185,7 +184,7 @@ pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
             }
         }
         open.retain(|at| matches!(results.get(*at), Some(Err(error)) if error.retryable()));
-        open.iter().filter_map(|at| questions.get(*at)).for_each(|(topic, ..)| cluster.distrust(topic));
+        open.iter().filter_map(|at| questions.get(*at)).for_each(|(topic, ..)| cluster.invalidate(topic));
         if !open.is_empty() && backoff.pause(()).await.is_err() {
             break;
         }
@@ -194,8 +193,8 @@ pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
     named.map(|(&(topic, partition, _), result)| (topic.to_owned(), partition, result)).collect()
 }
 
-/// Questions by leader and round, so that no round asks one partition twice; where no leader can be found, that is the
-/// result.
+/// Groups the queries by leader and round, so that no request repeats a partition. A failed leader lookup becomes the
+/// result of its query.
 async fn rounds<Q, T>(
     cluster: &Cluster,
     questions: &[(&str, i32, Q)],
@@ -218,7 +217,7 @@ async fn rounds<Q, T>(
     rounds
 }
 
-/// What a leader answered about a partition.
+/// Takes one partition's result out of a response.
 fn pick<T>(answers: &mut Result<Answers<T>, ClientError>, topic: &str, partition: i32) -> Result<T, ClientError> {
     let answers = answers.as_mut().map_err(|error| error.clone())?;
     let at = answers.iter().position(|(answered, (number, _))| answered == topic && *number == partition);

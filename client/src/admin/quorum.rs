@@ -1,4 +1,4 @@
-//! The quorum that keeps the cluster's metadata, and brokers that shall be forgotten.
+//! Describes and changes the metadata quorum, and unregisters brokers.
 
 use kafka_protocol::messages::{
     AddRaftVoterRequest, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest,
@@ -17,21 +17,21 @@ use crate::{ClientError, KafkaError, cluster::Broker, connection::Connection, er
 
 /// The log that the quorum keeps.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// First version of DescribeCluster that can tell fenced brokers.
+/// The first version of DescribeCluster that reports fenced brokers.
 const FENCED_SINCE: i16 = 2;
 
-/// How the replicas of the cluster's metadata stand.
+/// The state of the metadata quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumDescription {
-    /// Node id of the leader, which is the active controller; None if nobody is known to lead.
+    /// The node id of the leader, which is the active controller, if one is known.
     pub leader_id: Option<i32>,
-    /// Since which epoch.
+    /// The leader's epoch.
     pub leader_epoch: i32,
-    /// The offset behind the last committed record.
+    /// The offset after the last committed record.
     pub high_watermark: i64,
-    /// Who votes.
+    /// The replicas that vote.
     pub voters: Vec<QuorumReplica>,
-    /// Who only follows.
+    /// The replicas that do not vote.
     pub observers: Vec<QuorumReplica>,
 }
 
@@ -40,21 +40,21 @@ pub struct QuorumDescription {
 pub struct QuorumReplica {
     /// Node id.
     pub broker_id: i32,
-    /// Its data directory; nil if that is not told.
+    /// The id of its data directory, or nil if it is not reported.
     pub directory_id: Uuid,
-    /// The offset behind its last record; None if the leader does not know.
+    /// Its log end offset, if the leader knows it.
     pub log_end_offset: Option<i64>,
-    /// When the leader last heard from it, in milliseconds since 1970; None if the leader does not know.
+    /// The time of its last contact with the leader in milliseconds since 1970, if known.
     pub last_fetch_ms: Option<i64>,
-    /// When it last had all that the leader had, in milliseconds since 1970; None if the leader does not know.
+    /// The time when it was last caught up in milliseconds since 1970, if known.
     pub last_caught_up_ms: Option<i64>,
 }
 
 impl Admin {
-    /// How the replicas of the cluster's metadata stand, as their leader says it.
+    /// Describes the metadata quorum as its leader sees it.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
         self.repeated(|| self.quorum_of_leader()).await
     }
@@ -62,18 +62,18 @@ impl Admin {
     async fn quorum_of_leader(&self) -> Result<QuorumDescription, ClientError> {
         let said = ask_quorum(&self.cluster().any().await?).await?;
         let Some(leader) = said.leader_id else { return Ok(said) };
-        // only the leader knows how the others stand
+        // Only the leader knows the progress of the other replicas.
         match self.cluster().broker(leader).await {
             Ok(connection) => ask_quorum(&connection).await,
             Err(_) => Ok(said),
         }
     }
 
-    /// Brokers that are registered, and fenced: they are down, or have not caught up. Brokers before Kafka 4.0 do not tell; the
-    /// list is empty then.
+    /// Lists the registered brokers that are fenced because they are down or not caught up. The list is empty before
+    /// Kafka 4.0.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn fenced_brokers(&self) -> Result<Vec<Broker>, ClientError> {
         let build = |version| DescribeClusterRequest::default().with_include_fenced_brokers(version >= FENCED_SINCE);
         let asked = self.repeated(|| async { self.cluster().any().await?.call(build).await }).await;
@@ -98,11 +98,10 @@ impl Admin {
         Ok(fenced)
     }
 
-    /// Gives a vote on the metadata to a broker that follows it, once it has caught up. With the directory that it had when it was
-    /// described; nil: whichever it has now.
+    /// Makes an observer a voter once it has caught up. A nil `directory_id` means its current directory.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn add_raft_voter(&self, broker: i32, directory_id: Uuid) -> Result<(), ClientError> {
         let build = |_| {
             let request = AddRaftVoterRequest::default().with_cluster_id(None).with_timeout_ms(self.timeout_ms());
@@ -112,11 +111,10 @@ impl Admin {
         of_broker(broker, answer.error_code, answer.error_message)
     }
 
-    /// Takes a broker's vote on the metadata, which it goes on following. With the directory that it had when it was described;
-    /// nil: whichever it has now.
+    /// Makes a voter an observer. A nil `directory_id` means its current directory.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn remove_raft_voter(&self, broker: i32, directory_id: Uuid) -> Result<(), ClientError> {
         let build = |_| {
             let request = RemoveRaftVoterRequest::default().with_cluster_id(None);
@@ -126,10 +124,10 @@ impl Admin {
         of_broker(broker, answer.error_code, answer.error_message)
     }
 
-    /// Forgets a broker that is gone for good. One that still runs registers again; replicas on it stay assigned.
+    /// Removes a broker's registration. Its replicas stay assigned, and a broker that still runs registers again.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn unregister_broker(&self, broker: i32) -> Result<(), ClientError> {
         let answer = self.command(|_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker))).await?;
         of_broker(broker, answer.error_code, answer.error_message)

@@ -1,4 +1,4 @@
-//! Which brokers hold a partition, and which of them leads: moves, and elections of preferred leaders.
+//! Partition reassignments and preferred leader elections.
 
 use std::collections::BTreeMap;
 
@@ -17,40 +17,39 @@ use crate::{ClientError, KafkaError, error::Subject};
 /// Kafka's number for the election of the preferred leader.
 const PREFERRED: i8 = 0;
 
-/// What shall happen to a partition.
+/// A requested reassignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionMove {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Brokers that shall hold it, the preferred leader first; None takes a move back.
+    /// The target replicas with the preferred leader first, or `None` to cancel a reassignment.
     pub brokers: Option<Vec<i32>>,
 }
 
-/// A move that is under way.
+/// A reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OngoingMove {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Brokers that hold it or shall hold it.
+    /// The current and the target replicas.
     pub replicas: Vec<i32>,
-    /// Brokers that shall hold it and do not yet.
+    /// The replicas that are being added.
     pub adding: Vec<i32>,
-    /// Brokers that hold it and shall not.
+    /// The replicas that are being removed.
     pub removing: Vec<i32>,
 }
 
 type Answered = BTreeMap<(String, i32), Result<(), KafkaError>>;
 
 impl Admin {
-    /// Begins to move partitions to other brokers, or takes moves back; each is judged by itself. A move goes on after the
-    /// answer: see [`Self::list_partition_reassignments`].
+    /// Starts or cancels reassignments. They continue after the response; see [`Self::list_partition_reassignments`].
     ///
     /// # Errors
-    /// What is refused as a whole, or what any request may meet; each partition has its own result.
+    /// The request failed as a whole. Each partition also has its own result.
     pub async fn alter_partition_reassignments(
         &self,
         moves: &[PartitionMove],
@@ -62,7 +61,7 @@ impl Admin {
         };
         let answer = self.command(build).await?;
         whole(answer.error_code, answer.error_message)?;
-        moves.iter().for_each(|one| self.cluster().distrust(&one.topic));
+        moves.iter().for_each(|one| self.cluster().invalidate(&one.topic));
         let mut answered = Answered::new();
         for topic in answer.responses {
             let name = topic.name.to_string();
@@ -77,7 +76,7 @@ impl Admin {
     /// The moves that are under way.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn list_partition_reassignments(&self) -> Result<Vec<OngoingMove>, ClientError> {
         let build =
             |_| ListPartitionReassignmentsRequest::default().with_timeout_ms(self.timeout_ms()).with_topics(None);
@@ -97,11 +96,11 @@ impl Admin {
         Ok(moves.collect())
     }
 
-    /// Lets the preferred replicas lead: of these partitions, or, if None, wherever another one leads. A partition that its
-    /// preferred replica leads already answers ELECTION_NOT_NEEDED; None leaves those out.
+    /// Elects the preferred leaders of these partitions, or with `None` of all that need it. A named partition that
+    /// already has its preferred leader fails with ELECTION_NOT_NEEDED.
     ///
     /// # Errors
-    /// What is refused as a whole, or what any request may meet; each partition has its own result.
+    /// The request failed as a whole. Each partition also has its own result.
     pub async fn elect_leaders(
         &self,
         partitions: Option<&[(&str, i32)]>,
@@ -117,7 +116,7 @@ impl Admin {
         let mut answered = Answered::new();
         for topic in answer.replica_election_results {
             let name = topic.topic.to_string();
-            self.cluster().distrust(&name);
+            self.cluster().invalidate(&name);
             for partition in topic.partition_result {
                 let result = outcome(partition.error_code, partition.error_message, ());
                 answered.insert((name.clone(), partition.partition_id), result);
@@ -158,7 +157,7 @@ fn whole(code: i16, message: Option<kafka_protocol::protocol::StrBytes>) -> Resu
     outcome(code, message, ()).map_err(|error| ClientError::kafka(Subject::Cluster, error))
 }
 
-/// Answers in the order asked; one that is missing is an error of its own.
+/// Sorts results into request order. A missing result becomes an error.
 fn asked_for<'a>(asked: impl Iterator<Item = (&'a str, i32)>, answered: &Answered) -> PartitionOutcomes<()> {
     asked
         .map(|(topic, partition)| {

@@ -1,5 +1,5 @@
-//! Share groups (KIP-932): their members get single records, not whole partitions, and several of them may read one partition. Not
-//! here: groups of any other kind, and finding out of which kind a group is (`groups`).
+//! Describes share groups (KIP-932), whose members acquire single records and may read the same partition. `groups`
+//! determines the type of a group.
 
 use kafka_protocol::messages::{
     DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
@@ -14,14 +14,14 @@ use super::{
 };
 use crate::{ClientError, coordinator::Again};
 
-/// What share groups are called where a classic group has its protocol type.
+/// The protocol type that brokers report for share groups.
 pub(super) const PROTOCOL_TYPE: &str = "share";
 
 impl Admin {
-    /// Where a share group is in each partition, in order: everything below the offset has been processed.
+    /// Returns a share group's start offsets, sorted. All records below them have been processed.
     ///
     /// # Errors
-    /// What the coordinator refuses, or what any request may meet.
+    /// The request failed or the coordinator rejected it.
     pub async fn share_group_offsets(&self, group: &str) -> Result<Vec<CommittedOffset>, ClientError> {
         let build = |_| {
             let asked =
@@ -47,7 +47,7 @@ impl Admin {
             Ok(offsets)
         });
         let mut offsets = described.await?;
-        // nobody has read anything there yet
+        // A negative offset means that the group has not read the partition yet.
         offsets.retain(|known| known.offset >= 0);
         offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
         Ok(offsets)

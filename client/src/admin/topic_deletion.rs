@@ -21,7 +21,7 @@ impl Admin {
         let topic = DeleteTopicState::default().with_name(None).with_topic_id(id);
         let request = DeleteTopicsRequest::default().with_timeout_ms(self.timeout_ms()).with_topics(vec![topic]);
         let result = self.command(|_| request.clone()).await?.responses.pop();
-        self.cluster().distrust(name);
+        self.cluster().invalidate(name);
         match result.ok_or_else(left_out).and_then(|result| outcome(result.error_code, result.error_message, true)) {
             Err(error) if error.code == KafkaError::UNKNOWN_TOPIC_ID => Ok(false),
             result => result.map_err(|error| ClientError::kafka(Subject::Topic(name.to_owned()), error)),

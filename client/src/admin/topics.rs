@@ -1,4 +1,4 @@
-//! Topics: create, delete, list, describe, more partitions.
+//! Creates, deletes, lists and describes topics, and adds partitions.
 
 use std::collections::BTreeSet;
 
@@ -19,11 +19,11 @@ use crate::{ClientError, KafkaError, cluster::TopicMetadata, error::Subject};
 /// A topic to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// How many partitions; None: the broker's `num.partitions`.
+    /// The number of partitions, or `None` for the broker's `num.partitions`.
     pub partitions: Option<i32>,
-    /// How many replicas of each; None: the broker's `default.replication.factor`.
+    /// The number of replicas, or `None` for the broker's `default.replication.factor`.
     pub replication_factor: Option<i16>,
     /// Kafka's keys and values.
     pub configs: Vec<(String, String)>,
@@ -57,25 +57,25 @@ impl NewTopic {
     }
 }
 
-/// What the broker says of a topic it created, or would create.
+/// A topic that was created or validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id; None from brokers that give none, and when nothing was created.
+    /// The topic id, or `None` if the broker has no topic ids or only validated the request.
     pub id: Option<uuid::Uuid>,
-    /// -1 if the broker does not say.
+    /// The number of partitions, or -1 if the broker does not report it.
     pub partitions: i32,
-    /// -1 if the broker does not say.
+    /// The replication factor, or -1 if the broker does not report it.
     pub replication_factor: i16,
 }
 
 /// A topic in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicListing {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its id; None from brokers that know none.
+    /// The topic id, if the broker has topic ids.
     pub id: Option<uuid::Uuid>,
-    /// Whether it is one of the cluster's own.
+    /// Whether it is an internal topic.
     pub internal: bool,
     /// How many partitions it has.
     pub partitions: i32,
@@ -85,7 +85,7 @@ impl Admin {
     /// Creates topics, or with `validate_only` says whether they could be created.
     ///
     /// # Errors
-    /// What any request may meet; each topic has its own result.
+    /// The request failed. Each topic has its own result.
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -104,14 +104,14 @@ impl Admin {
         };
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let answers = self.within_quota(&names, ask).await?;
-        names.iter().for_each(|name| self.cluster().distrust(name));
+        names.iter().for_each(|name| self.cluster().invalidate(name));
         Ok(in_order(names.into_iter(), answers, topic_subject))
     }
 
     /// Deletes topics by name.
     ///
     /// # Errors
-    /// What any request may meet; each topic has its own result.
+    /// The request failed. Each topic has its own result.
     pub async fn delete_topics(&self, topics: &[&str]) -> Result<Outcomes<()>, ClientError> {
         let ask = |names: Vec<String>| async move {
             let build = |version| {
@@ -133,14 +133,14 @@ impl Admin {
         // brokers refuse a request that names a topic twice
         let once: BTreeSet<&str> = topics.iter().copied().collect();
         let answers = self.within_quota(&Vec::from_iter(once), ask).await?;
-        topics.iter().for_each(|name| self.cluster().distrust(name));
+        topics.iter().for_each(|name| self.cluster().invalidate(name));
         Ok(in_order(topics.iter().copied(), answers, topic_subject))
     }
 
-    /// All topics, in the order of their names; the cluster's own are marked.
+    /// Lists all topics, including internal ones, sorted by name.
     ///
     /// # Errors
-    /// What any request may meet.
+    /// The request failed.
     pub async fn list_topics(&self) -> Result<Vec<TopicListing>, ClientError> {
         let answer = self.described(None).await?;
         let listing = |topic: TopicMetadata| TopicListing {
@@ -157,7 +157,7 @@ impl Admin {
     /// Topics with their partitions, leaders, replicas and epochs, fresh from a broker.
     ///
     /// # Errors
-    /// What any request may meet; each topic has its own result.
+    /// The request failed. Each topic has its own result.
     pub async fn describe_topics(&self, topics: &[&str]) -> Result<Outcomes<TopicMetadata>, ClientError> {
         if topics.is_empty() {
             return Ok(Vec::new());
@@ -174,7 +174,7 @@ impl Admin {
     /// Raises the number of partitions of a topic to `partitions` in all.
     ///
     /// # Errors
-    /// What the broker refuses, or what any request may meet.
+    /// The request failed or the broker rejected it.
     pub async fn create_partitions(
         &self,
         topic: &str,
@@ -200,7 +200,7 @@ impl Admin {
             Ok(raised.collect())
         };
         let answers = self.within_quota(&[topic], ask).await?;
-        self.cluster().distrust(topic);
+        self.cluster().invalidate(topic);
         let outcomes = in_order(std::iter::once(topic), answers, topic_subject);
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }

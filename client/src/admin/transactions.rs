@@ -1,5 +1,4 @@
-//! Transactions: which there are, who writes to a partition, and ending one that its producer does not end. Not here: writing in
-//! one.
+//! Lists and describes transactions and producers, and aborts hanging transactions. `producer` writes transactions.
 
 use std::time::Duration;
 
@@ -19,32 +18,32 @@ use super::{
 };
 use crate::{
     ClientError, KafkaError,
-    coordinator::{Again, Coordinated, Coordinator},
+    coordinator::{Again, Coordinator, CoordinatorType},
     error::Subject,
 };
 
 /// The state of a transaction that its producer has not ended.
 const ONGOING: &str = "Ongoing";
 
-/// Which transactions are listed: those that fit all of it. Empty: all that there are.
+/// A filter for listing transactions. All conditions must hold, and an empty one matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionFilter {
-    /// In one of these states: `Ongoing`, `PrepareAbort`, `CompleteCommit`, ….
+    /// The states, such as `Ongoing`, `PrepareAbort` or `CompleteCommit`.
     pub states: Vec<String>,
-    /// Of one of these producers.
+    /// The producer ids.
     pub producer_ids: Vec<i64>,
-    /// Open for longer than this; brokers before Kafka 3.8 cannot tell.
+    /// The minimum duration. It needs Kafka 3.8 or later.
     pub longer_than: Option<Duration>,
 }
 
 /// A transactional id in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionListing {
-    /// The producers' name for themselves.
+    /// The transactional id.
     pub transactional_id: String,
-    /// Its newest producer.
+    /// The current producer id.
     pub producer_id: i64,
-    /// As the broker says: `Ongoing`, `CompleteCommit`, ….
+    /// The state, such as `Ongoing` or `CompleteCommit`.
     pub state: String,
     /// Node id of the broker that coordinates it.
     pub coordinator: i32,
@@ -53,27 +52,27 @@ pub struct TransactionListing {
 /// The newest transaction of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionDescription {
-    /// The producers' name for themselves.
+    /// The transactional id.
     pub transactional_id: String,
-    /// As the broker says: `Ongoing`, `CompleteCommit`, ….
+    /// The state, such as `Ongoing` or `CompleteCommit`.
     pub state: String,
     /// Node id of the broker that coordinates it.
     pub coordinator: i32,
-    /// Its newest producer.
+    /// The current producer id.
     pub producer_id: i64,
     /// The producer's epoch.
     pub producer_epoch: i16,
-    /// After which the coordinator aborts what is open.
+    /// The time after which the coordinator aborts an open transaction.
     pub timeout_ms: i32,
     /// When it began, in milliseconds since 1970; None if none is open.
     pub start_time_ms: Option<i64>,
-    /// To which it has written and that have no marker yet, in order.
+    /// The sorted partitions of the transaction that have no marker yet.
     pub partitions: Vec<(String, i32)>,
 }
 
 impl TransactionDescription {
-    /// Whether its producer can still write to it, so that it can still be aborted. One whose end is decided is not, though readers of
-    /// committed records may wait for its markers; one that has ended still says when it began.
+    /// Whether the transaction is still open and can be aborted. This is false once its result is decided, even while
+    /// consumers wait for its markers. A finished transaction may still have a start time.
     pub fn is_ongoing(&self) -> bool {
         self.state == ONGOING
     }
@@ -84,28 +83,28 @@ impl TransactionDescription {
     }
 }
 
-/// A producer, as a partition remembers it.
+/// The state of a producer in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerState {
-    /// Its id.
+    /// The id.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The epoch.
     pub producer_epoch: i32,
-    /// Of its last record.
+    /// The sequence of its last record.
     pub last_sequence: i32,
-    /// Of its last record, in milliseconds since 1970.
+    /// The timestamp of its last record, in milliseconds since 1970.
     pub last_timestamp_ms: i64,
-    /// Of the coordinator that last ended a transaction of it; None if none did.
+    /// The epoch of the coordinator that wrote its last marker, if there is one.
     pub coordinator_epoch: Option<i32>,
-    /// Offset of the first record of its open transaction; None: none is open.
+    /// The first offset of its open transaction, if there is one.
     pub transaction_start: Option<i64>,
 }
 
 impl Admin {
-    /// Transactional ids that fit the filter, in order. All brokers are asked, and one that cannot be is an error.
+    /// Lists the transactional ids that match the filter, sorted.
     ///
     /// # Errors
-    /// What any request may meet.
+    /// The request to any of the brokers failed.
     pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<Vec<TransactionListing>, ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         let mut transactions = Vec::new();
@@ -135,7 +134,7 @@ impl Admin {
             return Err(ClientError::kafka(Subject::Named(format!("broker {broker}")), error));
         }
         if let Some(state) = answer.unknown_state_filters.first() {
-            return Err(ClientError::Invalid(format!("broker {broker} knows no transaction state `{state}`")));
+            return Err(ClientError::Invalid(format!("broker {broker} does not know the transaction state `{state}`")));
         }
         let listing = answer.transaction_states.into_iter().map(|listed| TransactionListing {
             transactional_id: listed.transactional_id.to_string(),
@@ -146,7 +145,7 @@ impl Admin {
         Ok(listing.collect())
     }
 
-    /// The newest transaction of each id. One that no coordinator knows is TRANSACTIONAL_ID_NOT_FOUND (105).
+    /// Describes the latest transaction of each id. An unknown id fails with TRANSACTIONAL_ID_NOT_FOUND (105).
     pub async fn describe_transactions(&self, ids: &[&str]) -> Outcomes<TransactionDescription> {
         let mut outcomes = Vec::with_capacity(ids.len());
         for id in ids {
@@ -162,7 +161,7 @@ impl Admin {
         outcomes
     }
 
-    /// The producers that partitions remember, each answered by its leader.
+    /// Asks each partition's leader for its producer states.
     pub async fn describe_producers(&self, partitions: &[(&str, i32)]) -> PartitionOutcomes<Vec<ProducerState>> {
         let questions: Vec<_> = partitions.iter().map(|(topic, partition)| (*topic, *partition, ())).collect();
         let build = |asked: &Asked<'_, ()>| {
@@ -187,11 +186,11 @@ impl Admin {
         from_leaders(self.cluster(), &questions, build, read).await
     }
 
-    /// Writes an abort marker for a producer's open transaction to one partition. For a transaction that its coordinator has
-    /// forgotten: what another may still write to or end is torn by it.
+    /// Writes an abort marker for a producer's open transaction to one partition. Use it only for a transaction that
+    /// its coordinator no longer knows, because it breaks the atomicity of a live one.
     ///
     /// # Errors
-    /// What the leader refuses: INVALID_PRODUCER_EPOCH (47) if the producer has gone on meanwhile.
+    /// The leader rejected the marker, with INVALID_PRODUCER_EPOCH (47) if the producer has a newer epoch.
     pub async fn abort_transaction(
         &self,
         topic: &str,
@@ -204,7 +203,7 @@ impl Admin {
             let marker = WritableTxnMarker::default()
                 .with_producer_id(ProducerId(producer.producer_id))
                 .with_producer_epoch(i16::try_from(producer.producer_epoch).unwrap_or(i16::MAX))
-                // no coordinator's epoch is lower
+                // The default is the lowest possible coordinator epoch.
                 .with_coordinator_epoch(producer.coordinator_epoch.unwrap_or(0))
                 .with_transaction_result(false)
                 .with_topics(vec![topic]);
@@ -224,11 +223,10 @@ impl Admin {
         aborted.pop().map_or(Ok(()), |(_, _, result)| result)
     }
 
-    /// Ends what is open under a transactional id, as another producer that takes the name would: it is aborted everywhere, and the
-    /// producer that has it is fenced.
+    /// Fences the producer of a transactional id and aborts its open transaction, as a new producer with that id would.
     ///
     /// # Errors
-    /// What the coordinator refuses, or what any request may meet.
+    /// The request failed or the coordinator rejected it.
     pub async fn fence_producer(&self, transactional_id: &str) -> Result<(), ClientError> {
         let build = |_| {
             InitProducerIdRequest::default()
@@ -242,7 +240,7 @@ impl Admin {
     }
 
     fn transactions(&self, id: &str) -> Coordinator {
-        Coordinator::new(self.cluster(), Coordinated::Transactions, id)
+        Coordinator::new(self.cluster(), CoordinatorType::Transactions, id)
     }
 }
 

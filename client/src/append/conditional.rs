@@ -59,7 +59,7 @@ impl Client {
             let error = match self.connect_to_leader(topic, partition).await {
                 Ok((connection, version)) => {
                     let response = connection.call_at(version, &request).await;
-                    let response = response.inspect_err(|_| cluster.distrust(topic))?;
+                    let response = response.inspect_err(|_| cluster.invalidate(topic))?;
                     cluster.give_back(Purpose::Produce, connection);
                     if response.error_code == KafkaError::OFFSET_OUT_OF_RANGE {
                         return Ok(ConditionalAppend::EndsElsewhere { log_end_offset: response.end_offset });
@@ -71,7 +71,7 @@ impl Client {
                 }
                 Err(error) => error,
             };
-            cluster.distrust(topic);
+            cluster.invalidate(topic);
             let code = error.kafka_error().map(|error| error.code);
             if !error.retryable()
                 || matches!(code, Some(KafkaError::REQUEST_TIMED_OUT | KafkaError::KAFKA_STORAGE_ERROR))

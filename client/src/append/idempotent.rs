@@ -65,7 +65,7 @@ impl IdempotentWriter {
     /// The topic does not exist, or no broker responds.
     pub async fn partition_count(&self, topic: &str, refresh: bool) -> Result<i32, ClientError> {
         if refresh {
-            self.client.cluster().distrust(topic);
+            self.client.cluster().invalidate(topic);
         }
         let metadata = self.retrying(topic, |_| self.client.cluster().topic(topic, Creation::Allowed)).await?;
         Ok(i32::try_from(metadata.partitions.len()).unwrap_or(i32::MAX))
@@ -143,7 +143,7 @@ impl IdempotentWriter {
         loop {
             match timeout_at(deadline, attempt(is_retry)).await.unwrap_or_else(|_| Err(timed_out(topic))) {
                 Err(error) if error.retryable() => {
-                    self.client.cluster().distrust(topic);
+                    self.client.cluster().invalidate(topic);
                     backoff.pause(error).await?;
                 }
                 done => return done,

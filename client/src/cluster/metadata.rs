@@ -1,4 +1,4 @@
-//! Brokers, topics and partitions as a Metadata answer has them.
+//! The brokers, topics and partitions of a Metadata response.
 
 use kafka_protocol::{
     messages::{
@@ -16,7 +16,7 @@ use crate::{ClientError, KafkaError, connection::Connection, error::Subject};
 /// A broker, as it advertises itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broker {
-    /// Its node id.
+    /// The node id.
     pub id: i32,
     /// Host name or address.
     pub host: String,
@@ -40,13 +40,13 @@ impl Broker {
 /// A topic and its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its id; None from brokers that know none.
+    /// The topic id, if the broker has topic ids.
     pub id: Option<Uuid>,
-    /// Whether it is one of the cluster's own.
+    /// Whether it is an internal topic.
     pub internal: bool,
-    /// In the order of their numbers, from 0.
+    /// The partitions, indexed by their number.
     pub partitions: Vec<PartitionMetadata>,
 }
 
@@ -57,24 +57,24 @@ impl TopicMetadata {
     }
 }
 
-/// A partition and where it lies.
+/// A partition and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionMetadata {
-    /// Its number.
+    /// The number.
     pub partition: i32,
     /// Node id of the leader; None while there is none.
     pub leader: Option<i32>,
-    /// The leader's epoch; -1 from brokers that do not say.
+    /// The leader epoch, or -1 if the broker does not report it.
     pub leader_epoch: i32,
-    /// Node ids that should hold it, the preferred leader first.
+    /// The node ids of the assigned replicas, the preferred leader first.
     pub replicas: Vec<i32>,
     /// Node ids that are in sync.
     pub isr: Vec<i32>,
-    /// Node ids that should hold it and are down.
+    /// The node ids of the replicas that are offline.
     pub offline_replicas: Vec<i32>,
 }
 
-/// A Metadata answer.
+/// A Metadata response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) cluster_id: Option<String>,
@@ -83,7 +83,7 @@ pub(crate) struct Answer {
     pub(crate) topics: Vec<(String, Result<TopicMetadata, KafkaError>)>,
 }
 
-/// Asks for topics by name; None: for all.
+/// Fetches the metadata of the named topics, or of all for `None`.
 pub(crate) async fn fetch(
     connection: &Connection,
     topics: Option<&[&str]>,
@@ -101,7 +101,7 @@ fn request(topics: Option<&[&str]>, creation: Creation, version: i16) -> Metadat
         MetadataRequestTopic::default().with_name(Some(TopicName(StrBytes::from_string((*name).to_owned()))))
     };
     let topics = topics.map(|topics| topics.iter().map(named).collect());
-    // version 0 knows no null: an empty list is all; versions below 4 cannot forbid creation
+    // Version 0 uses an empty list instead of null for all topics. Versions below 4 cannot forbid creation.
     let topics = if version == 0 { topics.or(Some(Vec::new())) } else { topics };
     MetadataRequest::default()
         .with_topics(topics)
@@ -132,7 +132,7 @@ fn read_topic(topic: MetadataResponseTopic) -> (String, Result<TopicMetadata, Ka
     partitions.sort_by_key(|partition| partition.partition);
     let dense = partitions.iter().zip(0..).all(|(partition, expected)| partition.partition == expected);
     if partitions.is_empty() || !dense {
-        // a topic that is being created; its partitions come together
+        // The topic is still being created.
         return (name, Err(KafkaError::new(KafkaError::LEADER_NOT_AVAILABLE)));
     }
     let id = Some(topic.topic_id).filter(|id| !id.is_nil());

@@ -1,6 +1,8 @@
-//! Open connections by broker. Shared ones carry many requests at once. Who sends what a broker may hold back, a fetch that
-//! waits or records to write, borrows one of its own: answers come in order, and everything behind would wait too. Each purpose has
-//! connections of its own, because a broker throttles one connection: fetches that exceed a quota must not hold up heartbeats.
+//! The open connections to each broker.
+//!
+//! A shared connection carries many requests at once. Requests that a broker may delay, such as Fetch and Produce,
+//! borrow an exclusive connection, because responses arrive in order. Each purpose has separate connections, because
+//! brokers throttle per connection and a fetch quota must not delay heartbeats.
 
 use std::{
     collections::HashMap,
@@ -14,7 +16,7 @@ use crate::{
     connection::{Connection, Throttle, Traffic},
 };
 
-/// Idle connections that are kept per broker for the next loan.
+/// The number of idle connections that are kept per broker and purpose.
 const IDLE_MAX: usize = 8;
 
 type Slot = Arc<OnceCell<Connection>>;
@@ -71,7 +73,8 @@ impl Pool {
         (!open.is_closed()).then(|| open.clone())
     }
 
-    /// An idle connection, or a new one. A throttled one is lent, too: a new one in its place would get round the quota.
+    /// Returns an idle connection or opens one. A throttled connection is reused, because a new one would evade the
+    /// quota.
     pub(super) async fn lend(
         &self,
         address: &str,
@@ -89,7 +92,7 @@ impl Pool {
         }
     }
 
-    /// Keeps a connection that owes no answer for the next loan.
+    /// Keeps a connection without pending responses for reuse.
     pub(super) fn give_back(&self, purpose: Purpose, connection: Connection) {
         if connection.is_closed() {
             return;

@@ -31,7 +31,7 @@ async fn opened() -> (Connection, DuplexStream) {
     (connection.unwrap(), theirs)
 }
 
-/// Reads a request and answers its correlation id.
+/// Reads a request and returns its correlation id.
 async fn request(peer: &mut DuplexStream) -> i32 {
     let len = peer.read_u32().await.unwrap();
     let mut frame = vec![0; len as usize];
@@ -161,7 +161,7 @@ async fn nothing_is_sent_while_the_broker_throttles_and_no_answer_is_late_for_it
         let answered = Instant::now();
         let second = request(&mut peer).await;
         assert!(answered.elapsed() >= throttled, "{:?}", answered.elapsed());
-        // the broker takes its time, too: as long as any request may
+        // After the throttle time, the broker still has the full request timeout.
         sleep(Duration::from_secs(4)).await;
         reply(&mut peer, second, &numbered(2)).await;
     };

@@ -1,5 +1,5 @@
-//! How long a broker wants no requests: it says so with an answer, as `throttle_time_ms`, where a client exceeds its quota. Each
-//! connection has its own, as brokers stop reading from the one connection. Not here: which answers say it (`wire::call`).
+//! Honours the `throttle_time_ms` that a broker returns to a client which exceeds its quota. The state is per
+//! connection, because the broker stops reading from that connection only. `wire::call` extracts the value.
 
 use std::{
     pin::pin,
@@ -35,7 +35,7 @@ impl Throttle {
         self.summary.get_or_init(|| Arc::clone(summary));
     }
 
-    /// What an answer said, from now on. The longer time counts where several answers say one.
+    /// Throttles from now on. Of several throttle times, the one that ends last applies.
     pub(super) fn extend(&self, throttle_time_ms: i32) {
         let Ok(wait_ms @ 1..) = u64::try_from(throttle_time_ms) else { return };
         if let Some(summary) = self.summary.get() {
@@ -46,7 +46,7 @@ impl Throttle {
         *until = (*until).max(Some(said));
     }
 
-    /// Until when nothing may be sent, if that lies ahead.
+    /// Returns the end of the throttle time if it is in the future.
     pub(crate) fn ahead(&self) -> Option<Instant> {
         self.last().filter(|until| *until > Instant::now())
     }
@@ -59,7 +59,7 @@ impl Throttle {
         }
     }
 
-    /// The reply, or None if it takes longer than `wait_max`. The time in which the broker takes no requests does not count.
+    /// Waits for `reply`, or returns `None` after `wait_max`. Throttle time does not count.
     pub(super) async fn within<T>(&self, wait_max: Duration, reply: impl Future<Output = T>) -> Option<T> {
         let mut reply = pin!(reply);
         let mut begun = Instant::now();

@@ -1,15 +1,15 @@
-//! Who of a group reads what, as Kafka's assignors of the same names say. Pure. Not here: the bytes in which members are told.
+//! Assigns partitions to the members of a group, like Kafka's assignors of the same names. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::wire::consumer_protocol::Partitions;
 
-/// How partitions are shared out. All members of a group must know the one that is used.
+/// An assignment strategy. All members of a group must support the one that is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Assignor {
-    /// Of each topic a run of partitions to each member, so that topics with the same keys meet.
+    /// Each member gets a contiguous range of each topic, so that co-partitioned topics stay together.
     Range,
-    /// All partitions of all topics dealt out in turn.
+    /// The partitions of all topics go to the members in turn.
     RoundRobin,
 }
 
@@ -21,11 +21,11 @@ pub(super) struct Subscriber {
     pub(super) topics: BTreeSet<String>,
 }
 
-/// Member ids with what each reads.
+/// The assigned partitions by member id.
 pub(super) type Shares = BTreeMap<String, Partitions>;
 
 impl Assignor {
-    /// Those that this client knows, the one it likes best first. Every other client knows the first, too.
+    /// The supported assignors in order of preference. Every Kafka client supports the first.
     pub(super) const ALL: [Self; 2] = [Self::Range, Self::RoundRobin];
 
     pub(super) fn name(self) -> &'static str {
@@ -35,9 +35,9 @@ impl Assignor {
         }
     }
 
-    /// Shares out topics with so many partitions each. Everybody gets an entry, be it empty.
+    /// Assigns topics with these partition counts. Every member gets an entry, which may be empty.
     pub(super) fn assign(self, mut members: Vec<Subscriber>, topics: &BTreeMap<String, i32>) -> Shares {
-        // static members keep their place when they come again under another id
+        // A static member keeps its rank when it rejoins with a new member id.
         members.sort_by(|one, other| one.rank().cmp(&other.rank()));
         let mut shares: Shares = members.iter().map(|member| (member.member_id.clone(), Partitions::new())).collect();
         let mut give = |member: &Subscriber, topic: &str, partition: i32| {
@@ -68,7 +68,7 @@ impl Subscriber {
     }
 }
 
-/// Whose run a partition lies in: all are equally long, but for the first ones, which get what is left over.
+/// Returns the member whose range contains the partition. The first ranges take the remainder.
 fn run(partition: i32, partitions: i32, readers: usize) -> usize {
     let (partition, partitions) = (partition as usize, partitions as usize);
     let (len, longer) = (partitions / readers, partitions % readers);
@@ -76,7 +76,7 @@ fn run(partition: i32, partitions: i32, readers: usize) -> usize {
     if partition < in_longer { partition / (len + 1) } else { longer + (partition - in_longer) / len }
 }
 
-/// The next in turn who wants the topic; those that do not are passed over.
+/// Returns the next member in turn that subscribes to the topic.
 fn next_reader<'a>(members: &'a [Subscriber], topic: &str, turn: &mut usize) -> Option<&'a Subscriber> {
     let places = (0..members.len()).map(|step| (*turn + step) % members.len());
     let (place, reader) = places

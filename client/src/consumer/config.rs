@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use crate::FetchLimits;
 
-/// Where reading begins in a partition of which the group has committed nothing, or whose records there are gone.
+/// Where reading starts if a partition has no committed offset, or if that offset is out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
-    /// At the first record there is.
+    /// At the start of the log.
     Earliest,
-    /// Behind the last record there is: only what comes from now on.
+    /// At the end of the log.
     #[default]
     Latest,
-    /// At the first record whose timestamp is at or after this one, in milliseconds since 1970. Where committed records are gone: at
-    /// the nearest there is.
+    /// At the first record at or after this time, in milliseconds since 1970. An offset that is out of range moves to
+    /// the nearest valid one.
     Timestamp(i64),
-    /// Nowhere: that is an error.
+    /// The consumer returns an error.
     None,
 }
 
@@ -24,21 +24,22 @@ pub enum OffsetReset {
 pub struct ConsumerConfig {
     /// `group.id`: consumers with the same one share the partitions.
     pub group: String,
-    /// `group.instance.id`: a member that comes again under the same one within the session timeout gets what it had, and the
-    /// others notice nothing. It does not leave when it is closed. Default none.
+    /// `group.instance.id`: a static member that rejoins within the session timeout keeps its partitions without a
+    /// rebalance. It does not leave the group when it is closed. Default none.
     pub instance_id: Option<String>,
     /// `auto.offset.reset`. Default latest.
     pub offset_reset: OffsetReset,
-    /// `auto.commit.interval.ms`: how often [`poll`](super::Consumer::poll) commits what it gave before; it does so before partitions
-    /// are given up, too, and at the end. None: only [`commit`](super::Consumer::commit) does, or a producer's transaction. Default 5 s.
+    /// `auto.commit.interval.ms`: how often [`poll`](super::Consumer::poll) commits the records that it returned
+    /// earlier. They are also committed before a rebalance and on close. With `None`, only
+    /// [`commit`](super::Consumer::commit) or a transaction commits. Default 5 s.
     pub commit_interval: Option<Duration>,
-    /// `session.timeout.ms`: how long the group waits for a member that says nothing. Default 45 s.
+    /// `session.timeout.ms`: how long the group keeps a member without heartbeats. Default 45 s.
     pub session_timeout: Duration,
-    /// `heartbeat.interval.ms`: how often a member is heard of, and hears of others. Default 3 s.
+    /// `heartbeat.interval.ms`: the time between heartbeats, through which a member learns of rebalances. Default 3 s.
     pub heartbeat_interval: Duration,
-    /// `max.poll.interval.ms`: how long records may be worked on before the next poll; then others get the partitions. Default 5 min.
+    /// `max.poll.interval.ms`: the longest time between polls, after which the member leaves the group. Default 5 min.
     pub poll_interval_max: Duration,
-    /// Bounds of each fetch. One is under way per broker, and one may wait to be asked for.
+    /// The limits of each fetch. Per broker, one fetch is in flight and one response may be buffered.
     pub limits: FetchLimits,
 }
 

@@ -1,4 +1,4 @@
-//! What the user of a group's member holds: polls, commits, closes. Not here: the group (`member`).
+//! The consumer handle, which polls, commits and closes. `member` maintains the group membership.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -10,11 +10,12 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig, beginning,
-    fetching::Fetching,
+    ConsumerConfig,
+    fetcher::Fetcher,
     manual,
     member::Member,
-    standing::{Assignment, Attendant, Standing},
+    membership::{Assignment, Membership, PollTracker},
+    start_offsets,
 };
 use crate::{
     Client, ClientError, ConsumeError, Fetched, KafkaError,
@@ -25,44 +26,44 @@ use crate::{
     tasks,
 };
 
-/// How long reading waits for a coordinator that does not answer.
+/// How long a poll waits for an automatic commit.
 const COMMIT_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// A member of a group. It joins at once, and keeps its place as long as it is polled.
+/// A member of a consumer group. It joins immediately and stays in the group as long as it is polled.
 ///
-/// Who polls again has done with what came before: that is what is committed, so a record is read once or, where a member
-/// dies between two commits, again, and never left out.
+/// A poll marks the records of the previous poll as processed, and only processed records are committed automatically.
+/// Delivery is therefore at least once.
 ///
-/// Dropped without [`Self::close`], it leaves the group and commits nothing more.
+/// If it is dropped without [`Self::close`], it leaves the group without committing.
 #[derive(Debug)]
 pub struct Consumer {
     client: Client,
     config: Arc<ConsumerConfig>,
     coordinator: Arc<Coordinator>,
-    standing: watch::Receiver<Standing>,
-    attendant: Attendant,
+    membership: watch::Receiver<Membership>,
+    poll_tracker: PollTracker,
     member: JoinHandle<()>,
-    /// What is read; the member may know already that it ends.
+    /// The assignment that is being read. The member task may already know that it is ending.
     reads: Option<Arc<Assignment>>,
-    fetching: Fetching,
+    fetcher: Fetcher,
     commit_at: Instant,
-    /// Records were given whose offsets are neither committed nor in a transaction.
+    /// Records were returned whose offsets are neither committed nor part of a transaction.
     owes: bool,
-    /// The group went on before they were: others read these records again.
+    /// The group rebalanced before those offsets were committed, so other members read the records again.
     lost: bool,
 }
 
-/// Offsets that somebody else may commit, and how.
-pub(crate) struct Given<'a> {
+/// The offsets that a producer commits on behalf of the consumer.
+pub(crate) struct UncommittedOffsets<'a> {
     pub(crate) coordinator: &'a Coordinator,
     pub(crate) group: &'a str,
-    /// In whose name.
+    /// The member's identity.
     pub(crate) who: &'a Committer,
     pub(crate) offsets: Vec<(String, i32, i64)>,
 }
 
 impl Consumer {
-    /// Joins the group in the background, for these topics. One that does not exist yet is read once it does.
+    /// Joins the group in the background. A topic that does not exist yet is read once it is created.
     pub fn subscribe<T: Into<String>>(
         client: Client,
         topics: impl IntoIterator<Item = T>,
@@ -88,39 +89,39 @@ impl Consumer {
     ) -> Self {
         let config = Arc::new(config);
         let coordinator = Arc::new(Coordinator::of_group(client.cluster(), &config.group));
-        let (joining, standing) = watch::channel(Standing::Joining);
-        let (attendant, attention) = Attendant::new();
+        let (joining, membership) = watch::channel(Membership::Joining);
+        let (poll_tracker, poll_state) = PollTracker::new();
         let member = Member {
             client: client.clone(),
             coordinator: Arc::clone(&coordinator),
             config: Arc::clone(&config),
             topics,
             member_id: String::new(),
-            standing: joining,
-            attention,
+            membership: joining,
+            poll_state,
         };
-        let fetching = Fetching::new(client.clone(), config.limits.clone(), config.offset_reset);
+        let fetcher = Fetcher::new(client.clone(), config.limits.clone(), config.offset_reset);
         let member = spawn(member);
         let (reads, commit_at, owes, lost) = (None, Instant::now(), false, false);
-        Self { client, config, coordinator, standing, attendant, member, reads, fetching, commit_at, owes, lost }
+        Self { client, config, coordinator, membership, poll_tracker, member, reads, fetcher, commit_at, owes, lost }
     }
 
-    /// The next records of one partition; None if none came in `wait_max`. Partitions come and go meanwhile, with the group.
-    /// Dropping the future loses nothing.
+    /// Returns the next records of one partition, or `None` after `wait_max`. Rebalances are handled meanwhile, and
+    /// retriable errors are retried. The future is cancel-safe.
     ///
     /// # Errors
-    /// The group does not take the consumer, which then is at its end: make another. Or records cannot be read: the position stays,
-    /// and [`Self::seek`] can pass them over. What can pass is waited for and no error.
+    /// If the group rejects the consumer, it is unusable and must be replaced. If records cannot be read, the position
+    /// is unchanged, and [`Self::seek`] can skip them.
     pub async fn poll(&mut self, wait_max: Duration) -> Result<Option<Fetched>, ConsumeError> {
-        let _polling = self.attendant.poll();
+        let _polling = self.poll_tracker.poll();
         let deadline = after(wait_max);
         loop {
             self.follow_group().await?;
             let commit_at = self.commit_if_due().await;
             tokio::select! {
                 biased;
-                Ok(()) = self.standing.changed() => {}
-                fetched = self.fetching.next() => {
+                Ok(()) = self.membership.changed() => {}
+                fetched = self.fetcher.next() => {
                     let fetched = fetched?;
                     self.owes = true;
                     return Ok(Some(fetched));
@@ -137,14 +138,14 @@ impl Consumer {
     /// # Errors
     /// The records cannot be read. The position stays.
     pub fn poll_buffered(&mut self) -> Result<Option<Fetched>, ConsumeError> {
-        let fetched = self.fetching.next().now_or_never().transpose()?;
+        let fetched = self.fetcher.next().now_or_never().transpose()?;
         self.owes |= fetched.is_some();
         Ok(fetched)
     }
 
     /// Takes back the records of the last poll from `offset` on. They are not committed, and the next poll returns them.
     pub fn put_back(&mut self, fetched: Fetched, offset: i64) {
-        self.fetching.put_back(fetched, offset);
+        self.fetcher.put_back(fetched, offset);
     }
 
     /// Waits until the consumer has an assignment, which may be empty. The future can be dropped at any time.
@@ -152,10 +153,10 @@ impl Consumer {
     /// # Errors
     /// The group has rejected the consumer.
     pub async fn wait_for_assignment(&mut self) -> Result<(), ConsumeError> {
-        let _polling = self.attendant.poll();
+        let _polling = self.poll_tracker.poll();
         while self.reads.is_none() {
             self.follow_group().await?;
-            if self.reads.is_none() && self.standing.changed().await.is_err() {
+            if self.reads.is_none() && self.membership.changed().await.is_err() {
                 break;
             }
         }
@@ -168,7 +169,7 @@ impl Consumer {
         while self.follow_group().await.is_ok() {
             let commit_at = self.commit_if_due().await;
             tokio::select! {
-                Ok(()) = self.standing.changed() => {}
+                Ok(()) = self.membership.changed() => {}
                 () = sleep_until(commit_at) => {}
             }
         }
@@ -177,14 +178,14 @@ impl Consumer {
 
     /// Whether the group has rejected the consumer, so that every further poll fails.
     pub fn has_failed(&self) -> bool {
-        matches!(*self.standing.borrow(), Standing::Failed(_))
+        matches!(*self.membership.borrow(), Membership::Failed(_))
     }
 
     /// Fetches and commits through another client of the same cluster, for example one with a renewed token. The
     /// group membership stays with the first client, so there is no rebalance.
     pub fn switch_client(&mut self, client: Client) {
         self.coordinator = Arc::new(Coordinator::of_group(client.cluster(), &self.config.group));
-        self.fetching.switch_client(client.clone());
+        self.fetcher.switch_client(client.clone());
         self.client = client;
     }
 
@@ -200,25 +201,25 @@ impl Consumer {
         self.commit_at
     }
 
-    /// Reads what the member reads.
+    /// Adopts the member task's current assignment.
     async fn follow_group(&mut self) -> Result<(), ConsumeError> {
-        let standing = self.standing.borrow_and_update().clone();
-        match standing {
-            Standing::Failed(error) => return Err(error),
-            Standing::Joining => self.let_go(),
-            Standing::Ending(assignment) => {
+        let membership = self.membership.borrow_and_update().clone();
+        match membership {
+            Membership::Failed(error) => return Err(error),
+            Membership::Joining => self.let_go(),
+            Membership::Ending(assignment) => {
                 if self.reads.is_some() {
                     if self.config.commit_interval.is_some() {
                         self.commit_by_itself().await;
                     }
                     self.let_go();
                 }
-                self.attendant.release(assignment.who.generation);
+                self.poll_tracker.release(assignment.who.generation);
             }
-            Standing::Reading(assignment) => {
+            Membership::Reading(assignment) => {
                 if self.reads.as_ref() != Some(&assignment) {
                     self.let_go();
-                    self.fetching.assign(&assignment.places);
+                    self.fetcher.assign(&assignment.places);
                     self.reads = Some(assignment);
                 }
             }
@@ -229,24 +230,24 @@ impl Consumer {
     fn let_go(&mut self) {
         self.lost |= std::mem::take(&mut self.owes);
         self.reads = None;
-        self.fetching.assign(&[]);
+        self.fetcher.assign(&[]);
     }
 
-    /// What goes wrong is told by the group, or mended by the next commit.
+    /// Errors are not returned: the member task reports them, or the next commit makes up for them.
     async fn commit_by_itself(&mut self) {
         if let Err(error) = self.commit().await {
             tracing::warn!(group = self.config.group, %error, "not committed");
         }
     }
 
-    /// Commits everything that [`Self::poll`] has given.
+    /// Commits the offsets of all records that [`Self::poll`] has returned.
     ///
     /// # Errors
-    /// What the coordinator refuses. UNKNOWN_MEMBER_ID (25) and ILLEGAL_GENERATION (22): others have the partitions by now, and read
-    /// again what was not committed.
+    /// The coordinator rejected the commit. After UNKNOWN_MEMBER_ID (25) or ILLEGAL_GENERATION (22), other members own
+    /// the partitions and read the uncommitted records again.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         self.commit_at = after(self.config.commit_interval.unwrap_or_default());
-        let places = self.fetching.uncommitted().into_iter();
+        let places = self.fetcher.uncommitted().into_iter();
         let offsets: Vec<_> =
             places.map(|(topic, partition, offset)| CommittedOffset::new(topic, partition, offset)).collect();
         if !offsets.is_empty() {
@@ -270,59 +271,59 @@ impl Consumer {
         let mut committed = Ok(());
         for (offset, (_, _, outcome)) in offsets.iter().zip(outcomes) {
             match outcome {
-                Ok(()) => self.fetching.committed(&offset.topic, offset.partition, offset.offset),
+                Ok(()) => self.fetcher.committed(&offset.topic, offset.partition, offset.offset),
                 Err(error) => committed = Err(error),
             }
         }
         committed
     }
 
-    /// What was given and is not committed; None: nothing.
+    /// Returns the uncommitted offsets, if there are any.
     ///
     /// # Errors
-    /// ILLEGAL_GENERATION (22): others read some of it again, until [`Self::rewind`].
-    pub(crate) fn given(&self) -> Result<Option<Given<'_>>, ClientError> {
+    /// ILLEGAL_GENERATION (22) if other members are reading some of those records again. [`Self::rewind`] clears it.
+    pub(crate) fn given(&self) -> Result<Option<UncommittedOffsets<'_>>, ClientError> {
         let (coordinator, group) = (&*self.coordinator, self.config.group.as_str());
         if self.lost {
             let error = KafkaError::new(KafkaError::ILLEGAL_GENERATION);
             return Err(ClientError::kafka(Subject::Named(format!("group {group}")), error));
         }
         let Some(reads) = &self.reads else { return Ok(None) };
-        let offsets = self.fetching.uncommitted();
-        Ok((!offsets.is_empty()).then_some(Given { coordinator, group, who: &reads.who, offsets }))
+        let offsets = self.fetcher.uncommitted();
+        Ok((!offsets.is_empty()).then_some(UncommittedOffsets { coordinator, group, who: &reads.who, offsets }))
     }
 
-    /// What was given is in a transaction.
+    /// Records that the uncommitted offsets are now part of a transaction.
     pub(crate) fn entrusted(&mut self) {
         self.owes = false;
     }
 
-    /// Goes back to where the group is in all partitions that it reads: after a transaction with its offsets was aborted.
+    /// Returns to the committed offsets in all assigned partitions. Call it after aborting a transaction.
     ///
     /// # Errors
     /// As [`Self::poll`].
     pub async fn rewind(&mut self) -> Result<(), ConsumeError> {
         let partitions: Vec<_> = self.assignment().map(|(topic, partition)| (topic.to_owned(), partition)).collect();
-        let places = beginning::find(&self.client, &self.coordinator, &self.config, &partitions).await?;
-        self.fetching.assign(&places);
+        let places = start_offsets::find(&self.client, &self.coordinator, &self.config, &partitions).await?;
+        self.fetcher.assign(&places);
         (self.owes, self.lost) = (false, false);
         Ok(())
     }
 
-    /// Goes on at this offset of a partition, whether it was given before or not; nothing if another member reads it.
+    /// Continues a partition at this offset. It has no effect on a partition that is not assigned.
     pub fn seek(&mut self, topic: &str, partition: i32, offset: i64) {
-        self.fetching.seek(topic, partition, offset);
+        self.fetcher.seek(topic, partition, offset);
     }
 
-    /// The topics and partitions that it read when it was last polled.
+    /// Returns the assigned partitions as of the last poll.
     pub fn assignment(&self) -> impl Iterator<Item = (&str, i32)> {
-        self.fetching.partitions()
+        self.fetcher.partitions()
     }
 
-    /// Commits what was given, unless only [`Self::commit`] shall do that, and leaves the group: others take over at once.
+    /// Commits if automatic commits are enabled, and leaves the group so that other members take over immediately.
     ///
     /// # Errors
-    /// As [`Self::commit`]; it has left all the same.
+    /// As [`Self::commit`]. The consumer leaves the group in any case.
     pub async fn close(mut self) -> Result<(), ClientError> {
         let committed = if self.config.commit_interval.is_some() { self.commit().await } else { Ok(()) };
         self.leave().await;
@@ -331,8 +332,8 @@ impl Consumer {
 
     /// Leaves the group without committing.
     pub async fn leave(self) {
-        drop(self.attendant);
-        // the task's own panic is all that can fail here
+        drop(self.poll_tracker);
+        // This fails only if the task panicked.
         let _ = self.member.await;
     }
 }

@@ -1,5 +1,5 @@
-//! How a member gets into a generation of its group: JoinGroup, and SyncGroup with what it gets. Whoever leads shares out the
-//! partitions. Not here: staying in.
+//! Joins a generation of the group with JoinGroup and SyncGroup. The group leader assigns the partitions. `member`
+//! keeps the membership alive.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,27 +24,27 @@ use crate::{
     wire::consumer_protocol::{self, PROTOCOL_TYPE},
 };
 
-/// Partitions by topic, as they were when the leader shared them out.
+/// The partition count of each topic at the time of the assignment.
 pub(super) type Counts = BTreeMap<String, i32>;
 
 /// A member's part of a generation.
 pub(super) struct Generation {
     pub(super) who: Committer,
     pub(super) partitions: Vec<(String, i32)>,
-    /// Of the topics that the group reads; None: another member leads, and sees to them.
+    /// The partition counts of the group's topics. Only the leader has and watches them.
     pub(super) counts: Option<Counts>,
 }
 
 /// What to do about an error of JoinGroup or SyncGroup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Next {
-    /// Join with the id that was given.
+    /// Rejoin immediately with the member id from the response.
     AtOnce,
-    /// The group goes on: join it again.
+    /// The group is rebalancing, so rejoin.
     Again,
-    /// The same as somebody new.
+    /// Rejoin as a new member.
     Anew,
-    /// The coordinator moves: join again, and wait longer each time.
+    /// The coordinator is moving, so rejoin after a backoff.
     Later,
     GiveUp,
 }
@@ -62,10 +62,10 @@ impl Next {
 }
 
 impl Member {
-    /// Joins, however long that takes.
+    /// Joins the group, retrying without a limit.
     ///
     /// # Errors
-    /// The group does not take it.
+    /// The group rejects the member.
     pub(super) async fn join(&mut self) -> Result<Generation, ClientError> {
         let mut failures = 0;
         loop {
@@ -96,7 +96,7 @@ impl Member {
         let members = joined.members.iter().map(|member| Subscriber {
             member_id: member.member_id.to_string(),
             instance_id: member.group_instance_id.as_ref().map(ToString::to_string),
-            // one that cannot be read wants nothing
+            // An invalid subscription counts as empty.
             topics: consumer_protocol::subscribed(&member.metadata).unwrap_or_default().into_iter().collect(),
         });
         let members: Vec<_> = members.collect();
@@ -104,7 +104,7 @@ impl Member {
         let wanted: Vec<_> = wanted.into_iter().collect();
         let counts = if leads { Some(self.partitions_of(&wanted).await?) } else { None };
         let shares = match &counts {
-            // the group kept what it had: a static member came again
+            // The assignment is skipped when a static leader rejoins.
             Some(counts) if !joined.skip_assignment => named(&protocol)?.assign(members, counts),
             _ => Shares::new(),
         };
@@ -138,7 +138,7 @@ impl Member {
             outcome(answer.error_code, None, answer)
         };
         let joined = self.coordinator.ask_once(self.rebalance_max(), build, read).await;
-        // it may be told to join again with the id that it was given
+        // MEMBER_ID_REQUIRED carries the id for the next attempt.
         if let Some(given) = given {
             self.member_id = given;
         }
@@ -172,11 +172,11 @@ impl Member {
             return Ok(Vec::new());
         }
         consumer_protocol::assigned(&assignment).ok_or_else(|| {
-            ClientError::Invalid(format!("group {}: the leader assigned what is no assignment", self.config.group))
+            ClientError::Invalid(format!("group {}: the group leader sent an invalid assignment", self.config.group))
         })
     }
 
-    /// How many partitions topics have. One that does not exist has none.
+    /// Returns the partition counts of topics. A missing topic has no partitions.
     pub(super) async fn partitions_of(&self, topics: &[&str]) -> Result<Counts, ClientError> {
         if topics.is_empty() {
             return Ok(Counts::new());
@@ -198,10 +198,12 @@ impl Member {
 
 fn named(protocol: &str) -> Result<Assignor, ClientError> {
     let known = Assignor::ALL.into_iter().find(|assignor| assignor.name() == protocol);
-    known.ok_or_else(|| ClientError::Invalid(format!("the group shares out by `{protocol}`, which was not offered")))
+    known.ok_or_else(|| {
+        ClientError::Invalid(format!("the group chose the assignor `{protocol}`, which was not offered"))
+    })
 }
 
-/// Whole milliseconds, at most what the wire can carry.
+/// Converts to milliseconds, saturating at `i32::MAX`.
 fn millis(wait: Duration) -> i32 {
     i32::try_from(wait.as_millis()).unwrap_or(i32::MAX)
 }

@@ -1,5 +1,5 @@
-//! A member's life: joins, keeps its session with heartbeats, hears of rebalances, leaves. One task per consumer, which needs
-//! its consumer only to let go of partitions. Not here: records.
+//! The background task of a consumer. It joins the group, sends heartbeats, handles rebalances and leaves. It depends
+//! on the consumer handle only for releasing partitions.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,9 +12,10 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig, beginning,
+    ConsumerConfig,
     join::{Counts, Generation},
-    standing::{Assignment, Attention, Standing},
+    membership::{Assignment, Membership, PollState},
+    start_offsets,
 };
 use crate::{
     Client, ClientError, ConsumeError, KafkaError,
@@ -22,41 +23,41 @@ use crate::{
     coordinator::{Again, Coordinator},
 };
 
-/// How long an end waits for a coordinator that does not answer; then the session times out.
+/// The timeout for leaving. After it, the session expires instead.
 const LEAVE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// First version of LeaveGroup that names several members.
 const MEMBERS_SINCE: i16 = 3;
 
-/// The member, as its task has it.
+/// The state of the member task.
 pub(super) struct Member {
     pub(super) client: Client,
     pub(super) coordinator: Arc<Coordinator>,
     pub(super) config: Arc<ConsumerConfig>,
     pub(super) topics: Vec<String>,
-    /// As the coordinator gave it; empty before that.
+    /// The id from the coordinator, or empty before the first join.
     pub(super) member_id: String,
-    pub(super) standing: watch::Sender<Standing>,
-    pub(super) attention: watch::Receiver<Attention>,
+    pub(super) membership: watch::Sender<Membership>,
+    pub(super) poll_state: watch::Receiver<PollState>,
 }
 
-/// What a heartbeat tells.
+/// The result of a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Beat {
-    /// All is well, or the coordinator cannot be asked: both leave the generation as it is.
+    /// The generation continues. This includes an unreachable coordinator.
     GoesOn,
-    /// Others come or go: the generation ends.
+    /// The group is rebalancing.
     Ends,
-    /// The group goes on without this member.
+    /// The member was removed from the group.
     Out,
 }
 
 impl Member {
-    /// Lives until the consumer is dropped, or the group refuses it; then leaves.
+    /// Runs until the consumer is dropped or the group rejects it, and then leaves.
     pub(super) async fn run(mut self) {
-        let mut consumer = self.attention.clone();
+        let mut consumer = self.poll_state.clone();
         let dropped = async move { while consumer.changed().await.is_ok() {} };
         tokio::select! {
-            error = self.live() => drop(self.standing.send_replace(Standing::Failed(error))),
+            error = self.live() => drop(self.membership.send_replace(Membership::Failed(error))),
             () = dropped => {}
         }
         self.leave().await;
@@ -80,11 +81,11 @@ impl Member {
         tracing::debug!(group = self.config.group, generation = who.generation, ?partitions, "assigned");
         let (client, coordinator, config) =
             (self.client.clone(), Arc::clone(&self.coordinator), Arc::clone(&self.config));
-        let finding = async move { beginning::find(&client, &coordinator, &config, &partitions).await };
+        let finding = async move { start_offsets::find(&client, &coordinator, &config, &partitions).await };
         tokio::pin!(finding);
         let mut reads: Option<Arc<Assignment>> = None;
         let (mut ends, mut told) = (false, false);
-        let mut released = self.attention.clone();
+        let mut released = self.poll_state.clone();
         let mut beats = interval(self.config.heartbeat_interval.max(Duration::from_millis(1)));
         beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut look_at = Instant::now() + self.look_interval(counts.as_ref());
@@ -93,16 +94,16 @@ impl Member {
                 places = &mut finding, if reads.is_none() => {
                     let assignment = Arc::new(Assignment { who: who.clone(), places: places? });
                     reads = Some(Arc::clone(&assignment));
-                    self.standing.send_replace(Standing::Reading(assignment));
+                    self.membership.send_replace(Membership::Reading(assignment));
                 }
                 () = release(&mut released, who.generation), if ends => return Ok(()),
                 _ = beats.tick() => {
-                    if self.is_forsaken() {
+                    if self.is_poll_overdue() {
                         return self.wait_for_consumer().await;
                     }
                     let beat = self.beat(&who).await?;
                     if beat == Beat::Out {
-                        self.standing.send_replace(Standing::Joining);
+                        self.membership.send_replace(Membership::Joining);
                         return Ok(());
                     }
                     if Instant::now() >= look_at {
@@ -115,7 +116,7 @@ impl Member {
             if ends && !told {
                 // without an assignment nothing was read yet
                 let Some(assignment) = reads.clone() else { return Ok(()) };
-                self.standing.send_replace(Standing::Ending(assignment));
+                self.membership.send_replace(Membership::Ending(assignment));
                 told = true;
             }
         }
@@ -147,23 +148,23 @@ impl Member {
         }
     }
 
-    /// Whether what was polled is worked on for too long.
-    fn is_forsaken(&self) -> bool {
-        let idle_since = self.attention.borrow().idle_since;
+    /// Whether `max.poll.interval.ms` has been exceeded.
+    fn is_poll_overdue(&self) -> bool {
+        let idle_since = self.poll_state.borrow().idle_since;
         idle_since.is_some_and(|since| since.elapsed() > self.config.poll_interval_max)
     }
 
-    /// Others get the partitions until somebody polls again.
+    /// Leaves the group until the next poll.
     async fn wait_for_consumer(&mut self) -> Result<(), ConsumeError> {
-        tracing::warn!(group = self.config.group, "nobody has polled for too long: others get the partitions");
+        tracing::warn!(group = self.config.group, "the poll interval was exceeded; leaving the group");
         self.leave().await;
-        self.standing.send_replace(Standing::Joining);
-        // an error: the consumer is gone, and `run` ends with it
-        let _ = self.attention.wait_for(|attention| attention.idle_since.is_none()).await;
+        self.membership.send_replace(Membership::Joining);
+        // An error means that the consumer was dropped, which also ends `run`.
+        let _ = self.poll_state.wait_for(|poll_state| poll_state.idle_since.is_none()).await;
         Ok(())
     }
 
-    /// The leader looks whether topics have come, grown or gone.
+    /// As the leader, checks whether topics were created, extended or deleted.
     async fn topics_changed(&self, shared_out: Option<&Counts>) -> bool {
         let Some(known) = shared_out else { return false };
         let topics: Vec<_> = known.keys().map(String::as_str).collect();
@@ -171,13 +172,13 @@ impl Member {
         found.is_ok_and(|found| found != *known)
     }
 
-    /// A topic that is not there yet is looked for with every heartbeat.
+    /// A missing topic is looked up with every heartbeat.
     fn look_interval(&self, shared_out: Option<&Counts>) -> Duration {
         let awaited = shared_out.is_some_and(|counts| counts.values().any(|count| *count == 0));
         if awaited { Duration::ZERO } else { self.client.cluster().config.metadata_age_max }
     }
 
-    /// Tells the group that it need not wait for a session to end. A static member keeps its place for when it comes again.
+    /// Sends LeaveGroup so that the group need not wait for the session timeout. A static member does not leave.
     async fn leave(&mut self) {
         if self.member_id.is_empty() || self.config.instance_id.is_some() {
             return;
@@ -199,8 +200,8 @@ impl Member {
     }
 }
 
-/// Waits until the consumer has let go of a generation's partitions.
-async fn release(attention: &mut watch::Receiver<Attention>, generation: i32) {
-    // an error: the consumer is gone
-    let _ = attention.wait_for(|attention| attention.released == generation).await;
+/// Waits until the consumer has released the partitions of a generation.
+async fn release(poll_state: &mut watch::Receiver<PollState>, generation: i32) {
+    // An error means that the consumer was dropped.
+    let _ = poll_state.wait_for(|poll_state| poll_state.released == generation).await;
 }

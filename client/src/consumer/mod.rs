@@ -1,27 +1,27 @@
-//! A consumer as a member of a group, with Kafka's classic protocol: it shares the partitions of topics with the other members,
-//! whatever client they are, and goes on where the group has committed.
+//! A group consumer that uses Kafka's classic protocol and can share a group with any other client.
 //!
 //! ```text
-//! Consumer (polls) ──── Attention: polls, released ───▶ Member (a task): joins, heartbeats, leaves
-//!                  ◀── Standing: what to read, when to stop ──
+//! Consumer (polls) ──── PollState: polls, released ───▶ Member (a task): joins, heartbeats, leaves
+//!                  ◀── Membership: what to read, when to stop ──
 //! ```
-//! `consumer` is what its user holds, `fetching` its records; `member` the task, `join` how it gets in, `assignor` (pure) who reads
-//! what, `beginning` from where; `standing` what the two tell each other.
 //!
-//! A rebalance takes all partitions of all members, and shares them out anew; each commits what it has read before it lets go.
-//! Not here: the newer protocol, in which the broker shares out; cooperative rebalances; subscriptions by pattern.
+//! `consumer` is the handle and `fetcher` fetches its records. `member` is the background task, which uses `join`,
+//! `assignor` and `start_offsets`. `membership` holds the state that handle and task share.
+//!
+//! Rebalances are eager: every member commits and releases all its partitions. Cooperative rebalances, the protocol of
+//! KIP-848 and pattern subscriptions are not supported.
 
 mod assignor;
-mod beginning;
 mod config;
 #[allow(clippy::module_inception)]
 mod consumer;
-mod fetching;
+mod fetcher;
 mod join;
 mod manual;
 mod member;
-mod standing;
+mod membership;
+mod start_offsets;
 
 pub use config::{ConsumerConfig, OffsetReset};
 pub use consumer::Consumer;
-pub(crate) use consumer::Given;
+pub(crate) use consumer::UncommittedOffsets;

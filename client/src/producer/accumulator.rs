@@ -1,5 +1,5 @@
-//! All records that are queued: which partition each goes to, which batches can be sent, and what an answer means for a
-//! batch. Pure: no IO; the sender asks and acts.
+//! Holds all queued records. It chooses partitions, decides which batches can be sent, and applies the responses.
+//! `sender` does the I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -22,11 +22,11 @@ use super::{
 };
 use crate::{ClientError, KafkaError, ProduceError, cluster::TopicMetadata};
 
-/// Bytes of records without a key that go to one partition before the next has its turn. As much as a full batch of Kafka's clients,
-/// so that a small file is spread, too.
+/// The bytes of unkeyed records that go to one partition before the next is chosen. This is Kafka's default batch size,
+/// so that even a small file is spread over partitions.
 const IN_A_ROW_MAX: usize = 16 * 1024;
 
-/// A partition, by the topic's place here.
+/// A topic index and a partition number.
 pub(super) type Place = (usize, i32);
 
 #[derive(Debug)]
@@ -37,26 +37,26 @@ pub(super) struct Accumulator {
     names: HashMap<String, usize>,
     /// Partitions with something to send.
     active: BTreeSet<Place>,
-    /// Where the next request begins to look, so that none is left out for long.
+    /// The partition with which the next request starts, so that none starves.
     cursor: Place,
     /// The producer id, once a broker has given one.
     pub(super) identity: Option<Identity>,
     /// The next transaction needs another epoch.
     pub(super) renew: bool,
-    /// The one that is open.
+    /// The open transaction.
     pub(super) transaction: Option<Open>,
     next_ordinal: u64,
-    /// Where records without a key begin.
+    /// Chooses the first partition for unkeyed records.
     seed: u64,
     /// Batches that are not settled, with the number of their parts.
     unsettled: BTreeMap<u64, usize>,
     /// Open batches below it do not wait for more records.
     flush_below: u64,
-    /// No record is taken any more.
+    /// New records are refused.
     pub(super) closed: bool,
-    /// What keeps batches from being sent at all.
+    /// The error that currently keeps all batches from being sent.
     pub(super) trouble: Option<String>,
-    /// When each broker has last written a batch; none unless batches wait for that.
+    /// The time of each broker's last acknowledgement, if `waits_while_acknowledged` is set.
     acknowledged: Option<HashMap<i32, Instant>>,
 }
 
@@ -64,12 +64,12 @@ pub(super) struct Accumulator {
 struct Topic {
     name: String,
     partitions: i32,
-    /// Partitions without a leader: records that can go elsewhere do.
+    /// The partitions without a leader, which unkeyed records avoid.
     leaderless: BTreeSet<i32>,
     queues: Vec<Queue>,
-    /// Where records without a key go until a batch of them is closed or they are [`IN_A_ROW_MAX`].
+    /// The partition for unkeyed records, until a batch closes or [`IN_A_ROW_MAX`] is reached.
     sticky: i32,
-    /// Bytes that have gone there in a row.
+    /// The bytes that have gone to the sticky partition.
     in_a_row: usize,
 }
 
@@ -78,39 +78,39 @@ struct Topic {
 pub(super) enum NotQueued {
     /// The topic's partitions are not known here yet.
     UnknownTopic,
-    /// It has no such partition, as far as is known here.
+    /// The cached metadata has no such partition.
     NoSuchPartition(i32),
     /// The producer writes only in transactions, and none is open.
     NoTransaction,
     Closed,
 }
 
-/// What can be sent to a broker.
+/// Whether a broker can take another request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Capacity {
     /// There is no connection.
     Unconnected,
-    /// There are as many requests in flight as there may be.
+    /// The limit on requests in flight is reached.
     Full,
-    /// There is room beside these.
+    /// Another request can be sent.
     Free { in_flight: usize },
 }
 
 /// A batch that is to be sent now.
 #[derive(Debug)]
-pub(super) struct Drawn {
+pub(super) struct ReadyBatch {
     pub(super) place: Place,
     pub(super) topic: Arc<TopicMetadata>,
     pub(super) batch: Batch,
-    /// It must be acknowledged, even where nobody else waits for that, because nothing was written to this leader yet.
+    /// The batch needs an acknowledgement even with acks 0, because nothing has been written to this leader yet.
     pub(super) unproven: bool,
 }
 
-/// What there is to do.
+/// The sender's next actions.
 #[derive(Debug, Default)]
-pub(super) struct Drawing {
-    /// One request a broker.
-    pub(super) requests: BTreeMap<i32, Vec<Drawn>>,
+pub(super) struct SendPlan {
+    /// One request per broker.
+    pub(super) requests: BTreeMap<i32, Vec<ReadyBatch>>,
     /// Topics whose leaders are needed.
     pub(super) unknown: BTreeSet<String>,
     /// Brokers that a connection is needed to.
@@ -118,11 +118,11 @@ pub(super) struct Drawing {
     pub(super) needs_identity: bool,
     /// Partitions that are not part of the transaction yet.
     pub(super) outside: Vec<(Place, String)>,
-    /// When to look again even if nothing happens.
+    /// The time of the next check if no event occurs first.
     pub(super) wake_at: Option<Instant>,
 }
 
-impl Drawing {
+impl SendPlan {
     fn wake(&mut self, at: Instant) {
         self.wake_at = Some(self.wake_at.map_or(at, |wake_at| wake_at.min(at)));
     }
@@ -172,7 +172,7 @@ impl Accumulator {
         });
     }
 
-    /// Queues a record that holds `bytes` of the buffer; true: the sender has something to do now.
+    /// Queues a record that uses `bytes` of the buffer. Returns true if the sender must be woken.
     pub(super) fn append(
         &mut self,
         record: &ProducerRecord,
@@ -208,15 +208,15 @@ impl Accumulator {
         Ok((open.ticket.add(partition, timestamp_ms, bytes), wake))
     }
 
-    /// What can be sent now. `urgent`: somebody waits for room in the buffer.
+    /// Takes the batches that can be sent now. `urgent` means that a caller is waiting for buffer space.
     pub(super) fn draw(
         &mut self,
         now: Instant,
         urgent: bool,
         topic_of: impl Fn(&str) -> Option<Arc<TopicMetadata>>,
         capacity_of: impl Fn(i32) -> Capacity,
-    ) -> Drawing {
-        let mut drawing = Drawing::default();
+    ) -> SendPlan {
+        let mut drawing = SendPlan::default();
         let mut sizes: BTreeMap<i32, usize> = BTreeMap::new();
         let mut metadata: Option<(usize, Option<Arc<TopicMetadata>>)> = None;
         let turn: Vec<Place> =
@@ -277,7 +277,7 @@ impl Accumulator {
             let producer = self.identity.filter(|_| self.config.is_idempotent());
             if let Some(batch) = queue.take(leader, producer) {
                 self.cursor = (place.0, place.1 + 1);
-                let drawn = Drawn { place, topic: Arc::clone(known), batch, unproven };
+                let drawn = ReadyBatch { place, topic: Arc::clone(known), batch, unproven };
                 drawing.requests.entry(leader).or_default().push(drawn);
             }
             if queue.is_idle() {
@@ -287,7 +287,7 @@ impl Accumulator {
         drawing
     }
 
-    /// Gives up what is too old.
+    /// Fails the batches that exceeded the delivery timeout.
     pub(super) fn expire(&mut self, now: Instant) {
         let Some(begun) = now.checked_sub(self.config.delivery_timeout) else { return };
         let late = |place: &Place| {
@@ -305,12 +305,12 @@ impl Accumulator {
         }
     }
 
-    /// What the answer to a batch means; true: what is known of the topic is stale.
+    /// Applies the result for a batch. Returns true if the topic's metadata is stale.
     pub(super) fn answered(&mut self, place: Place, mut batch: Batch, answer: &Answer, pause: Duration) -> bool {
         let (in_transaction, aborting) = self.transaction.as_ref().map_or((false, false), |open| (true, open.aborting));
         let Some(queue) = self.queue(place) else { return false };
         let verdict = match judge(answer, &batch, queue.is_first(&batch)) {
-            // a new epoch is a new transaction
+            // Renumbering needs a new epoch, which would end the transaction.
             Verdict::Again { renumber: true, .. } if in_transaction => Verdict::GiveUp,
             Verdict::Again { .. } if aborting => Verdict::GiveUp,
             verdict => verdict,
@@ -319,7 +319,7 @@ impl Accumulator {
         if let (Some(broker), Some(acknowledged)) = (written_by, &mut self.acknowledged) {
             acknowledged.insert(broker, Instant::now());
         }
-        tracing::trace!(?verdict, ordinal = batch.ordinal, "a batch was answered");
+        tracing::trace!(?verdict, ordinal = batch.ordinal, "received the response for a batch");
         batch.maybe_written |= answer.is_silence();
         if let Some(cause) = answer.cause() {
             batch.cause = cause;
@@ -350,7 +350,7 @@ impl Accumulator {
         }
     }
 
-    /// Two halves instead of a batch that is too large for the topic.
+    /// Splits a batch that is too large for the topic into two halves.
     fn split(&mut self, place: Place, batch: Batch, answer: &Answer) {
         match batch.split(self.config.compression, self.config.compression_level) {
             Ok((first, second)) => {
@@ -387,7 +387,7 @@ impl Accumulator {
         self.settle(batch, Outcome::Failed(error));
     }
 
-    /// Gives up what is queued, of one topic or of all, but not what is in flight.
+    /// Fails the queued batches of one topic or of all. Batches in flight are not affected.
     pub(super) fn give_up_queued(&mut self, topic: Option<&str>, error: &ClientError) {
         let meant = |at: usize| topic.is_none_or(|topic| self.topics.get(at).is_some_and(|found| found.name == topic));
         let places: Vec<Place> = self.active.iter().copied().filter(|(at, _)| meant(*at)).collect();
@@ -427,18 +427,18 @@ impl Accumulator {
         batch.ticket.settle(outcome);
     }
 
-    /// Goes on as another producer, or in another epoch; nothing is queued.
+    /// Switches to a new producer id or epoch. The queues must be empty.
     pub(super) fn renew(&mut self, identity: Identity) {
         (self.identity, self.renew) = (Some(identity), false);
         self.topics.iter_mut().flat_map(|topic| &mut topic.queues).for_each(Queue::restart);
     }
 
-    /// Whether the coordinator is being told of partitions.
+    /// Whether an AddPartitionsToTxn request is in flight.
     pub(super) fn is_adding(&self) -> bool {
         self.transaction.as_ref().is_some_and(|open| open.adding)
     }
 
-    /// Lets no open batch wait for more records, and answers the ordinal that all of them are below.
+    /// Ends the linger of all open batches, and returns an ordinal above all of them.
     pub(super) fn flush(&mut self) -> u64 {
         self.flush_below = self.next_ordinal;
         self.next_ordinal
@@ -454,7 +454,7 @@ impl Accumulator {
         self.active.iter().filter_map(|(at, _)| self.topics.get(*at)).map(|topic| topic.name.clone()).collect()
     }
 
-    /// Has partitions prove again that the broker leads them.
+    /// Requires a new acknowledgement before the broker is trusted as a leader.
     pub(super) fn doubt(&mut self, broker: i32) {
         self.topics.iter_mut().flat_map(|topic| &mut topic.queues).for_each(|queue| queue.doubt(broker));
     }
@@ -465,7 +465,7 @@ impl Accumulator {
 }
 
 impl Topic {
-    /// The partition that a record of so many bytes goes to; true: the batch before it is closed.
+    /// Chooses the partition of a record. The flag is true if the previous batch was closed.
     fn choose(&mut self, record: &ProducerRecord, bytes: usize, batch_bytes: usize) -> Result<(i32, bool), NotQueued> {
         if let Some(partition) = record.partition {
             let known = (0..self.partitions).contains(&partition);
@@ -503,7 +503,8 @@ impl Topic {
     }
 }
 
-/// Whether the open batch goes as it is: it is flushed, it has lingered, or, without linger, the broker owes no answer.
+/// Whether the open batch is closed now: after a flush, after its linger, or without linger when no request is in
+/// flight.
 fn closing(queue: &Queue, flushed: bool, in_flight: usize, now: Instant, config: &ProducerConfig) -> Readiness {
     let Some(open) = queue.open.as_ref().filter(|_| !queue.has_ready()) else { return Readiness::Later };
     let lingered = later(open.begun, config.linger);

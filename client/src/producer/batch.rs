@@ -1,4 +1,5 @@
-//! A batch on its way: records being gathered, then bytes with a producer id and a sequence. Not here: when it is sent.
+//! A batch that first collects records, and is then encoded with a producer id and a sequence. `queue` decides when it
+//! is sent.
 
 use bytes::Bytes;
 use tidemark_record::{
@@ -27,31 +28,31 @@ pub(super) struct Identity {
     pub(super) epoch: i16,
 }
 
-/// Who wrote a batch, and where it stands among what they wrote to the partition.
+/// The producer of a batch and its sequence in the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sequence {
     pub(super) identity: Identity,
     pub(super) base: i32,
 }
 
-/// Records of one partition that go together.
+/// Records of one partition that are sent together.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) ticket: Ticket,
-    /// In the order in which the producer's batches were begun; parts of a split one share it.
+    /// Numbers the producer's batches in order of creation. The parts of a split batch share it.
     pub(super) ordinal: u64,
     pub(super) begun: Instant,
     pub(super) records_count: i32,
     /// Before compression.
     pub(super) size_in_bytes: usize,
     payload: Payload,
-    /// Set when it is first sent, and kept, so that the broker knows it again.
+    /// Assigned at the first attempt and kept, so that the broker recognises a retry.
     pub(super) sequence: Option<Sequence>,
     pub(super) attempts: u32,
     pub(super) not_before: Option<Instant>,
-    /// An attempt went unanswered.
+    /// An attempt got no response.
     pub(super) maybe_written: bool,
-    /// What the last attempt met.
+    /// The error of the last attempt.
     pub(super) cause: String,
 }
 
@@ -78,12 +79,12 @@ impl Batch {
         }
     }
 
-    /// Its place among the producer's batches; parts of a split one follow their records.
+    /// Returns the sort key of the batch. The parts of a split batch sort by their first record.
     pub(super) fn place(&self) -> (u64, u32) {
         (self.ordinal, self.ticket.first())
     }
 
-    /// Adds a record; nothing once it was built.
+    /// Adds a record, unless the batch is already encoded.
     pub(super) fn append(&mut self, record: &ProducerRecord, timestamp_ms: i64) {
         if let Payload::Gathering(builder) = &mut self.payload {
             let headers = record.headers.iter().map(|header| (&header.name[..], header.value.as_deref()));
@@ -92,10 +93,10 @@ impl Batch {
         }
     }
 
-    /// The bytes to send, under the sequence it has now.
+    /// Encodes the batch with its current sequence.
     ///
     /// # Errors
-    /// The codec's, or those of bytes that are no batch, which would be a fault of this client.
+    /// Compression failed, or the encoded batch is invalid, which would be a bug.
     pub(super) fn bytes(&mut self) -> Result<Bytes, String> {
         let built = match std::mem::replace(&mut self.payload, Payload::Built(Bytes::new())) {
             Payload::Gathering(builder) => {
@@ -121,10 +122,10 @@ impl Batch {
         Ok(builder::sealed(header, &bytes[HEADER_LEN..]))
     }
 
-    /// Its two halves, under the same sequences.
+    /// Splits the batch into two halves that keep their sequences.
     ///
     /// # Errors
-    /// Gives it back if it has one record, or was not built.
+    /// Returns the batch if it has only one record or is not encoded.
     pub(super) fn split(mut self, codec: Compression, level: Option<i32>) -> Result<(Self, Self), Box<Self>> {
         let Payload::Built(bytes) = &self.payload else { return Err(Box::new(self)) };
         let Some((first, second)) = halves(bytes, codec, level) else { return Err(Box::new(self)) };
@@ -154,7 +155,7 @@ impl Batch {
     }
 }
 
-/// The records of a built batch in two builders; None where there are not two.
+/// Divides the records of an encoded batch between two builders, or returns `None` for a single record.
 fn halves(bytes: &Bytes, codec: Compression, level: Option<i32>) -> Option<(BatchBuilder, BatchBuilder)> {
     let header = BatchHeader::parse(bytes).ok()?;
     let payload = builder::inflated(&header, bytes, INFLATED_BYTES_MAX).ok()?;

@@ -104,7 +104,7 @@ impl BatchProducer {
         self.add_partitions(&mut writes).await?;
         let mut backoff = Backoff::new(self.cluster.retry());
         while let Err(error) = self.attempt(&mut writes).await {
-            writes.iter().filter(|write| !write.is_done()).for_each(|write| self.cluster.distrust(&write.key.0));
+            writes.iter().filter(|write| !write.is_done()).for_each(|write| self.cluster.invalidate(&write.key.0));
             if !error.retryable() {
                 return Err(error);
             }

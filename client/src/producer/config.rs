@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use tidemark_record::Compression;
 
-/// Whose acknowledgement a record waits for.
+/// The acknowledgements that a record waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Acks {
-    /// Nobody's: positions have no offset, and losses go unseen. Only the first batch of a partition waits until its leader has it:
-    /// a topic that was just created may have none yet, and all that is sent before is lost.
+    /// No acknowledgement. Positions have no offset, and losses are not detected. The first batch of a partition still
+    /// waits for the leader, because records sent to a new topic before it has one would be lost.
     None,
-    /// The leader's.
+    /// The leader acknowledges.
     Leader,
-    /// All in-sync replicas'.
+    /// All in-sync replicas acknowledge.
     #[default]
     All,
 }
@@ -20,7 +20,7 @@ pub enum Acks {
 /// Settings of a [`Producer`](super::Producer).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerConfig {
-    /// Whose acknowledgement a record waits for. Default all in-sync replicas'.
+    /// The required acknowledgements. Default [`Acks::All`].
     pub acks: Acks,
     /// Writes each record once and in order even when requests are repeated; needs [`Acks::All`] and is off without it.
     /// Default true.
@@ -31,21 +31,21 @@ pub struct ProducerConfig {
     pub compression_level: Option<i32>,
     /// A batch is closed when it has this many bytes before compression. Default 256 KiB.
     pub batch_bytes: usize,
-    /// How long a batch that is not full waits for more. Default zero: it goes as soon as the broker owes no answer,
-    /// with what queued meanwhile.
+    /// How long an incomplete batch waits for more records. With the default of zero, it is sent as soon as no request
+    /// to its broker is in flight.
     pub linger: Duration,
-    /// The most bytes of one request before compression, so of one record too. Default 1 MiB.
+    /// The size limit of a request before compression, which also limits a record. Default 1 MiB.
     pub request_bytes_max: usize,
     /// Bytes that may be queued or in flight; then [`Producer::queue`](super::Producer::queue) waits. Default 32 MiB.
     pub buffer_bytes: usize,
-    /// Batches of a partition, and requests to a broker, that may await answers. Default 5, which is also the most.
+    /// The limit on batches in flight per partition, and on requests per broker. The default and maximum is 5.
     pub in_flight_max: usize,
-    /// `transactional.id`: the name under which it writes in transactions, and only in them; see
+    /// `transactional.id`. If it is set, the producer writes only in transactions; see
     /// [`Producer::begin`](super::Producer::begin). Needs [`Acks::All`]. Default none.
     pub transactional_id: Option<String>,
     /// `transaction.timeout.ms`: how long a transaction may be open before its coordinator aborts it. Default 60 s.
     pub transaction_timeout: Duration,
-    /// From when a record was queued, how long attempts may begin; one that runs then is waited for. Default 2 min.
+    /// No attempt starts later than this after a record was queued. An attempt in progress is awaited. Default 2 min.
     pub delivery_timeout: Duration,
     /// While the leader of a partition acknowledges records, `delivery_timeout` counts from its last acknowledgement, and no
     /// longer from when a record was queued. For imports, which are read faster than a slow or throttled broker takes them.

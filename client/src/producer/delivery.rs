@@ -1,4 +1,4 @@
-//! What a queued record's sender waits on: one completion per batch, shared by its records.
+//! The future of a queued record. All records of a batch share one completion.
 
 use std::{
     future::Future,
@@ -17,22 +17,22 @@ use crate::ProduceError;
 pub struct RecordPosition {
     /// The partition.
     pub partition: i32,
-    /// Its offset; None without acknowledgements, or where the broker only says that it had the record already.
+    /// The offset. It is `None` with acks 0, or if the broker only reported a duplicate.
     pub offset: Option<i64>,
     /// The timestamp it was stored with: the broker's under LogAppendTime, else the record's.
     pub timestamp_ms: i64,
 }
 
-/// A future that resolves when the record is acknowledged or given up. Dropping it loses only the answer.
+/// A future that resolves when the record is acknowledged or has failed. Dropping it does not cancel the record.
 #[derive(Debug)]
 #[must_use = "a record may fail: await its delivery, or drop it on purpose"]
 pub struct Delivery {
     completion: Arc<Completion>,
-    /// Of the record in its batch.
+    /// The index of the record in its batch.
     index: u32,
     pub(super) partition: i32,
     timestamp_ms: i64,
-    /// Where its waker is, and after how many settlements it was put there.
+    /// The index of its waker, and the number of settlements when the waker was registered.
     slot: Option<(usize, usize)>,
 }
 
@@ -75,23 +75,24 @@ impl Future for Delivery {
     }
 }
 
-/// What became of records.
+/// The result for a range of records.
 #[derive(Debug, Clone)]
 pub(super) enum Outcome {
-    /// They are in the log.
+    /// The records were written.
     Written {
-        /// Offset of the first; None if the broker did not say.
+        /// The offset of the first record, if the broker reported it.
         base_offset: Option<i64>,
-        /// The broker's clock, where the topic's timestamps come from it.
+        /// The broker's time, if the topic uses LogAppendTime.
         log_append_time_ms: Option<i64>,
     },
-    /// They are given up.
+    /// The records failed.
     Failed(ProduceError),
-    /// The broker names records that it refuses, by their place, with its words; the others went down with them.
+    /// The broker rejected the listed records, each with an index and a message. The rest of the batch failed with
+    /// them.
     RecordsRefused { error: ProduceError, others: ProduceError, refused: Vec<(u32, String)> },
 }
 
-/// The place where the records of one batch learn what became of them. A batch that was split settles in parts.
+/// The shared result of one batch. A split batch completes in parts.
 #[derive(Debug, Default)]
 pub(super) struct Completion(Mutex<State>);
 
@@ -112,7 +113,7 @@ impl Completion {
     }
 }
 
-/// The claim of records on an outcome and on a share of the buffer. Dropped unsettled, it says that the producer closed.
+/// Owns the buffer space of a range of records and delivers their result. If it is dropped first, they fail as closed.
 #[derive(Debug)]
 pub(super) struct Ticket {
     completion: Arc<Completion>,
@@ -135,7 +136,7 @@ impl Ticket {
         Delivery::new(Arc::clone(&self.completion), index, partition, timestamp_ms)
     }
 
-    /// Place of its first record among those of its batch.
+    /// Returns the index of its first record in the batch.
     pub(super) fn first(&self) -> u32 {
         self.records.start
     }

@@ -1,12 +1,12 @@
-//! Writes records: queued per partition, sent in batches, acknowledged with their positions.
+//! The producer queues records per partition, sends them in batches and reports their positions.
 //!
-//! `producer` is the handle; `accumulator` all that is queued, `queue` one partition's batches and the rules of sequences,
-//! `batch` one batch, `verdict` what an answer means, `partitioner` the choice of a partition: these are pure. `sender` is
-//! the one task that sends; `delivery` is what callers wait on; `transaction` writes in
-//! transactions.
+//! `producer` is the handle, `sender` the task that does the I/O, and `delivery` the future of a record. The logic
+//! without I/O is in `accumulator` (all queued records), `queue` (one partition and its sequences), `batch`, `verdict`
+//! (the reaction to a response) and `partitioner`. `transaction` adds transactions. `batch_producer` and `pipeline` are
+//! a separate producer for finished batches.
 //!
-//! Locks: the accumulator's, held by a caller while a record is copied into its batch and by the sender while it draws
-//! batches; never across an await.
+//! The accumulator's lock is held while a record is copied into its batch and while the sender takes batches, but never
+//! across an await.
 
 mod accumulator;
 mod batch;

@@ -1,5 +1,5 @@
-//! Which partition a record goes to when its sender does not say: by the key's hash, as Kafka's own clients do, so that
-//! equal keys of different clients meet.
+//! Chooses a partition by the hash of the key, as Kafka's clients do, so that all clients put a key into the same
+//! partition.
 
 /// The partition of a key. `partitions` is at least 1.
 pub(crate) fn by_key(key: &[u8], partitions: i32) -> i32 {
@@ -29,7 +29,7 @@ fn murmur2(bytes: &[u8]) -> i32 {
 mod tests {
     use super::*;
 
-    /// What `org.apache.kafka.common.utils.Utils.murmur2` answers.
+    /// The expected values come from `org.apache.kafka.common.utils.Utils.murmur2`.
     #[test]
     fn hashes_are_kafkas() {
         for (key, hash) in [

@@ -82,7 +82,7 @@ impl PartitionWrite {
         if self.failure.is_some() || self.outcome.rejection.is_some() {
             let message = "the broker accepted a batch although the previous one failed";
             return match code {
-                0 => Err(self.error(KafkaError::OUT_OF_ORDER_SEQUENCE_NUMBER, Some(message)).believed()),
+                0 => Err(self.error(KafkaError::OUT_OF_ORDER_SEQUENCE_NUMBER, Some(message)).into_permanent()),
                 _ => Ok(()),
             };
         }
@@ -94,7 +94,7 @@ impl PartitionWrite {
         match REJECTIONS.contains(&code) {
             true if self.outcome.base_offsets.len() >= self.uncertain => self.outcome.rejection = Some(error),
             false if error.retryable() => self.failure = Some(error),
-            _ => return Err(error.believed()),
+            _ => return Err(error.into_permanent()),
         }
         Ok(())
     }

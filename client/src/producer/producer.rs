@@ -22,28 +22,28 @@ use crate::{
     retry, tasks,
 };
 
-/// Writes records. Clones share the queues; the task behind them ends when the last clone is dropped and what was
-/// queued has been sent or given up.
+/// Writes records. Clones share the queues. The background task ends when the last clone is dropped and all queued
+/// records are acknowledged or have failed.
 #[derive(Clone)]
 pub struct Producer(Arc<Handle>);
 
 /// Its last owner closes the producer.
 struct Handle(Arc<Shared>);
 
-/// What handles and the sender share.
+/// The state that the handles share with the sender.
 pub(super) struct Shared {
     pub(super) cluster: Arc<Cluster>,
     pub(super) config: Arc<ProducerConfig>,
     accumulator: Mutex<Accumulator>,
     buffer: Arc<Semaphore>,
     pub(super) transactional: Option<Transactional>,
-    /// Bytes of the buffer in all.
+    /// The total size of the buffer.
     buffer_bytes: usize,
-    /// Callers that wait for room in the buffer.
+    /// The number of callers that wait for buffer space.
     pub(super) waiting: AtomicUsize,
-    /// The sender has something to do.
+    /// Wakes the sender.
     pub(super) work: Notify,
-    /// Batches were settled, or partitions became part of a transaction, or did not.
+    /// Signals that batches completed or that AddPartitionsToTxn finished.
     pub(super) settled: Notify,
 }
 
@@ -54,13 +54,13 @@ impl Shared {
 }
 
 impl Producer {
-    /// A producer; must be made inside a tokio runtime. Nothing is sent before the first record.
+    /// Creates a producer. It must be called inside a tokio runtime, and sends nothing before the first record.
     #[allow(
         clippy::needless_pass_by_value,
         reason = "a client is a handle, cheap to clone, as everywhere in this crate"
     )]
     pub fn new(client: Client, config: ProducerConfig) -> Self {
-        // a semaphore's permits are counted in 32 bits where they are taken
+        // `acquire_many` takes a 32-bit count.
         let buffer_bytes = config.buffer_bytes.clamp(1, u32::MAX as usize / 2);
         let buffer = Arc::new(Semaphore::new(buffer_bytes));
         let config = Arc::new(config);
@@ -94,11 +94,12 @@ impl Producer {
         self.queue(record).await?.await
     }
 
-    /// Queues a record: waits only for the topic's metadata and for room in the buffer. Records of one partition are
+    /// Queues a record, waiting only for the topic's metadata and for buffer space. The records of a partition are
     /// written in the order in which they were queued. The [`Delivery`] resolves to the position.
     ///
     /// # Errors
-    /// The record is too large, its partition or topic does not exist, or the producer is closed: nothing was queued.
+    /// Nothing was queued because the record is too large, its topic or partition does not exist, or the producer is
+    /// closed.
     pub async fn queue(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
         let shared = &self.0.0;
         let bytes = batch::size_max(&record);
@@ -108,7 +109,7 @@ impl Producer {
         }
         // a caller that never waits must not keep the sender from running
         tokio::task::coop::consume_budget().await;
-        // given back wherever this ends, or is given up, before the record is queued
+        // The permit is released if the call fails or is cancelled before the record is queued.
         let room = shared.room(bytes).await?;
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(clock::wall_ms);
         let mut asked = false;
@@ -116,7 +117,7 @@ impl Producer {
             let queued = shared.accumulator().append(&record, timestamp_ms, bytes);
             let error = match queued {
                 Ok((delivery, work)) => {
-                    // the batch has it now
+                    // The batch owns the buffer space now.
                     room.forget();
                     if work {
                         shared.work.notify_one();
@@ -132,7 +133,7 @@ impl Producer {
                 },
                 Err(missing) => {
                     if missing != NotQueued::UnknownTopic {
-                        shared.cluster.distrust(&record.topic);
+                        shared.cluster.invalidate(&record.topic);
                     }
                     asked = true;
                     match shared.learn(&record.topic).await {
@@ -145,8 +146,7 @@ impl Producer {
         }
     }
 
-    /// Sends what is queued without lingering, and waits until all of it is acknowledged or given up. What became of
-    /// each record is told by its own delivery.
+    /// Sends all queued records without lingering and waits for their results, which each record's delivery reports.
     pub async fn flush(&self) {
         let shared = &self.0.0;
         let below = shared.accumulator().flush();
@@ -162,7 +162,7 @@ impl Producer {
 }
 
 impl Shared {
-    /// Takes room in the buffer, in turn.
+    /// Reserves buffer space. Callers are served in order.
     async fn room(&self, bytes: usize) -> Result<SemaphorePermit<'_>, ProduceError> {
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         if let Ok(room) = self.buffer.try_acquire_many(permits) {
@@ -179,7 +179,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Waits until the sender has brought it about.
+    /// Waits until the condition holds.
     pub(super) async fn until(&self, is_so: impl Fn(&Accumulator) -> bool) {
         loop {
             let settled = self.settled.notified();
@@ -201,7 +201,7 @@ impl Shared {
     }
 }
 
-/// Counts a caller that waits for room, also if it goes away meanwhile.
+/// Counts a caller that waits for buffer space, until it finishes or is cancelled.
 struct Waiting<'a>(&'a Shared);
 
 impl<'a> Waiting<'a> {

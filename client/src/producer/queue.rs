@@ -1,13 +1,14 @@
-//! The batches of one partition, in order, and the rules of sequences. Pure: no IO, no clock of its own.
+//! The ordered batches of one partition and the rules for their sequences. It does no I/O and reads no clock.
 //!
 //! ```text
 //!   acknowledged | in flight, at most 5, all at one broker | ready: to be sent again, or closed | open
 //! ```
-//! A batch gets its sequence when it is first sent and keeps it: sent again, the broker knows it. What is sent again goes
-//! alone, and so does the first batch of an epoch until it is acknowledged: a broker that knows nothing of a producer takes
-//! any sequence for its first. Only when the broker says that it lacks what came before (an earlier batch was given up) do the batches that are
-//! left get new sequences, under the next epoch; that answer also proves that none of them was written. So no batch is
-//! ever in the log twice.
+//!
+//! A batch gets its sequence at the first attempt and keeps it, so the broker recognises a retry. A retry is sent
+//! alone. So is the first batch of an epoch, because a broker accepts any first sequence from an unknown producer.
+//!
+//! Batches get new sequences in a new epoch only when the broker reports a gap left by a failed batch. That error also
+//! proves that none of them was written, so no batch is ever duplicated.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -16,24 +17,24 @@ use tokio::time::Instant;
 
 use super::batch::{Batch, Identity, Sequence};
 
-/// Batches of one partition that a broker can tell from repeated ones (Kafka keeps the last five).
+/// Kafka recognises a retry among the last five batches of a partition.
 pub(super) const IN_FLIGHT_MAX: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Still being gathered.
+    /// The batch that is collecting records.
     pub(super) open: Option<Batch>,
     ready: VecDeque<Batch>,
     in_flight: usize,
-    /// Where those in flight are.
+    /// The broker of the batches in flight.
     broker: i32,
     identity: Option<Identity>,
     next_sequence: i32,
     /// The broker has acknowledged a batch of this identity.
     established: bool,
-    /// Those left need new sequences once none is in flight.
+    /// The remaining batches need new sequences once none is in flight.
     renumber: bool,
-    /// Who leads the partition, as far as is known.
+    /// The last known leader.
     pub(super) leader: Option<i32>,
     /// The broker that was the last to acknowledge a batch here.
     acknowledged_by: Option<i32>,
@@ -44,11 +45,11 @@ pub(super) struct Queue {
 /// Whether the next batch can be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Readiness {
-    /// Now.
+    /// The batch can be sent now.
     Now,
-    /// At this moment, if nothing happens before.
+    /// The batch can be sent at this time.
     At(Instant),
-    /// When something else happens: an answer, or another record.
+    /// The batch waits for a response or for another record.
     Later,
 }
 
@@ -100,7 +101,7 @@ impl Queue {
         Some(batch)
     }
 
-    /// Sees to it that the partition has an identity, the next one where the batches left must be numbered anew.
+    /// Gives the partition a producer identity, with the next epoch if the remaining batches must be renumbered.
     fn number(&mut self, producer: Option<Identity>) {
         let Some(producer) = producer else { return };
         if self.renumber {
@@ -117,7 +118,7 @@ impl Queue {
         }
     }
 
-    /// An answer came for a batch. Answers the broker that has written it.
+    /// Records a response. Returns the broker if it wrote the batch.
     pub(super) fn answered(&mut self, written: bool) -> Option<i32> {
         self.in_flight = self.in_flight.saturating_sub(1);
         self.established |= written;
@@ -131,7 +132,7 @@ impl Queue {
         self.acknowledged_by == Some(broker)
     }
 
-    /// The broker closed its connection, as it does where a record that waits for no answer is refused.
+    /// Handles a closed connection, which is how a broker rejects a record with acks 0.
     pub(super) fn doubt(&mut self, broker: i32) {
         self.acknowledged_by = self.acknowledged_by.filter(|known| *known != broker);
     }
@@ -142,12 +143,12 @@ impl Queue {
         self.ready.insert(at, batch);
     }
 
-    /// Whether anything before this batch is still to be settled.
+    /// Whether all batches before this one are settled.
     pub(super) fn is_first(&self, batch: &Batch) -> bool {
         self.ready.front().is_none_or(|front| front.place() >= batch.place())
     }
 
-    /// The broker lacks what came before the batches left.
+    /// Schedules new sequences after the broker reported a gap.
     pub(super) fn renumber(&mut self) {
         self.renumber = true;
     }
@@ -157,12 +158,12 @@ impl Queue {
         (self.renumber, self.identity) = (true, None);
     }
 
-    /// Begins anew with the next identity; nothing is queued.
+    /// Resets the state for a new identity. The queue must be empty.
     pub(super) fn restart(&mut self) {
         (self.identity, self.next_sequence, self.established, self.renumber) = (None, 0, false, false);
     }
 
-    /// A batch was given up that was certainly not written: if nothing was numbered after it, its sequences are free.
+    /// Handles a failed batch that was certainly not written. Its sequences are reused unless a later batch has one.
     pub(super) fn given_up(&mut self, batch: &Batch) {
         let free = self.in_flight == 0 && self.ready.iter().all(|ready| ready.sequence.is_none());
         if let (Some(sequence), true, false) = (batch.sequence, free, batch.maybe_written)
@@ -181,8 +182,8 @@ impl Queue {
         if open_is_old { self.open.take() } else { None }
     }
 
-    /// Since when the oldest batch here waits in vain: since it began, or, with the times at which brokers last acknowledged
-    /// anything, since the partition's leader did, unless that refuses what is written here.
+    /// Returns the start of the delivery timeout of the oldest batch. That is its creation time, or with `acknowledged`
+    /// the leader's last acknowledgement, unless the leader keeps rejecting this partition's batches.
     pub(super) fn waits_since(&self, acknowledged: Option<&HashMap<i32, Instant>>) -> Option<Instant> {
         let begun = self.ready.front().or(self.open.as_ref()).map(|batch| batch.begun)?;
         let by_leader = |times: &HashMap<i32, Instant>| times.get(&self.leader?).copied();

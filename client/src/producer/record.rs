@@ -7,17 +7,18 @@ use crate::record::Header;
 /// A record for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProducerRecord {
-    /// Where it goes.
+    /// The topic.
     pub topic: String,
-    /// None: by the key's hash as Kafka's own clients do, or, without a key, one partition a batch.
+    /// The partition. With `None`, the key's hash decides as in Kafka's clients, and unkeyed records use one partition
+    /// per batch.
     pub partition: Option<i32>,
-    /// None is Kafka's null.
+    /// The key, or `None` for null.
     pub key: Option<Bytes>,
-    /// None is Kafka's null: a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Bytes>,
-    /// In this order; names may repeat.
+    /// The headers in order. Names may repeat.
     pub headers: Vec<Header>,
-    /// Milliseconds since 1970; None: now.
+    /// Milliseconds since 1970, or `None` for the current time.
     pub timestamp_ms: Option<i64>,
 }
 

@@ -1,5 +1,5 @@
-//! The one task of a producer that sends: it asks the accumulator what there is to do, starts it, and tells it what came
-//! back. It ends when the producer is closed and all is settled. It sets a timer only while something is queued.
+//! The producer's background task. It takes work from the accumulator, sends the requests and reports the responses. It
+//! ends when the producer is closed and all batches are settled, and it sets a timer only while records are queued.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{
     Acks,
-    accumulator::{Capacity, Drawing, Drawn, Place},
+    accumulator::{Capacity, Place, ReadyBatch, SendPlan},
     batch::Identity,
     producer::Shared,
     queue::IN_FLIGHT_MAX,
@@ -36,24 +36,24 @@ use crate::{
     wire::Call,
 };
 
-/// A broker that takes no connection and refuses none, for so long, may not lead any more what it led: that is asked again.
+/// If a connection attempt hangs this long, the leaders are refreshed, because the broker may have lost its partitions.
 const DOUBT_AFTER: Duration = Duration::from_secs(1);
 
-/// What the task waits for.
+/// The completion of an operation that the task started.
 enum Event {
-    /// A broker can be reached, or not.
+    /// A connection attempt finished.
     Connected(i32, Result<Connection, ClientError>),
-    /// A request came back.
-    Answered(i32, Vec<Drawn>, Result<Option<ProduceResponse>, ClientError>),
-    /// A topic's leaders are known, or not.
+    /// A Produce request finished.
+    Answered(i32, Vec<ReadyBatch>, Result<Option<ProduceResponse>, ClientError>),
+    /// A Metadata request finished.
     Described(String, Result<Arc<crate::cluster::TopicMetadata>, ClientError>),
-    /// Partitions are part of the transaction, or not.
+    /// An AddPartitionsToTxn request finished.
     Added(Vec<Place>, Result<(), ClientError>),
-    /// A broker gave a producer id, or not.
+    /// An InitProducerId request finished.
     Identified(Result<Identity, ClientError>),
 }
 
-/// A broker as this producer knows it.
+/// The connection to a broker.
 #[derive(Default)]
 struct Link {
     connection: Option<Connection>,
@@ -64,7 +64,7 @@ struct Sender {
     shared: Arc<Shared>,
     links: HashMap<i32, Link>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
-    /// Since when it is tried, or its leaderships were doubted last.
+    /// The start of each connection attempt, or the last metadata refresh that it caused.
     connecting: BTreeMap<i32, Instant>,
     describing: BTreeSet<String>,
     identifying: bool,
@@ -109,7 +109,7 @@ impl Sender {
         accumulator.closed && accumulator.is_settled_below(u64::MAX) && !accumulator.is_adding()
     }
 
-    /// Starts all that can be started; answers when to look again even if nothing happens.
+    /// Starts all possible work and returns the time of the next check.
     fn act(&mut self) -> Option<Instant> {
         loop {
             let drawing = self.draw();
@@ -125,7 +125,7 @@ impl Sender {
         }
     }
 
-    fn draw(&self) -> Drawing {
+    fn draw(&self) -> SendPlan {
         let now = Instant::now();
         let urgent = self.shared.waiting.load(Ordering::Relaxed) > 0;
         let mut accumulator = self.shared.accumulator();
@@ -144,8 +144,8 @@ impl Sender {
         }
     }
 
-    /// Starts what must be known or open before batches can go. Each waits a little first where the last one failed.
-    fn prepare(&mut self, drawing: &Drawing) {
+    /// Starts the lookups and connections that batches are waiting for, after a backoff if the last one failed.
+    fn prepare(&mut self, drawing: &SendPlan) {
         let not_before = (self.failures > 0).then(|| after(self.shared.cluster.retry().pause(self.failures)));
         for &broker in &drawing.unconnected {
             if let Entry::Vacant(vacant) = self.connecting.entry(broker) {
@@ -175,7 +175,7 @@ impl Sender {
         }
     }
 
-    /// Lets the coordinator know of partitions before anything is written there.
+    /// Adds partitions to the transaction before their first write.
     fn add(&self, not_before: Option<Instant>, outside: &[(Place, String)]) {
         let mut accumulator = self.shared.accumulator();
         let identity = accumulator.identity;
@@ -197,8 +197,8 @@ impl Sender {
         });
     }
 
-    /// Asks again who leads where connecting takes long; answers when that is due next.
-    fn doubt(&mut self, drawing: &Drawing) -> Option<Instant> {
+    /// Refreshes the leaders while a connection attempt hangs, and returns when that is next due.
+    fn doubt(&mut self, drawing: &SendPlan) -> Option<Instant> {
         let now = Instant::now();
         let mut next = None;
         for (broker, since) in &mut self.connecting {
@@ -208,7 +208,7 @@ impl Sender {
             if now >= *since + DOUBT_AFTER {
                 *since = now;
                 let topics = self.shared.accumulator().active_topics();
-                topics.iter().for_each(|topic| self.shared.cluster.distrust(topic));
+                topics.iter().for_each(|topic| self.shared.cluster.invalidate(topic));
             }
             let due = *since + DOUBT_AFTER;
             next = Some(next.map_or(due, |next: Instant| next.min(due)));
@@ -226,14 +226,14 @@ impl Sender {
     }
 
     /// Starts a request. Requests to one broker are started in the order in which their batches were drawn.
-    fn send(&mut self, broker: i32, mut batches: Vec<Drawn>) {
+    fn send(&mut self, broker: i32, mut batches: Vec<ReadyBatch>) {
         let unproven = batches.iter().any(|drawn| drawn.unproven);
         let acks = if unproven { Acks::Leader } else { self.shared.config.acks };
         let wait_max = self.shared.cluster.config.request_timeout;
         let link = self.links.entry(broker).or_default();
         link.in_flight += 1;
         let transactional_id = self.shared.transactional.as_ref().map(Transactional::id);
-        // later versions make partitions part of a transaction by themselves, in the newer protocol
+        // Later versions add partitions to the transaction implicitly (KIP-890).
         let version_max = if transactional_id.is_some() { 11 } else { ProduceRequest::VERSION_MAX };
         let started = request(&mut batches, acks, wait_max).and_then(|request| {
             let request = request.with_transactional_id(transactional_id);
@@ -243,8 +243,8 @@ impl Sender {
             connection.start(reply, version_max, |_| request)
         });
         let silent = acks == Acks::None;
-        // answers come in order: over a slow link, the last of several requests takes as long as all of them. If the first is late, the
-        // connection ends, and no other is waited for
+        // Responses arrive in order, so on a slow link the last request takes as long as all of them together. If the
+        // first times out, the connection closes and the others fail at once.
         let answer_in = wait_max.saturating_mul(u32::try_from(link.in_flight).unwrap_or(1));
         self.events.push(Box::pin(async move {
             let answer = match started {
@@ -263,18 +263,18 @@ impl Sender {
                 self.hopeless(None, result.as_ref().err().filter(|error| error.is_login_failure()));
                 let result = result.map(|connection| {
                     self.shared.accumulator().doubt(broker);
-                    // what is in flight on a connection that has ended comes back by itself
+                    // Requests in flight on the old connection fail by themselves.
                     self.links.entry(broker).or_default().connection = Some(connection);
                 });
                 if self.noted(result).is_none() {
                     let topics = self.shared.accumulator().active_topics();
-                    topics.iter().for_each(|topic| self.shared.cluster.distrust(topic));
+                    topics.iter().for_each(|topic| self.shared.cluster.invalidate(topic));
                 }
             }
             Event::Described(topic, result) => {
                 self.describing.remove(&topic);
                 self.hopeless(Some(&topic), result.as_ref().err());
-                // records that may go anywhere go where a leader is
+                // Unkeyed records go to partitions that have a leader.
                 result.iter().for_each(|found| self.shared.accumulator().learn(found));
                 self.noted(result.and_then(|found| has_leaders(&found)));
             }
@@ -297,14 +297,14 @@ impl Sender {
         }
     }
 
-    /// Gives up what waits for something that will never come: of one topic, or all.
+    /// After a permanent error, fails the queued records of one topic or of all.
     fn hopeless(&self, topic: Option<&str>, error: Option<&ClientError>) {
         if let Some(error) = error.filter(|error| !error.retryable()) {
             self.shared.accumulator().give_up_queued(topic, error);
         }
     }
 
-    /// Counts failures in a row, and keeps the last one to be told to records that are given up.
+    /// Counts consecutive failures, and keeps the last error for records that time out.
     fn noted<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
         let trouble = result.as_ref().err().map(ToString::to_string);
         self.failures = if trouble.is_some() { self.failures.saturating_add(1) } else { 0 };
@@ -312,7 +312,12 @@ impl Sender {
         result.ok()
     }
 
-    fn on_answer(&mut self, broker: i32, batches: Vec<Drawn>, answer: Result<Option<ProduceResponse>, ClientError>) {
+    fn on_answer(
+        &mut self,
+        broker: i32,
+        batches: Vec<ReadyBatch>,
+        answer: Result<Option<ProduceResponse>, ClientError>,
+    ) {
         if let Some(link) = self.links.get_mut(&broker) {
             link.in_flight = link.in_flight.saturating_sub(1);
         }
@@ -322,11 +327,11 @@ impl Sender {
         let mut answers = Answers::new(answer);
         answers.without_offsets = self.shared.config.acks == Acks::None;
         let mut accumulator = self.shared.accumulator();
-        for Drawn { place, topic, batch, .. } in batches {
+        for ReadyBatch { place, topic, batch, .. } in batches {
             let pause = self.shared.cluster.retry().pause(batch.attempts);
             let answer = answers.take(&topic.name, topic.id.unwrap_or_default(), place.1);
             if accumulator.answered(place, batch, &answer, pause) {
-                self.shared.cluster.distrust(&topic.name);
+                self.shared.cluster.invalidate(&topic.name);
             }
         }
         drop(accumulator);
@@ -334,8 +339,7 @@ impl Sender {
     }
 }
 
-/// Whether asking for the topic has helped: it is an error, to be waited after, where some leader is missing. Partitions that
-/// have one can go on meanwhile.
+/// Returns an error, which causes a backoff, if any partition lacks a leader. The other partitions continue meanwhile.
 fn has_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientError> {
     if topic.partitions.iter().all(|partition| partition.leader.is_some()) {
         return Ok(());
@@ -355,9 +359,9 @@ pub(super) async fn identify(cluster: &Cluster) -> Result<Identity, ClientError>
     }
 }
 
-fn request(batches: &mut [Drawn], acks: Acks, wait_max: Duration) -> Result<ProduceRequest, ClientError> {
+fn request(batches: &mut [ReadyBatch], acks: Acks, wait_max: Duration) -> Result<ProduceRequest, ClientError> {
     let mut topics: BTreeMap<usize, TopicProduceData> = BTreeMap::new();
-    for Drawn { place, topic, batch, .. } in batches {
+    for ReadyBatch { place, topic, batch, .. } in batches {
         let records = batch.bytes().map_err(ClientError::Invalid)?;
         let data = topics.entry(place.0).or_insert_with(|| {
             TopicProduceData::default()
@@ -377,12 +381,12 @@ fn request(batches: &mut [Drawn], acks: Acks, wait_max: Duration) -> Result<Prod
         .with_topic_data(topics.into_values().collect()))
 }
 
-/// What came back, by partition. A topic is named by its id in newer versions.
+/// The results of a Produce request by partition. Newer versions identify a topic by its id.
 struct Answers {
     failure: Option<ClientError>,
-    /// No answer was asked for.
+    /// The request had acks 0.
     silent: bool,
-    /// Nobody wants to know them: only some of the batches were acknowledged.
+    /// Offsets are hidden, because with acks 0 only some batches are acknowledged.
     without_offsets: bool,
     partitions: HashMap<(StrBytes, uuid::Uuid, i32), PartitionProduceResponse>,
 }
@@ -415,7 +419,7 @@ impl Answers {
         answer.map_or_else(
             || {
                 let error = KafkaError::new(KafkaError::UNKNOWN_SERVER_ERROR);
-                let error = error.with_message(Some("the answer leaves the partition out"));
+                let error = error.with_message(Some("the response omits the partition"));
                 Answer::Refused { error, records: Vec::new() }
             },
             read,

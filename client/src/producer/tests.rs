@@ -21,12 +21,12 @@ fn record(value: impl Into<String>) -> ProducerRecord {
     ProducerRecord::new(TOPIC).value(value.into())
 }
 
-/// A batch a record, all at once.
+/// Settings for one batch per record.
 fn small() -> ProducerConfig {
     ProducerConfig { batch_bytes: 1, ..ProducerConfig::default() }
 }
 
-/// Queues records, flushes, and answers their offsets.
+/// Queues records, flushes, and returns their offsets.
 async fn write(producer: &Producer, values: std::ops::Range<usize>) -> Vec<i64> {
     let mut deliveries = Vec::new();
     for value in values {
@@ -83,7 +83,7 @@ async fn every_fault_alone_leaves_each_record_once_and_in_order() {
     }
 }
 
-/// A broker that starts, or stands still, may hold up who connects to it; by then another may lead.
+/// A connection to a starting or frozen broker may hang while another broker becomes the leader.
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_takes_no_connection_is_doubted_before_connecting_gives_up() {
     let cluster = FakeCluster::new();
@@ -160,7 +160,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_halved_until_it_fits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_is_given_up_after_the_delivery_timeout_and_says_that_it_may_be_there() {
-    // the second as by a leader that is none any more when it has written
+    // The second fault is a broker that loses its leadership after the write.
     for fault in [Fault::CutAfter, Fault::Disown(6)] {
         let cluster = FakeCluster::new();
         cluster.state().faults = [fault].into();
@@ -172,7 +172,7 @@ async fn a_record_is_given_up_after_the_delivery_timeout_and_says_that_it_may_be
         let error = first.await.unwrap_err();
         assert!(matches!(&error, ProduceError::Timeout { maybe_written: true, .. }), "{error:?}");
         assert!(error.to_string().contains("LEADER_NOT_AVAILABLE"), "{error}");
-        // what comes after it finds its place, whether or not the one before was written
+        // Later records are written whether or not the failed one was.
         cluster.state().faults.clear();
         assert_eq!(write(&producer, 1..3).await, [1, 2]);
         expect(&cluster, 3);
@@ -189,7 +189,7 @@ async fn who_waits_while_records_are_acknowledged_gives_none_up() {
     cluster.state().takes = Duration::from_secs(1);
     assert_eq!(write(&importer, 0..30).await, (0..30).collect::<Vec<_>>());
     expect(&cluster, 30);
-    // a broker that refuses what it gets is not waited for longer than others
+    // A broker that rejects the batches gets no extra time.
     cluster.state().takes = Duration::ZERO;
     cluster.state().faults = std::iter::repeat_n(Fault::Refuse(19), 50_000).collect();
     let begun = tokio::time::Instant::now();
@@ -202,7 +202,7 @@ async fn who_waits_while_records_are_acknowledged_gives_none_up() {
     for delivery in deliveries {
         assert!(matches!(delivery.await, Err(ProduceError::Timeout { .. })));
     }
-    // others go by the time since a record was queued
+    // Without the setting, the timeout counts from when a record was queued.
     (cluster.state().faults, cluster.state().takes) = (Default::default(), Duration::from_secs(1));
     let hasty = producer(&cluster, config).await;
     let mut last = None;
@@ -220,7 +220,7 @@ async fn a_request_is_not_late_because_others_are_answered_first() {
     cluster.state().takes = cluster.config().request_timeout / 3;
     assert_eq!(write(&producer, 1..10).await, (1..10).collect::<Vec<_>>());
     assert_eq!(cluster.state().produce_requests, 10, "none is sent twice");
-    // nobody waits longer for a broker that says nothing at all
+    // A silent broker gets no extra time either.
     cluster.state().takes = Duration::ZERO;
     cluster.state().faults = [Fault::Swallow].into();
     let begun = tokio::time::Instant::now();
@@ -312,7 +312,7 @@ async fn without_acknowledgements_no_record_is_lost_before_there_is_a_leader() {
     for value in 0..3 {
         assert_eq!(producer.send(record(value.to_string())).await.unwrap().offset, None);
     }
-    // the broker closes the connection because it does not lead any more: what is sent then is lost, and nothing behind it
+    // The broker closes the connection when it is no longer the leader. Only that record is lost.
     producer.send(record("lost")).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.state().leader = 2;
@@ -379,7 +379,7 @@ fn transactional() -> ProducerConfig {
 
 #[tokio::test]
 async fn after_an_abort_that_is_refused_the_next_transaction_begins() {
-    // the coordinator never heard of the transaction; it has aborted it, and gave its producer another epoch
+    // With 48 the coordinator does not know the transaction. With 90 it has aborted it and bumped the epoch.
     for code in [48, 90] {
         let cluster = FakeCluster::new();
         let producer = producer(&cluster, transactional()).await;
@@ -398,7 +398,7 @@ async fn what_became_of_an_aborted_transaction_does_not_touch_the_next() {
     let cluster = FakeCluster::new();
     let producer = producer(&cluster, transactional()).await;
     producer.begin().await.unwrap();
-    // the one before is still ending, and then this producer may not write there
+    // The previous transaction is still ending, and then authorization fails.
     cluster.state().adding = [51, 51, 51, 53].into();
     let aborted = producer.queue(record("aborted")).await.unwrap();
     tokio::time::sleep(Duration::from_micros(500)).await;

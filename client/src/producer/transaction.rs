@@ -1,6 +1,5 @@
-//! Transactions: records of several partitions, and offsets of a group, which readers of committed records see together or not at
-//! all. The coordinator is told of each partition before anything is written there. Not here: the newer protocol, in which it
-//! learns that from the partitions (KIP-890).
+//! Transactions make records in several partitions and the offsets of a group visible atomically. Each partition is
+//! added with AddPartitionsToTxn before its first write; the newer protocol of KIP-890 is not used.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,29 +19,29 @@ use crate::{
     ClientError, Consumer, KafkaError, ProduceError,
     admin::{by_topic, group_id, outcome, text, topic_name},
     cluster::Cluster,
-    consumer::Given,
-    coordinator::{Again, Coordinated, Coordinator},
+    consumer::UncommittedOffsets,
+    coordinator::{Again, Coordinator, CoordinatorType},
 };
 
-/// Tells no better reason than another partition's.
+/// Another partition of the request has the real error.
 const OPERATION_NOT_ATTEMPTED: i16 = 55;
 
-/// A transaction, as far as its records care.
+/// The state of the open transaction.
 #[derive(Debug, Default)]
 pub(super) struct Open {
-    /// Those that the coordinator knows to be part of it.
+    /// The partitions that the coordinator has added.
     pub(super) partitions: BTreeSet<Place>,
-    /// The coordinator may have heard of it.
+    /// The coordinator may know of the transaction.
     pub(super) begun: bool,
-    /// It is being told of partitions.
+    /// An AddPartitionsToTxn request is in flight.
     pub(super) adding: bool,
     /// Nothing more is sent.
     pub(super) aborting: bool,
-    /// Why it can only be aborted: a record is missing.
+    /// The failure after which the transaction can only be aborted.
     pub(super) failure: Option<ProduceError>,
 }
 
-/// The name under which a producer has transactions, and who coordinates them.
+/// A transactional id and its coordinator.
 #[derive(Debug)]
 pub(super) struct Transactional {
     id: String,
@@ -51,11 +50,11 @@ pub(super) struct Transactional {
 }
 
 impl Transactional {
-    /// None: the producer has none.
+    /// Returns `None` without a transactional id.
     pub(super) fn new(cluster: &Arc<Cluster>, config: &ProducerConfig) -> Option<Self> {
         let id = config.transactional_id.clone()?;
         let timeout_ms = i32::try_from(config.transaction_timeout.as_millis()).unwrap_or(i32::MAX);
-        let coordinator = Coordinator::new(cluster, Coordinated::Transactions, &id);
+        let coordinator = Coordinator::new(cluster, CoordinatorType::Transactions, &id);
         Some(Self { id, timeout_ms, coordinator })
     }
 
@@ -63,7 +62,7 @@ impl Transactional {
         TransactionalId(text(&self.id))
     }
 
-    /// Takes the name, and gets a new epoch; `old`: only if nobody has taken it since.
+    /// Gets a new epoch for the id. With `old`, it fails if another producer has taken the id since.
     pub(super) async fn identify(&self, old: Option<Identity>) -> Result<Identity, ClientError> {
         let old = old.unwrap_or(Identity { id: -1, epoch: -1 });
         let build = |_| {
@@ -122,9 +121,9 @@ impl Transactional {
         self.coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ())).await
     }
 
-    /// Leaves offsets with the group's own coordinator, which commits them when the transaction is.
-    async fn commit_offsets(&self, identity: Identity, given: &Given<'_>) -> Result<(), ClientError> {
-        let Given { coordinator, group, who, offsets } = given;
+    /// Sends offsets to the group coordinator, which commits them with the transaction.
+    async fn commit_offsets(&self, identity: Identity, given: &UncommittedOffsets<'_>) -> Result<(), ClientError> {
+        let UncommittedOffsets { coordinator, group, who, offsets } = given;
         let partition = |(partition, offset)| {
             TxnOffsetCommitRequestPartition::default()
                 .with_partition_index(partition)
@@ -155,23 +154,21 @@ impl Transactional {
     }
 }
 
-/// The one that says most.
+/// Returns the most informative error.
 fn first_error(codes: impl Iterator<Item = i16>) -> Result<(), KafkaError> {
     let errors = codes.filter(|code| *code != 0);
     let error = errors.min_by_key(|code| *code == OPERATION_NOT_ATTEMPTED);
     error.map_or(Ok(()), |code| Err(KafkaError::new(code)))
 }
 
-/// Transactions, one at a time; only for a producer with a
-/// [`transactional_id`](super::ProducerConfig::transactional_id). Readers see what they hold if they ask for committed records only
-/// ([`Isolation::ReadCommitted`](crate::Isolation::ReadCommitted)).
+/// A producer with a [`transactional_id`](super::ProducerConfig::transactional_id) runs one transaction at a time. It
+/// is atomic for readers with [`Isolation::ReadCommitted`](crate::Isolation::ReadCommitted).
 impl Producer {
-    /// Begins a transaction. The first one takes the id: a producer that had it can do nothing more, and what it left open is
-    /// aborted.
+    /// Begins a transaction. The first call fences the previous producer with this id and aborts its open transaction.
     ///
     /// # Errors
-    /// One is open already; or what the coordinator refuses: PRODUCER_FENCED (90) and INVALID_PRODUCER_EPOCH (47) if another
-    /// producer has taken the id.
+    /// A transaction is already open, or the coordinator rejected the request. PRODUCER_FENCED (90) and
+    /// INVALID_PRODUCER_EPOCH (47) mean that another producer has taken the id.
     pub async fn begin(&self) -> Result<(), ProduceError> {
         let transactional = self.transactional()?;
         if self.shared().config.acks != Acks::All {
@@ -192,13 +189,13 @@ impl Producer {
         Ok(())
     }
 
-    /// Makes what a consumer has read part of the transaction: everything that [`Consumer::poll`] has given. It shall not commit by
-    /// itself ([`commit_interval`](crate::ConsumerConfig::commit_interval) None). After an abort,
-    /// [`Consumer::rewind`] lets it read the same again.
+    /// Adds the offsets of all records that [`Consumer::poll`] has returned to the transaction. The consumer's
+    /// [`commit_interval`](crate::ConsumerConfig::commit_interval) must be `None`. After an abort, call
+    /// [`Consumer::rewind`].
     ///
     /// # Errors
-    /// What the coordinators refuse: then the transaction can only be aborted. ILLEGAL_GENERATION (22) and UNKNOWN_MEMBER_ID (25): the
-    /// group went on since the first of these records was read, and others read them again.
+    /// A coordinator rejected the offsets, and the transaction must be aborted. ILLEGAL_GENERATION (22) and
+    /// UNKNOWN_MEMBER_ID (25) mean that the group has rebalanced and other members read these records again.
     pub async fn send_offsets(&self, consumer: &mut Consumer) -> Result<(), ProduceError> {
         let transactional = self.transactional()?;
         let sent = async {
@@ -216,11 +213,11 @@ impl Producer {
         })
     }
 
-    /// Waits until everything that was queued is written, and commits it. Whoever queues meanwhile must be waited for first.
+    /// Flushes and commits the transaction. Concurrent calls that queue records must have finished first.
     ///
     /// # Errors
-    /// A record was not written: nothing is committed, and [`Self::abort`] is what is left. Or the coordinator did not answer: it may be
-    /// committed, and calling this again tells.
+    /// If a record failed, nothing is committed and the caller must call [`Self::abort`]. If the coordinator did not
+    /// respond, the result is unknown until a repeated call succeeds.
     pub async fn commit(&self) -> Result<(), ProduceError> {
         let transactional = self.transactional()?;
         self.flush().await;
@@ -239,11 +236,11 @@ impl Producer {
         Ok(())
     }
 
-    /// Takes back what the transaction holds; records that were not sent yet fail.
+    /// Aborts the transaction. Records that were not sent yet fail.
     ///
     /// # Errors
-    /// What the coordinator refuses: it has ended the transaction already, or never heard of it, and the next one can begin. Or no
-    /// answer: it aborts the transaction by itself after its timeout, and calling this again tells.
+    /// If the coordinator rejects the abort, the transaction has already ended or never began, and the next one can
+    /// begin. If it does not respond, repeat the call; it also aborts the transaction after its timeout.
     pub async fn abort(&self) -> Result<(), ProduceError> {
         let transactional = self.transactional()?;
         {
@@ -253,7 +250,7 @@ impl Producer {
             accumulator.give_up_queued(None, &ClientError::Invalid("the transaction was aborted".to_owned()));
         }
         self.flush().await;
-        // what comes of that would be taken for the next transaction's
+        // A late AddPartitionsToTxn response would be applied to the next transaction.
         self.shared().until(|accumulator| !accumulator.is_adding()).await;
         let (identity, begun) = {
             let accumulator = self.shared().accumulator();
@@ -265,17 +262,17 @@ impl Producer {
         };
         if !ended.as_ref().is_err_and(ClientError::retryable) {
             let mut accumulator = self.shared().accumulator();
-            // sequences may have gaps now: the next transaction begins a new epoch, which also tells whether the id is still ours
+            // Sequences may have gaps now, so the next transaction gets a new epoch. That also detects fencing.
             (accumulator.transaction, accumulator.renew) = (None, true);
         }
         ended.map_err(ProduceError::from)
     }
 
     fn transactional(&self) -> Result<&Transactional, ProduceError> {
-        self.shared().transactional.as_ref().ok_or_else(|| invalid("a producer without a transactional id has none"))
+        self.shared().transactional.as_ref().ok_or_else(|| invalid("transactions need a transactional id"))
     }
 
-    /// Notes that the coordinator hears of the transaction.
+    /// Marks the transaction as known to the coordinator.
     fn enter(&self) -> Result<Identity, ProduceError> {
         let mut accumulator = self.shared().accumulator();
         let identity = accumulator.identity;

@@ -1,44 +1,44 @@
-//! What an answer means for the batch it is about. Pure.
+//! Decides what to do with a batch after its response.
 
 use super::{batch::Batch, delivery::Outcome};
 use crate::{ClientError, KafkaError, ProduceError};
 
-/// What came back for a batch.
+/// The result of one attempt.
 #[derive(Debug, Clone)]
 pub(super) enum Answer {
-    /// It is in the log; nothing more is known with acks 0.
+    /// The batch was written. With acks 0 there are no details.
     Written { base_offset: Option<i64>, log_append_time_ms: Option<i64> },
-    /// The broker refused it, and named these records of it.
+    /// The broker rejected the batch and named these records.
     Refused { error: KafkaError, records: Vec<(u32, String)> },
-    /// Nothing came back, or it could not be sent.
+    /// The request could not be sent, or got no response.
     Failed(ClientError),
 }
 
-/// What is done with the batch.
+/// The next step for a batch.
 #[derive(Debug)]
 pub(super) enum Verdict {
     Written(Outcome),
-    /// It is sent again.
+    /// Retry the batch.
     Again {
-        /// It and all behind it get new sequences first.
+        /// This batch and all later ones get new sequences first.
         renumber: bool,
-        /// And a new producer id.
+        /// The producer also gets a new id.
         forget: bool,
     },
-    /// It is sent again in two halves.
+    /// Retry the batch in two halves.
     Split,
     GiveUp,
 }
 
 impl Answer {
-    /// Whether the batch may have been written for all it says.
+    /// Whether the batch may have been written despite the error.
     pub(super) fn is_silence(&self) -> bool {
         match self {
             Self::Written { .. } => false,
             Self::Refused { error, .. } => matches!(
                 error.code,
                 KafkaError::UNKNOWN_SERVER_ERROR
-                    // one that led a moment ago has it in its log, and the next leader decides whether it stays
+                    // A former leader may have appended the batch, and the next leader decides whether it stays.
                     | KafkaError::NOT_LEADER_OR_FOLLOWER
                     | KafkaError::REQUEST_TIMED_OUT
                     | KafkaError::NETWORK_EXCEPTION
@@ -68,7 +68,7 @@ impl Answer {
         }
     }
 
-    /// What a batch's records are told when it is given up for this.
+    /// Returns the result for the records of a batch that fails with this error.
     pub(super) fn refusal(&self, topic: String, partition: i32, maybe_written: bool) -> Outcome {
         match self {
             Self::Refused { error, records } => {
@@ -85,7 +85,7 @@ impl Answer {
     }
 }
 
-/// `first`: nothing before the batch is still to be settled.
+/// `first` means that all earlier batches are settled.
 pub(super) fn judge(answer: &Answer, batch: &Batch, first: bool) -> Verdict {
     let again = Verdict::Again { renumber: false, forget: false };
     let error = match answer {
@@ -101,7 +101,7 @@ pub(super) fn judge(answer: &Answer, batch: &Batch, first: bool) -> Verdict {
         KafkaError::DUPLICATE_SEQUENCE_NUMBER => {
             Verdict::Written(Outcome::Written { base_offset: None, log_append_time_ms: None })
         }
-        // the broker lacks what came before: if that is given up, nothing from here on was written
+        // The broker lacks an earlier batch. If that one has failed for good, none of the later ones was written.
         KafkaError::OUT_OF_ORDER_SEQUENCE_NUMBER | KafkaError::UNKNOWN_PRODUCER_ID if batch.sequence.is_some() => {
             Verdict::Again { renumber: first, forget: false }
         }

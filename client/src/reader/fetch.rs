@@ -1,5 +1,4 @@
-//! Fetches: of one partition from its leader, again while that can help; and one of all that a broker leads. Not here: the
-//! places that move.
+//! Sends Fetch requests, either for one partition with retries, or once for several partitions of one leader.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -22,7 +21,7 @@ use crate::{
     retry::Backoff,
 };
 
-/// Where a partition is fetched from.
+/// A partition and its fetch offset.
 #[derive(Debug, Clone)]
 pub(crate) struct Place {
     pub(crate) topic: Arc<TopicMetadata>,
@@ -42,8 +41,8 @@ pub(crate) async fn fetch_once(
     loop {
         match from_leader(cluster, topic, partition, offset, limits).await {
             Err(ReadError::Client(error)) if error.retryable() => {
-                // whatever it was, the leader may have moved meanwhile
-                cluster.distrust(topic);
+                // After any retriable error, the leader may have moved.
+                cluster.invalidate(topic);
                 backoff.pause(error).await?;
             }
             done => return done,
@@ -64,8 +63,7 @@ async fn from_leader(
     answer.pop().unwrap_or_else(|| Err(place.left_out().into()))
 }
 
-/// Asks one broker for the partitions that it leads, each named once; one result for each, in the same order.
-/// `partition_bytes_max` bounds what it sends of each one.
+/// Fetches distinct partitions from their leader and returns one result for each, in order.
 pub(crate) async fn fetch_from(
     cluster: &Cluster,
     leader: i32,
@@ -83,7 +81,7 @@ pub(crate) async fn fetch_from(
     let mut results = Vec::with_capacity(places.len());
     for place in places {
         let topic = place.topic.as_ref();
-        // newer answers name topics by their ids, older ones by their names
+        // Newer versions identify topics by id, and older ones by name.
         let named = answers.remove(&(Uuid::nil(), topic.name.clone(), place.partition));
         let data = named.or_else(|| answers.remove(&(topic.id.unwrap_or_default(), String::new(), place.partition)));
         results.push(match data {
@@ -94,7 +92,7 @@ pub(crate) async fn fetch_from(
     Ok(results)
 }
 
-/// The answer of one broker to a Fetch request. `wait_max` is how long the request lets the broker wait for records.
+/// Sends a Fetch request. `wait_max` is the request's maximum wait time.
 pub(super) async fn fetched_from(
     cluster: &Cluster,
     leader: i32,
@@ -105,7 +103,7 @@ pub(super) async fn fetched_from(
     let answer_in = cluster.config.request_timeout.saturating_add(wait_max);
     let answer = loop {
         let answer = connection.call_within(answer_in, |_| request()).await?;
-        // A client above its quota gets no partition at all; the next request waits for as long as the answer says.
+        // A throttled client gets a response without partitions. The next request waits for the throttle time.
         if answer.throttle_time_ms <= 0 || answer.error_code != 0 || !answer.responses.is_empty() {
             break answer;
         }
@@ -139,7 +137,7 @@ fn request(places: &[Place], limits: &FetchLimits, partition_bytes_max: i32) -> 
         .with_topics(topics)
 }
 
-/// By the topic's id or name, and partition.
+/// Indexes a response by topic id or name, and partition.
 pub(super) fn by_partition(answer: FetchResponse) -> HashMap<(Uuid, String, i32), PartitionData> {
     let topics = answer.responses.into_iter().flat_map(|topic| {
         let (id, name) = (topic.topic_id, topic.topic.to_string());
@@ -200,7 +198,7 @@ impl Place {
 
     fn left_out(&self) -> ClientError {
         let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
-        ClientError::kafka(self.subject(), error.with_message(Some("the answer leaves the partition out")))
+        ClientError::kafka(self.subject(), error.with_message(Some("the response omits the partition")))
     }
 
     fn subject(&self) -> Subject {
@@ -208,7 +206,7 @@ impl Place {
     }
 }
 
-/// Whole milliseconds, at most what the wire can carry.
+/// Converts to milliseconds, saturating at `i32::MAX`.
 pub(super) fn millis(wait: Duration) -> i32 {
     i32::try_from(wait.as_millis()).unwrap_or(i32::MAX)
 }

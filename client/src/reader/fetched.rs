@@ -1,5 +1,4 @@
-//! What one fetch gave: whole batches, checked by their checksums, as slices of the answer; and the walk that turns them
-//! into records.
+//! The result of a fetch: checksummed batches that are slices of the response, and their decoding into records.
 
 use std::collections::HashSet;
 
@@ -15,7 +14,7 @@ use crate::{
 /// The type of the control record that ends a transaction without committing it.
 const ABORT: i16 = 0;
 
-/// What one fetch gave. Records stay in the bytes of the answer until they are asked for.
+/// The result of a fetch for one partition. Records are decoded on demand.
 #[derive(Debug, Clone)]
 pub struct Fetched {
     /// The topic.
@@ -28,9 +27,9 @@ pub struct Fetched {
     pub next_offset: i64,
     /// The offset after the last committed record.
     pub high_watermark: i64,
-    /// The offset after the last record that no open transaction can touch; -1 if the broker does not say.
+    /// The last stable offset, or -1 if the broker does not report it.
     pub last_stable_offset: i64,
-    /// The first offset there is; -1 if the broker does not say.
+    /// The log start offset, or -1 if the broker does not report it.
     pub log_start_offset: i64,
     pub(super) batches: Vec<Batch>,
     pub(super) inflated_bytes_max: usize,
@@ -39,13 +38,13 @@ pub struct Fetched {
 /// One batch of records as the broker stores it, its checksum checked.
 #[derive(Debug, Clone)]
 pub struct Batch {
-    /// Its header.
+    /// The header.
     pub header: BatchHeader,
     /// All of its bytes.
     pub bytes: Bytes,
 }
 
-/// A transaction that was aborted, as a fetch answer names it.
+/// An aborted transaction from a Fetch response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Aborted {
     pub(super) producer_id: i64,
@@ -53,9 +52,9 @@ pub(super) struct Aborted {
 }
 
 impl Fetched {
-    /// The records from `offset` on, decoded batch by batch; control records are left out.
+    /// Returns the records from `offset` on, decoded batch by batch and without control records.
     ///
-    /// A damaged batch is an error at its place, and the last item.
+    /// A corrupt batch yields an error and ends the iteration.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ReadError>> + '_ {
         let mut damaged = false;
         self.batches.iter().flat_map(|batch| self.decoded(batch)).take_while(move |record| {
@@ -73,13 +72,13 @@ impl Fetched {
         self.records().collect()
     }
 
-    /// The batches that hold the records, as stored. The first may begin below `offset`; control batches and those of
-    /// aborted transactions, where these are left out, are not among them.
+    /// Returns the batches as stored, without control batches and, for `ReadCommitted`, without aborted ones. The first
+    /// may begin before `offset`.
     pub fn batches(&self) -> &[Batch] {
         &self.batches
     }
 
-    /// Whether it moved nowhere: no batch came.
+    /// Whether the response had no batch.
     pub fn is_empty(&self) -> bool {
         self.next_offset == self.offset
     }
@@ -101,11 +100,11 @@ impl Fetched {
         ReadError::Damaged { topic: self.topic.clone(), partition: self.partition, offset, cause }
     }
 
-    /// Cuts `records` into whole batches, checks them, and moves `next_offset` past them. A batch that is cut short
-    /// behind others is left for the next fetch; so is a damaged one, which the next fetch will begin with.
+    /// Splits `records` into batches, checks them and advances `next_offset`. An incomplete or corrupt batch after
+    /// valid ones is left for the next fetch.
     ///
     /// # Errors
-    /// The first batch is damaged or cut short.
+    /// The first batch is incomplete or corrupt.
     pub(super) fn take_batches(
         &mut self,
         mut records: Bytes,
@@ -169,11 +168,11 @@ fn decode(batch: &Batch, offset_min: i64, inflated_bytes_max: usize) -> Result<V
     Ok(records)
 }
 
-/// Tells batches of aborted transactions from others, in the order of their offsets.
+/// Recognises the batches of aborted transactions. Batches must be passed in offset order.
 struct Transactions {
-    /// Not begun yet, the last to begin first.
+    /// The aborted transactions that have not begun yet, in descending order of their first offset.
     ahead: Vec<Aborted>,
-    /// Producer ids whose records are not given until their abort marker.
+    /// The producers whose records are skipped until their abort marker.
     aborting: HashSet<i64>,
 }
 

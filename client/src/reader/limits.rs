@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-/// Which records of transactions are given.
+/// Which transactional records a fetch returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Isolation {
-    /// All, as soon as they are committed to the log.
+    /// All records up to the high watermark.
     #[default]
     ReadUncommitted,
     /// Only those of committed transactions, up to the last stable offset.
@@ -15,15 +15,15 @@ pub enum Isolation {
 /// Bounds of one fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchLimits {
-    /// The broker answers at once when it has this much. Default 1.
+    /// The broker responds as soon as it has this many bytes. Default 1.
     pub bytes_min: i32,
-    /// About how much it may send; one batch is always sent whole. Default 1 MiB.
+    /// The approximate size limit of a response. The first batch is always sent whole. Default 1 MiB.
     pub bytes_max: i32,
-    /// How long it may wait for `bytes_min`. Default 500 ms; zero never waits.
+    /// How long the broker may wait for `bytes_min`. Default 500 ms.
     pub wait_max: Duration,
-    /// Which records of transactions are given.
+    /// The isolation level.
     pub isolation: Isolation,
-    /// The most bytes that one batch may inflate to. Default 64 MiB.
+    /// The limit on the decompressed size of a batch. Default 64 MiB.
     pub inflated_bytes_max: usize,
 }
 

@@ -1,7 +1,6 @@
-//! Reads one partition by offset or time, without a group. Not here: offsets that are kept anywhere.
+//! Reads partitions by offset or time, without a consumer group or committed offsets.
 //!
-//! `reader` is the place that moves, `fetch` one question to the leader, `fetched` what came back and how records are
-//! taken out of it.
+//! `reader` tracks a position, `fetch` sends the requests, and `fetched` decodes the results.
 
 mod fetch;
 mod fetched;

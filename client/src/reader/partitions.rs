@@ -1,4 +1,4 @@
-//! One fetch of several partitions of a topic, wherever they are led. Not here: what is asked of one broker (`fetch`).
+//! Fetches several partitions of a topic from their leaders. `fetch` sends the request to each broker.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,8 @@ pub(crate) async fn fetch_partitions(
         if !outcomes.iter().flatten().any(passes) {
             return outcomes.into_iter().flatten().collect();
         }
-        // whatever it was, leaders may have moved meanwhile
-        cluster.distrust(topic);
+        // After any retriable error, leaders may have moved.
+        cluster.invalidate(topic);
         if backoff.pause(()).await.is_err() {
             return outcomes.into_iter().flatten().collect();
         }
@@ -59,7 +59,7 @@ pub(crate) async fn fetch_partitions(
     }
 }
 
-/// Each partition has its share of the answer, so that the first one does not take it all.
+/// Each partition gets an equal share of the response, so that the first cannot fill it.
 async fn from_one(cluster: &Cluster, leader: i32, places: &[Place], limits: &FetchLimits) -> Vec<Outcome> {
     let share = limits.bytes_max / i32::try_from(places.len()).unwrap_or(i32::MAX).max(1);
     match fetch_from(cluster, leader, places, limits, share.max(1)).await {

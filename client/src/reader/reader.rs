@@ -1,4 +1,4 @@
-//! The place in a partition that moves as it is read.
+//! Reads one partition sequentially.
 
 use std::time::Duration;
 
@@ -14,25 +14,24 @@ use crate::{
 /// Where to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// The first record there is.
+    /// At the start of the log.
     Earliest,
-    /// Behind the last record there is: only what comes from now on.
+    /// At the end of the log.
     Latest,
-    /// At this offset; one outside the log is an error of the first fetch.
+    /// At this offset. If it is out of range, the first fetch fails.
     Offset(i64),
-    /// The first record whose timestamp is at or after this one, in milliseconds since 1970; behind the last record if
-    /// there is none.
+    /// At the first record at or after this time in milliseconds since 1970, or else at the end of the log.
     Timestamp(i64),
 }
 
 /// Settings of a [`Reader`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReaderConfig {
-    /// Bounds of each fetch; `wait_max` is replaced by what [`Reader::fetch`] is told.
+    /// The limits of each fetch. The argument of [`Reader::fetch`] replaces `wait_max`.
     pub limits: FetchLimits,
 }
 
-/// A place in one partition that moves as it is read.
+/// Reads one partition and tracks its position.
 #[derive(Debug)]
 pub struct Reader {
     client: Client,
@@ -40,15 +39,15 @@ pub struct Reader {
     partition: i32,
     limits: FetchLimits,
     position: i64,
-    /// Of the topic that the position is in; none from brokers that know no ids.
+    /// The id of the topic to which the position refers, if the broker has topic ids.
     topic_id: Option<Uuid>,
 }
 
 impl Reader {
-    /// Finds the start; reads nothing yet.
+    /// Looks up the start offset without reading records.
     ///
     /// # Errors
-    /// An unknown topic or partition, or what any request may meet.
+    /// The topic or partition is unknown, or the request failed.
     pub async fn open(
         client: Client,
         topic: &str,
@@ -59,8 +58,8 @@ impl Reader {
         let mut partitions = client.topic(topic).await?.partitions.len();
         let is_there = |partitions| usize::try_from(partition).is_ok_and(|partition| partition < partitions);
         if !is_there(partitions) && partition >= 0 {
-            // it may have been added since
-            client.cluster().distrust(topic);
+            // The partition may be newer than the cache entry.
+            client.cluster().invalidate(topic);
             partitions = client.topic(topic).await?.partitions.len();
         }
         if is_there(partitions) {
@@ -74,17 +73,17 @@ impl Reader {
         Err(ClientError::kafka(Subject::Partition(topic.to_owned(), partition), error).into())
     }
 
-    /// The next records, waiting up to `wait_max` for the first; empty if none came. Moves the position past them.
-    /// Dropping the future leaves the position where it was.
+    /// Returns the next records and advances the position. The result is empty after `wait_max` without records. The
+    /// future is cancel-safe.
     ///
     /// # Errors
-    /// Those of [`ReadError`]; the position stays. Once the topic was deleted and another one made under its name, every
-    /// fetch fails with UNKNOWN_TOPIC_ID (100) until [`Self::seek`] finds a place in the new one.
+    /// See [`ReadError`]. The position is unchanged. If the topic was deleted and created again, every fetch fails with
+    /// UNKNOWN_TOPIC_ID (100) until [`Self::seek`] is called.
     pub async fn fetch(&mut self, wait_max: Duration) -> Result<Fetched, ReadError> {
         self.limits.wait_max = wait_max;
         let cluster = self.client.cluster();
         let fetched = fetch_once(cluster, &self.topic, self.partition, self.position, &self.limits).await;
-        // an offset of the old topic means nothing in the new one, be there a record or not
+        // An offset of the old topic is meaningless in the new one, even if it is in range.
         if matches!(fetched, Ok(_) | Err(ReadError::OffsetOutOfRange { .. })) {
             self.check_topic()?;
         }
@@ -93,21 +92,21 @@ impl Reader {
         Ok(fetched)
     }
 
-    /// A fetch that the old topic's id failed has brought the new one's.
+    /// Detects a recreated topic. A fetch with the old id has already refreshed the metadata.
     fn check_topic(&self) -> Result<(), ClientError> {
         let known = self.client.cluster().cached(&self.topic).and_then(|topic| topic.id);
         if self.topic_id.is_none() || known.is_none() || self.topic_id == known {
             return Ok(());
         }
         let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_ID);
-        let error = error.with_message(Some("the topic was deleted, and another one made under its name"));
-        Err(ClientError::kafka(Subject::Partition(self.topic.clone(), self.partition), error).believed())
+        let error = error.with_message(Some("the topic was deleted and created again"));
+        Err(ClientError::kafka(Subject::Partition(self.topic.clone(), self.partition), error).into_permanent())
     }
 
-    /// Moves to another place.
+    /// Moves the position.
     ///
     /// # Errors
-    /// What any request may meet; the position stays.
+    /// The request failed, and the position is unchanged.
     pub async fn seek(&mut self, start: Start) -> Result<(), ReadError> {
         self.position = match start {
             Start::Offset(offset) => offset,
@@ -128,7 +127,7 @@ impl Reader {
         Ok(listed.offset)
     }
 
-    /// The offset of the next record that [`Self::fetch`] will give, or of one before it that is gone.
+    /// Returns the offset of the next fetch. The next record has a higher offset if this one was removed.
     pub fn position(&self) -> i64 {
         self.position
     }

@@ -1,4 +1,4 @@
-//! Batches as a broker has them, those that end transactions included: for whoever copies a log. Not here: records, and readers' places.
+//! Fetches batches exactly as the broker stores them, including transaction markers, for copying a log.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,13 +20,13 @@ use super::{
 };
 use crate::{Client, ClientError, KafkaError, ReadError, cluster::TopicMetadata, error::Subject};
 
-/// A partition, and from where it is read.
+/// A partition and its fetch offset.
 #[derive(Debug, Clone)]
 pub struct StoredPlace {
-    /// Its topic, as the client knows it. The epoch of its leader is held against the broker's, so that a log that was cut back when
-    /// another broker took the lead is not read on unawares.
+    /// The topic's metadata. [`Client::fetch_stored`] sends its leader epoch, so that a truncation after a leader
+    /// change is not missed.
     pub topic: Arc<TopicMetadata>,
-    /// Its number.
+    /// The number.
     pub partition: i32,
     /// The offset.
     pub offset: i64,
@@ -35,32 +35,32 @@ pub struct StoredPlace {
 /// Bounds of one such fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoredLimits {
-    /// About how much the broker may send of all partitions; one batch is always sent whole.
+    /// The approximate size limit of the response. The first batch is always sent whole.
     pub bytes_max: i32,
-    /// About how much of each.
+    /// The approximate size limit per partition.
     pub partition_bytes_max: i32,
-    /// How long it may wait for the first byte.
+    /// How long the broker may wait for the first byte.
     pub wait_max: Duration,
 }
 
-/// What a partition has from an offset on.
+/// The batches of a partition from the fetch offset on.
 #[derive(Debug, Clone)]
 pub struct Stored {
-    /// The offset behind the last committed record.
+    /// The offset after the last committed record.
     pub high_watermark: i64,
-    /// The first offset there is.
+    /// The log start offset.
     pub log_start_offset: i64,
-    /// Whole batches, one behind the other, each checked by its checksum. The first may begin below the offset that was asked for.
+    /// Whole batches with verified checksums. The first may begin before the fetch offset.
     pub records: Bytes,
     /// Their headers.
     pub headers: Vec<BatchHeader>,
 }
 
 impl Client {
-    /// Asks a broker once for partitions that it leads, each named once; one result for each, in the same order. Nothing is tried again.
+    /// Fetches distinct partitions from their leader without retries, and returns one result for each, in order.
     ///
     /// # Errors
-    /// What any request may meet; and each partition has its own result, of which OFFSET_OUT_OF_RANGE (1) is one.
+    /// The request failed. Each partition also has its own result, such as OFFSET_OUT_OF_RANGE (1).
     pub async fn fetch_stored(
         &self,
         leader: i32,
@@ -74,7 +74,7 @@ impl Client {
         }
         let mut answers = by_partition(answer);
         let results = places.iter().map(|place| {
-            // newer answers name topics by their ids, older ones by their names
+            // Newer versions identify topics by id, and older ones by name.
             let StoredPlace { topic, partition, .. } = place;
             let named = answers.remove(&(Uuid::nil(), topic.name.clone(), *partition));
             let data = named.or_else(|| answers.remove(&(topic.id.unwrap_or_default(), String::new(), *partition)));
@@ -115,7 +115,7 @@ impl StoredPlace {
         let subject = || Subject::Partition(self.topic.name.clone(), self.partition);
         let Some(data) = data else {
             let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
-            let error = error.with_message(Some("the answer leaves the partition out"));
+            let error = error.with_message(Some("the response omits the partition"));
             return Err(ClientError::kafka(subject(), error).into());
         };
         if let Some(error) = KafkaError::from_code(data.error_code) {
@@ -126,7 +126,7 @@ impl StoredPlace {
         while !rest.is_empty() {
             match next_batch(&mut rest) {
                 Ok(batch) => headers.push(batch.header),
-                // cut short, or damaged: the next fetch begins with it
+                // The next fetch starts with the incomplete or corrupt batch.
                 Err(_) if !headers.is_empty() => break,
                 Err(cause) => {
                     let (topic, partition, offset) = (self.topic.name.clone(), self.partition, self.offset);

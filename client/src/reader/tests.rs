@@ -42,7 +42,7 @@ async fn a_reader_goes_on_from_where_it_is_and_can_be_moved() {
     reader.seek(Start::Earliest).await.unwrap();
     assert_eq!(values(&reader.fetch(NOW).await.unwrap()).len(), 6);
     assert_eq!(open(&cluster, Start::Latest).await.position(), 6);
-    // no record is that young: behind the last
+    // All records are older, so the reader starts at the end.
     assert_eq!(open(&cluster, Start::Timestamp(5000)).await.position(), 6);
 }
 

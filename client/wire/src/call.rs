@@ -1,5 +1,5 @@
-//! The requests that this client sends, each with its name and the shape of its answer; encoding the one and decoding the
-//! other. An answer is walked by its shape before kafka-protocol decodes it.
+//! The requests that the client sends, with their encoding and the decoding of their responses. A response is checked
+//! against its shape before kafka-protocol decodes it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::{
@@ -27,11 +27,11 @@ use super::{
     shape::{self, Shape, ShapeError},
 };
 
-/// A request that can be sent and whose answer can be judged.
+/// A request whose response has a known shape.
 pub trait Call: Request {
     /// Kafka's name.
     const NAME: &'static str;
-    /// What its answer must look like.
+    /// The shape of the response.
     const ANSWER: &'static Shape;
     /// The newest version that is sent.
     const VERSION_MAX: i16 = if Self::VERSIONS.max < <Self::Response as Message>::VERSIONS.max {
@@ -40,8 +40,8 @@ pub trait Call: Request {
         <Self::Response as Message>::VERSIONS.max
     };
 
-    /// For how many milliseconds the broker wants no other request on the connection (KIP-219). In older versions, and in answers
-    /// without `throttle_time_ms`, it is 0: the broker has waited itself before it answered.
+    /// Returns how long the client must not send requests on the connection (KIP-219). It is 0 for responses without
+    /// `throttle_time_ms` and for older versions, where the broker delays the response instead.
     fn throttle_time_ms(_version: i16, _answer: &Self::Response) -> i32 {
         0
     }
@@ -92,7 +92,7 @@ calls! {
     DescribeGroupsRequest, "DescribeGroups", groups::DESCRIBE_GROUPS, throttles since 2;
     ConsumerGroupDescribeRequest, "ConsumerGroupDescribe", groups::CONSUMER_GROUP_DESCRIBE, throttles since 0;
     ShareGroupDescribeRequest, "ShareGroupDescribe", groups::SHARE_GROUP_DESCRIBE, throttles since 0;
-    // the next version adds how far each partition lags
+    // The next version adds the lag of each partition.
     DescribeShareGroupOffsetsRequest, "DescribeShareGroupOffsets", groups::DESCRIBE_SHARE_GROUP_OFFSETS, throttles since 0, up to 0;
     ListGroupsRequest, "ListGroups", groups::LIST_GROUPS, throttles since 2;
     DeleteGroupsRequest, "DeleteGroups", groups::DELETE_GROUPS, throttles since 1;
@@ -114,31 +114,31 @@ calls! {
     DescribeProducersRequest, "DescribeProducers", transactions::DESCRIBE_PRODUCERS, throttles since 0;
     WriteTxnMarkersRequest, "WriteTxnMarkers", transactions::WRITE_TXN_MARKERS;
     AddPartitionsToTxnRequest, "AddPartitionsToTxn", transactions::ADD_PARTITIONS_TO_TXN, throttles since 1, up to 3;
-    // the next versions are those of a protocol that renews the producer's epoch with every transaction (KIP-890)
+    // Later versions bump the producer epoch with every transaction (KIP-890).
     AddOffsetsToTxnRequest, "AddOffsetsToTxn", transactions::DONE, throttles since 1, up to 4;
     TxnOffsetCommitRequest, "TxnOffsetCommit", transactions::TXN_OFFSET_COMMIT, throttles since 1, up to 4;
     EndTxnRequest, "EndTxn", transactions::DONE, throttles since 1, up to 4;
 }
 
-/// Why bytes are not an answer.
+/// Why a response could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
     /// The header's tagged fields are not well formed.
     #[error("the header's tagged fields reach past the end")]
     Header,
-    /// They do not have the answer's shape.
+    /// The bytes do not have the shape of the response.
     #[error(transparent)]
     Shape(#[from] ShapeError),
-    /// They have the shape, and yet the decoder refuses them.
+    /// The bytes have the right shape, but the decoder rejects them.
     #[error("{0}")]
     Decode(String),
 }
 
-/// A whole frame: length, header, request. The correlation id is 0; a connection sets it with
+/// Encodes a request with its length and header. The correlation id is 0 until the connection calls
 /// [`set_correlation`](super::frame::set_correlation).
 ///
 /// # Errors
-/// A field that this version cannot carry, in the encoder's words.
+/// Returns the encoder's message if this version cannot represent a field.
 pub fn encode_request<C: Call>(client_id: &str, version: i16, request: &C) -> Result<BytesMut, String> {
     let header = RequestHeader::default()
         .with_request_api_key(C::KEY)
@@ -156,10 +156,10 @@ pub fn encode_request<C: Call>(client_id: &str, version: i16, request: &C) -> Re
     Ok(frame)
 }
 
-/// The answer in the bytes behind the correlation id. Strings and records are slices of them.
+/// Decodes the bytes after the correlation id. Strings and records are slices of `body`.
 ///
 /// # Errors
-/// Bytes that are no such answer; nothing was reserved for counts that they do not hold.
+/// The bytes are not a valid response. No memory is allocated for counts that exceed the input.
 pub fn decode_answer<C: Call>(version: i16, mut body: Bytes) -> Result<C::Response, AnswerError> {
     if <C::Response as HeaderVersion>::header_version(version) >= 1 {
         skip_header_tags(&mut body)?;
@@ -172,8 +172,7 @@ pub fn decode_answer<C: Call>(version: i16, mut body: Bytes) -> Result<C::Respon
     Ok(decoded)
 }
 
-/// The header's tagged section: a count, then tag, size and bytes of each. Kafka defines no tag; unknown ones are
-/// passed over.
+/// Skips the tagged fields of the header, for which Kafka defines no tags.
 fn skip_header_tags(body: &mut Bytes) -> Result<(), AnswerError> {
     let mut rest: &[u8] = body;
     for _ in 0..varint(&mut rest)? {

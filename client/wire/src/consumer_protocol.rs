@@ -1,6 +1,7 @@
-//! What consumers of a group tell each other through their coordinator: the topics that each wants, and the partitions that
-//! each gets. Kafka's consumer protocol in its first version, which every client reads; of later versions what they share
-//! with it. The bytes are other clients': nothing is reserved for counts that they do not hold.
+//! The subscriptions and assignments that the members of a consumer group exchange through the coordinator.
+//!
+//! Version 0 is written, because every client reads it. Of later versions, only the fields of version 0 are read. The
+//! bytes come from other clients, so no memory is allocated for counts that exceed the input.
 
 use std::collections::BTreeMap;
 
@@ -8,17 +9,17 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 /// The protocol type of consumers; Kafka Connect has another.
 pub const PROTOCOL_TYPE: &str = "consumer";
-/// The version that is written. Later ones say more at the end: what a member held, and its rack.
+/// The version that is written. Later ones append the owned partitions and the rack.
 const VERSION: i16 = 0;
-/// User data that is not there.
+/// The length of null user data.
 const NULL: i32 = -1;
-/// No topic has a longer name. A name is kept once per partition, so a long one could ask for much.
+/// The longest topic name. The name is copied for each partition, so this limit bounds the memory.
 const TOPIC_LEN_MAX: usize = 249;
 
 /// Partitions by topic, in order.
 pub type Partitions = BTreeMap<String, Vec<i32>>;
 
-/// What a member says when it joins.
+/// Encodes the subscription with which a member joins.
 pub fn subscription(topics: &[String]) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(VERSION);
@@ -28,7 +29,7 @@ pub fn subscription(topics: &[String]) -> Bytes {
     bytes.freeze()
 }
 
-/// The topics that a member wants; None: the bytes are no subscription.
+/// Decodes the topics of a subscription, or returns `None` if it is invalid.
 pub fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
     let mut reader = Reader::open(bytes)?;
     let mut topics = Vec::new();
@@ -39,7 +40,7 @@ pub fn subscribed(bytes: &[u8]) -> Option<Vec<String>> {
     Some(topics)
 }
 
-/// What the leader has for a member.
+/// Encodes the assignment of one member.
 pub fn assignment(partitions: &Partitions) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(VERSION);
@@ -53,8 +54,8 @@ pub fn assignment(partitions: &Partitions) -> Bytes {
     bytes.freeze()
 }
 
-/// The topics and partitions that a member was assigned, in order; None: the bytes are no assignment. A leader may leave
-/// them out altogether: that is nothing.
+/// Decodes an assignment into sorted partitions, or returns `None` if it is invalid. Empty input is an empty
+/// assignment.
 pub fn assigned(bytes: &[u8]) -> Option<Vec<(String, i32)>> {
     let mut reader = Reader::open(bytes)?;
     let mut partitions = Vec::new();
@@ -74,7 +75,7 @@ fn put_count(bytes: &mut BytesMut, count: usize) {
     bytes.put_i32(i32::try_from(count).unwrap_or(i32::MAX));
 }
 
-/// Topic names are far shorter than a length can say.
+/// The length of a topic name always fits into 16 bits.
 fn put_text(bytes: &mut BytesMut, text: &str) {
     bytes.put_i16(i16::try_from(text.len()).unwrap_or(i16::MAX));
     bytes.put_slice(text.as_bytes());
@@ -83,7 +84,7 @@ fn put_text(bytes: &mut BytesMut, text: &str) {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    /// Behind the version.
+    /// Starts reading after the version.
     fn open(bytes: &'a [u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk()?;
         (i16::from_be_bytes(*version) >= 0).then_some(Self(rest))

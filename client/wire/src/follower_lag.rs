@@ -1,26 +1,25 @@
-//! How far followers are behind, as a leader tells it in a tagged field of its own: Kafka has no place for it, and its clients skip
-//! tags that they do not know.
+//! The lag of followers, which a leader reports in a tagged field of Tidemark's own. Kafka's clients skip unknown tags.
 //!
 //! ```text
 //! of each follower: broker i32, records i64, milliseconds i64              big endian; -1: not known
 //! ```
 
-/// The tag in a partition of a DescribeLogDirs answer. Far above those that Kafka gives out.
+/// The tag in a partition of a DescribeLogDirs response. It is far above the tags that Kafka assigns.
 pub const TAG: i32 = 10_001;
 const ENTRY_LEN: usize = 20;
 
-/// One follower.
+/// The lag of one follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerLag {
-    /// Its broker.
+    /// The follower's broker id.
     pub broker: i32,
-    /// Records that the leader has and it has not; None if that is not known.
+    /// The number of records that the follower lacks, if it is known.
     pub records: Option<i64>,
-    /// Milliseconds since it last had all that was committed; None if it never had.
+    /// Milliseconds since the follower last had all committed records, or `None` if it never had.
     pub caught_up_ms: Option<i64>,
 }
 
-/// The field's bytes.
+/// Encodes the field.
 pub fn encode(lags: &[FollowerLag]) -> Vec<u8> {
     let mut out = Vec::with_capacity(lags.len() * ENTRY_LEN);
     for lag in lags {
@@ -31,7 +30,7 @@ pub fn encode(lags: &[FollowerLag]) -> Vec<u8> {
     out
 }
 
-/// Reads such bytes; what is cut off at the end is left out.
+/// Decodes the field and ignores an incomplete last entry.
 pub fn decode(bytes: &[u8]) -> Vec<FollowerLag> {
     let number = |bytes: &[u8]| bytes.first_chunk().map(|bytes| i64::from_be_bytes(*bytes)).filter(|known| *known >= 0);
     let one = |entry: &[u8]| {

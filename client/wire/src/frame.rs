@@ -1,5 +1,4 @@
-//! Frames: a 32-bit length and that many bytes, the first four of which (eight in, for requests) are the correlation id.
-//! Memory for a frame grows only as its bytes arrive.
+//! Frames consist of a 32-bit length and that many bytes. The memory for a frame grows only as its bytes arrive.
 
 use std::io;
 
@@ -8,13 +7,13 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Bytes of a frame's length.
 pub const LENGTH_LEN: usize = 4;
-/// Where a request's correlation id lies: behind length, API key and version.
+/// The position of a request's correlation id, after the length, the API key and the version.
 const REQUEST_CORRELATION: std::ops::Range<usize> = 8..12;
 /// Bytes of a response's correlation id, its first field.
 const CORRELATION_LEN: usize = 4;
-/// What is reserved at once for a frame that announces more.
+/// The first allocation for a large frame.
 const STEP_LEN: usize = 64 * 1024;
-/// What is reserved at least, so that a small frame and its length come with one read.
+/// The smallest allocation, so that a small frame and its length arrive with one read.
 const READ_LEN: usize = 4 * 1024;
 
 /// Why no frame could be read.
@@ -23,12 +22,12 @@ pub enum FrameError {
     /// The stream failed or ended inside a frame.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A frame is negative or above the cap.
+    /// The frame's length is negative or exceeds the limit.
     #[error("a frame of {len} bytes is outside 0..={len_max}")]
     Length {
-        /// What it announces.
+        /// The declared length.
         len: i32,
-        /// The cap.
+        /// The limit.
         len_max: usize,
     },
 }
@@ -68,7 +67,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn fill(&mut self, len: usize) -> io::Result<bool> {
         while self.buffer.len() < len {
             let have = self.buffer.len();
-            // at most as much again as has arrived, so that a length alone costs nothing
+            // The buffer at most doubles, so a large declared length alone costs no memory.
             let step = (len - have).clamp(1, have.max(STEP_LEN));
             self.buffer.reserve(step.max(READ_LEN));
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
@@ -79,12 +78,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Who answers with these four bytes in place of a frame's length; None: they say nothing.
+/// Recognises another protocol by the four bytes that were read as a frame length.
 pub fn other_protocol(len: i32) -> Option<&'static str> {
     match len.to_be_bytes() {
         [b'H', b'T', b'T', b'P'] => Some("an HTTP server answers there"),
         [b'S', b'S', b'H', b'-'] => Some("an SSH server answers there"),
-        // an alert or a handshake, of any version
+        // A TLS alert or handshake record of any version.
         [0x15 | 0x16, 3, ..] => Some("a TLS server answers there; set security.protocol to SSL or SASL_SSL"),
         _ => None,
     }
@@ -97,7 +96,7 @@ pub fn set_correlation(request: &mut [u8], correlation_id: i32) {
     }
 }
 
-/// Takes the correlation id off a response; None if it is shorter.
+/// Removes the correlation id from a response. Returns `None` if the response is too short.
 pub fn take_correlation(response: &mut Bytes) -> Option<i32> {
     (response.len() >= CORRELATION_LEN).then(|| response.get_i32())
 }

@@ -1,9 +1,9 @@
-//! Bytes on the wire: frames, headers, and the shape walk that judges a message before it is decoded.
+//! Kafka's wire format: frames, headers, and the validation of a message's shape before it is decoded.
 //!
-//! `frame` reads and writes length-prefixed frames, `call` is the table of requests with the shapes of their answers
-//! (`answer`), `shape` the walk, `follower_lag` a field of our own, `mirror` requests of our own (in the form of `own_message`),
-//! `consumer_protocol` what consumers of a group tell each other through their coordinator. Not here: sockets, and what the fields
-//! mean.
+//! `frame` reads and writes length-prefixed frames. `call` lists the requests, `answer` has the shapes of their
+//! responses, and `shape` validates bytes against a shape. `consumer_protocol` encodes subscriptions and assignments.
+//! `follower_lag` and `mirror` are Tidemark's extensions, and `own_message` declares such messages. The crate opens no
+//! sockets.
 
 mod answer;
 pub mod append;

@@ -1,9 +1,9 @@
-//! What a mirror process and a target that is a Tidemark say to each other. Kafka has no request for any of it: records keep the offsets
-//! that they have at their source, and a topic belongs to the mirror that feeds it.
+//! The requests between a mirror and a Tidemark. Kafka has no requests that preserve source offsets or tie a topic to a
+//! mirror.
 //!
-//! No broker lists these requests in ApiVersions, since some clients fail on keys that they do not know. A mirror asks for them instead: its
-//! DescribeCluster request carries the tag [`TAG`], and a broker that serves them answers with the same tag ([`encode`]). Kafka's
-//! brokers skip tags that they do not know, and no other client sends this one.
+//! Brokers do not list these requests in ApiVersions, because some clients fail on unknown keys. Instead, a mirror
+//! sends the tag [`TAG`] in a DescribeCluster request, and a broker that supports them responds with the same tag
+//! ([`encode`]). Kafka's brokers skip unknown tags, and no other client sends this one.
 //!
 //! ```text
 //! MirrorAppend     appends batches as stored at their source offsets, if the partition ends where the mirror says
@@ -19,17 +19,17 @@ use uuid::Uuid;
 
 use super::own_message::{exchanges, fields};
 
-/// The tag in a DescribeCluster request and its answer. Far above those that Kafka gives out.
+/// The tag in a DescribeCluster request and response. It is far above the tags that Kafka assigns.
 pub const TAG: i32 = 10_003;
 
 fields! {
-    /// Appends to copies, each partition by itself. The answer comes once all of it is committed.
+    /// Appends to copies, each partition independently. The response is sent when all batches are committed.
     MirrorAppendRequest {
-        /// Each partition once.
+        /// Each partition may appear once.
         partitions: Vec<MirrorAppendPartition>,
     }
 
-    /// What one partition gets.
+    /// The batches for one partition.
     MirrorAppendPartition {
         /// The copy's topic, at the target.
         topic_id: Uuid,
@@ -37,41 +37,41 @@ fields! {
         partition: i32,
         /// The epoch that AlterMirrors gave the mirror process.
         mirror_epoch: i32,
-        /// Where the partition must end.
+        /// The log end offset that the partition must have.
         expected_end: i64,
-        /// Whole batches with their source offsets, one behind the other. Empty: nothing, only the partition's end is asked for.
+        /// Whole batches with their source offsets. If it is empty, the request only queries the log end offset.
         records: Bytes,
     }
 
-    /// What became of it.
+    /// The response to MirrorAppend.
     MirrorAppendResponse {
         /// In the order of the request.
         partitions: Vec<MirrorAppendedPartition>,
     }
 
-    /// What became of one partition's batches.
+    /// The result for one partition.
     MirrorAppendedPartition {
         /// The copy's topic.
         topic_id: Uuid,
         /// The partition.
         partition: i32,
-        /// Kafka's number; OFFSET_OUT_OF_RANGE (1): the partition ends elsewhere.
+        /// Kafka's error code. OFFSET_OUT_OF_RANGE (1) means that the partition has another log end offset.
         error_code: i16,
-        /// In words.
+        /// The error message.
         error_message: Option<String>,
-        /// Where the partition ends now, whatever became of the batches; -1 if that is not known here.
+        /// The current log end offset, also after an error, or -1 if this broker does not know it.
         log_end_offset: i64,
     }
 
-    /// Changes who feeds topics.
+    /// Changes the mirroring state of topics.
     AlterMirrorsRequest {
-        /// Each topic once.
+        /// Each topic may appear once.
         topics: Vec<AlterMirror>,
         /// How long the controller may take.
         timeout_ms: i32,
     }
 
-    /// What shall become of one topic.
+    /// The change for one topic.
     AlterMirror {
         /// Its name at the target.
         topic: String,
@@ -79,17 +79,17 @@ fields! {
         action: i8,
         /// The epoch that the caller last saw, or 0 for a missing topic. [`CLAIM`] also accepts -1 for any epoch.
         mirror_epoch: i32,
-        /// Of [`STOP`]: why.
+        /// For [`STOP`]: the reason.
         reason: Option<String>,
-        /// Of [`CLAIM`]: the id of the source cluster.
+        /// For [`CLAIM`]: the id of the source cluster.
         source_cluster_id: String,
-        /// Of [`CLAIM`]: the source topic's id; nil if its cluster knows none.
+        /// For [`CLAIM`]: the source topic's id, or nil if its cluster has no topic ids.
         source_topic_id: Uuid,
-        /// Of [`CLAIM`]: the source topic's name.
+        /// For [`CLAIM`]: the source topic's name.
         source_topic: String,
-        /// Of [`CLAIM`]: the source topic's partitions.
+        /// For [`CLAIM`]: the source topic's partition count.
         partitions: i32,
-        /// Of [`CLAIM`]: settings for a copy that has yet to be made.
+        /// For [`CLAIM`]: the settings with which a new copy is created.
         configs: Vec<MirrorConfig>,
     }
 
@@ -97,11 +97,11 @@ fields! {
     MirrorConfig {
         /// Kafka's key.
         name: String,
-        /// Its value.
+        /// The value.
         value: String,
     }
 
-    /// What became of it.
+    /// The response to AlterMirrors.
     AlterMirrorsResponse {
         /// In the order of the request.
         topics: Vec<MirroredTopic>,
@@ -109,7 +109,7 @@ fields! {
 
     /// Asks which topics are copies.
     DescribeMirrorsRequest {
-        /// Of these; empty: of all topics.
+        /// The topics to describe, or an empty list for all.
         topics: Vec<Name>,
     }
 
@@ -119,19 +119,19 @@ fields! {
         name: String,
     }
 
-    /// All of them.
+    /// The response to DescribeMirrors.
     DescribeMirrorsResponse {
-        /// By name.
+        /// The copies, sorted by name.
         topics: Vec<MirroredTopic>,
     }
 
-    /// A topic that is a copy, or was.
+    /// A current or former copy.
     MirroredTopic {
         /// Its name at the target.
         topic: String,
-        /// Kafka's number; all that follows is empty then.
+        /// Kafka's error code. After an error, the other fields are empty.
         error_code: i16,
-        /// In words.
+        /// The error message.
         error_message: Option<String>,
         /// Its id at the target.
         topic_id: Uuid,
@@ -139,7 +139,7 @@ fields! {
         partitions: i32,
         /// The id of the source cluster.
         source_cluster_id: String,
-        /// The source topic's id; nil if its cluster knows none.
+        /// The source topic's id, or nil if its cluster has no topic ids.
         source_topic_id: Uuid,
         /// The source topic's name.
         source_topic: String,
@@ -147,9 +147,9 @@ fields! {
         mirror_epoch: i32,
         /// One of the constants below.
         state: i8,
-        /// Of [`STOPPED`]: why.
+        /// For [`STOPPED`]: the reason.
         reason: Option<String>,
-        /// Of a copy that was just made: settings of its source that the target does not take.
+        /// For a new copy: the settings of the source that the target rejected.
         configs_left_out: Vec<Name>,
     }
 
@@ -206,13 +206,13 @@ exchanges! {
     30005 "ReportMirrored": ReportMirroredRequest => ReportMirroredResponse;
 }
 
-/// A mirror process wants to feed the topic, and has it made if it is not there.
+/// A mirror process claims the topic, which is created if it does not exist.
 pub const CLAIM: i8 = 0;
-/// The mirror process cannot go on.
+/// The mirror process cannot continue.
 pub const STOP: i8 = 1;
-/// The topic shall become writable; its mirror is fenced.
+/// A promotion begins, and the mirror is fenced.
 pub const PROMOTE: i8 = 2;
-/// What its source's producers left behind was ended: producers may write.
+/// The source's transactions have been ended, so producers may write.
 pub const PROMOTED: i8 = 3;
 /// Starts a failback: the topic refuses producers and becomes a copy of the given source.
 pub const REVERSE: i8 = 4;
@@ -223,18 +223,18 @@ pub const RECREATE: i8 = 6;
 
 /// A mirror process feeds the topic.
 pub const MIRRORING: i8 = 0;
-/// Nobody feeds it until an operator decides.
+/// Mirroring has stopped until an operator decides.
 pub const STOPPED: i8 = 1;
-/// Nobody feeds it, and producers are refused still.
+/// Mirroring has ended, but producers are still refused.
 pub const PROMOTING: i8 = 2;
-/// It is a topic like any other.
+/// The topic is an ordinary topic.
 pub const WRITABLE: i8 = 3;
 /// A failback is being prepared.
 pub const REVERSING: i8 = 4;
 /// The copy is ready for a mirror process to claim it.
 pub const WAITING: i8 = 5;
 
-/// First and last version that this program speaks of each request, by key.
+/// The API key and the first and last supported version of each request.
 pub const VERSIONS: [(i16, i16, i16); 5] = [
     (MirrorAppendRequest::KEY, 0, 0),
     (AlterMirrorsRequest::KEY, 0, 0),
@@ -244,12 +244,12 @@ pub const VERSIONS: [(i16, i16, i16); 5] = [
 ];
 const ENTRY_LEN: usize = 6;
 
-/// The tag's bytes in an answer: key, first and last version of each request, two bytes each.
+/// Encodes the tag of a response: the key and the first and last version of each request, two bytes each.
 pub fn encode(versions: &[(i16, i16, i16)]) -> Vec<u8> {
     versions.iter().flat_map(|(key, first, last)| [key, first, last]).flat_map(|number| number.to_be_bytes()).collect()
 }
 
-/// Reads such bytes; what is cut off at the end is left out.
+/// Decodes the tag and ignores an incomplete last entry.
 pub fn decode(bytes: &[u8]) -> Vec<(i16, i16, i16)> {
     let number = |entry: &[u8], at: usize| entry.get(at..at + 2).map(|two| i16::from_be_bytes([two[0], two[1]]));
     let one = |entry: &[u8]| Some((number(entry, 0)?, number(entry, 2)?, number(entry, 4)?));

@@ -1,5 +1,5 @@
-//! Messages of Tidemark's own, in the form of Kafka's: compact lengths and tagged sections from version 0 on. A message is declared once;
-//! its shape, its bytes and its reader follow from the types of its fields. Not here: which messages there are.
+//! Declares Tidemark's own messages, which use Kafka's compact lengths and tagged fields from version 0 on. The shape,
+//! the encoder and the decoder of a message are derived from the types of its fields.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -13,27 +13,27 @@ use super::shape::{Field, Kind};
 
 /// A type that a field can have.
 pub trait Value: Sized {
-    /// What it is on the wire.
+    /// The wire type.
     const KIND: Kind;
     /// First version in which it may be null.
     const NULLABLE_SINCE: i16 = i16::MAX;
 
-    /// Writes it.
+    /// Encodes the value.
     ///
     /// # Errors
-    /// It is longer than the wire can say.
+    /// The value is too long for the wire format.
     fn put<B: ByteBufMut>(&self, out: &mut B) -> Result<()>;
 
-    /// How many bytes it takes.
+    /// Returns the encoded size.
     ///
     /// # Errors
     /// As [`Self::put`].
     fn size(&self) -> Result<usize>;
 
-    /// Reads it.
+    /// Decodes a value.
     ///
     /// # Errors
-    /// The bytes are no such value.
+    /// The bytes are not a valid value of this type.
     fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self>;
 }
 
@@ -152,7 +152,7 @@ impl<T: Fields> Value for Vec<T> {
 
     fn take<B: ByteBuf>(bytes: &mut B) -> Result<Self> {
         let count = take_len(bytes)?.ok_or_else(null)?;
-        // the shape held the count against the bytes; memory grows as elements are read all the same
+        // The shape check has validated the count. Even so, memory grows only as elements are read.
         (0..count).map(|_| T::decode(bytes, 0)).collect()
     }
 }
@@ -183,7 +183,7 @@ fn slice_size(bytes: Option<&[u8]>) -> Result<usize> {
     bytes.map_or(Ok(1), |bytes| Ok(len_size(bytes.len())? + bytes.len()))
 }
 
-/// A length or count is one more than it is, and 0 is null.
+/// A compact length is stored plus one, because 0 means null.
 fn on_wire(len: usize) -> Result<u32> {
     Ok(u32::try_from(len.saturating_add(1))?)
 }
@@ -198,7 +198,7 @@ fn put_len<B: ByteBufMut>(len: Option<usize>, out: &mut B) -> Result<()> {
     Ok(())
 }
 
-/// Seven bits of it take a byte.
+/// Returns the size of a compact length, which has seven bits per byte.
 fn len_size(len: usize) -> Result<usize> {
     let bits = u32::BITS - on_wire(len)?.leading_zeros();
     Ok(bits.div_ceil(7).max(1) as usize)
@@ -217,10 +217,10 @@ fn take_varint<B: ByteBuf>(bytes: &mut B) -> Result<u32> {
             return Ok(u32::try_from(value)?);
         }
     }
-    Err(anyhow::Error::msg("it is no 32-bit number"))
+    Err(anyhow::Error::msg("it is not a 32-bit number"))
 }
 
-/// Passes over a tagged section: no message of ours has a tag yet, and a later version's are not for this one.
+/// Skips the tagged fields. No message defines one yet, and those of later versions are ignored.
 pub(super) fn skip_tags<B: ByteBuf>(bytes: &mut B) -> Result<()> {
     for _ in 0..take_varint(bytes)? {
         let _tag = take_varint(bytes)?;
@@ -268,7 +268,7 @@ macro_rules! fields {
     };
 }
 
-/// Makes two structs a request and its answer: key, name, request, answer.
+/// Pairs two structs as request and response. The arguments are key, name, request and response.
 macro_rules! exchanges {
     ($($key:literal $name:literal: $request:ident => $answer:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
@@ -301,7 +301,7 @@ macro_rules! exchanges {
         }
 
         impl $request {
-            /// What it must look like.
+            /// The shape of the request.
             pub const SHAPE: $crate::shape::Shape = $crate::shape::Shape {
                 flexible_since: 0,
                 fields: <$request as $crate::own_message::Fields>::FIELDS,

@@ -1,8 +1,8 @@
-//! The shape of a message: which fields it has in which version. A walk over it judges bytes before anything decodes them.
+//! The shape of a message is the list of its fields in each version. Bytes are validated against it before decoding.
 //!
-//! kafka-protocol reserves memory for a count before it looks at what follows, so four hostile bytes could ask for
-//! hundreds of gigabytes. The walk holds every count and length against the bytes that remain, allocates nothing, and
-//! accepts a message only if it ends with the bytes. Not here: what the fields mean.
+//! kafka-protocol allocates for a count before it reads the elements, so four hostile bytes could request hundreds of
+//! gigabytes. The validation checks every count and length against the remaining bytes, allocates nothing, and rejects
+//! trailing bytes.
 
 mod walk;
 
@@ -11,7 +11,7 @@ mod tests;
 
 pub use walk::{ELEMENTS_MAX, Problem, ShapeError, check, message_len, tagged_section_len};
 
-/// What a field is on the wire.
+/// The wire type of a field.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
     /// One byte.
@@ -32,13 +32,13 @@ pub enum Kind {
     Float64,
     /// Sixteen bytes.
     Uuid,
-    /// UTF-8 behind a length.
+    /// Length-prefixed UTF-8.
     String,
-    /// Bytes behind a length.
+    /// Length-prefixed bytes.
     Bytes,
-    /// Record batches behind a length.
+    /// Length-prefixed record batches.
     Records,
-    /// Fields one behind the other.
+    /// A sequence of fields.
     Struct(&'static [Field]),
     /// A count and structs.
     Array(&'static [Field]),
@@ -51,7 +51,7 @@ pub enum Kind {
 pub struct Field {
     /// Kafka's name.
     pub name: &'static str,
-    /// What it is.
+    /// The wire type.
     pub kind: Kind,
     /// First version that has it.
     pub since: i16,
@@ -87,7 +87,7 @@ impl Field {
         self
     }
 
-    /// Stands in the tagged section, under this tag.
+    /// Makes this a tagged field.
     pub const fn tagged(mut self, tag: u32) -> Self {
         self.tag = Some(tag);
         self
@@ -99,6 +99,6 @@ impl Field {
 pub struct Shape {
     /// First version with compact lengths and tagged sections; `i16::MAX`: none.
     pub flexible_since: i16,
-    /// Its fields.
+    /// The fields.
     pub fields: &'static [Field],
 }

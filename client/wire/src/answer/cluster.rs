@@ -1,4 +1,4 @@
-//! The shapes of the answers about the cluster: versions, metadata, brokers, log directories.
+//! The shapes of the responses about API versions, metadata, brokers and log directories.
 
 use crate::shape::{Field, Kind, Shape, field};
 

@@ -1,4 +1,4 @@
-//! The shape of the answer to Fetch.
+//! The shape of the Fetch response.
 
 use crate::shape::{Field, Kind, Shape, field};
 

@@ -1,4 +1,4 @@
-//! The shapes of the answers about groups and the offsets that they committed.
+//! The shapes of the responses about consumer groups and their committed offsets.
 
 use crate::shape::{Field, Kind, Shape, field};
 

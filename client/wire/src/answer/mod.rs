@@ -1,4 +1,4 @@
-//! The shape of every answer that this client decodes: fields as in Kafka's message definitions, by version.
+//! The shape of every response that the client decodes. Fields and versions follow Kafka's message definitions.
 
 pub(super) mod cluster;
 pub(super) mod fetch;

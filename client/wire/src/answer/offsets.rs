@@ -1,4 +1,4 @@
-//! The shapes of the answers about offsets and producer ids.
+//! The shapes of the responses about offsets and producer ids.
 
 use crate::shape::{Field, Kind, Shape, field};
 

@@ -1,4 +1,4 @@
-//! The shape of the answer to Produce.
+//! The shape of the Produce response.
 
 use crate::shape::{Field, Kind, Shape, field};
 

@@ -1,4 +1,4 @@
-//! The shapes of the answers about a cluster of several brokers: its quorum, fenced brokers, moves and elections.
+//! The shapes of the responses about the quorum, fenced brokers, reassignments and elections.
 
 use crate::shape::{Field, Kind, Shape, field};
 
@@ -117,7 +117,7 @@ pub(crate) static LIST_PARTITION_REASSIGNMENTS: Shape = Shape {
     ],
 };
 
-/// UnregisterBroker, AddRaftVoter and RemoveRaftVoter: done, or why not.
+/// The common response of UnregisterBroker, AddRaftVoter and RemoveRaftVoter.
 pub(crate) static DONE_OR_NOT: Shape = Shape {
     flexible_since: 0,
     fields: &[

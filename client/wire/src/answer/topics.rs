@@ -1,4 +1,4 @@
-//! The shapes of the answers to changes of topics and configs.
+//! The shapes of the responses to changes of topics and configs.
 
 use crate::shape::{Field, Kind, Shape, field};
 

@@ -1,4 +1,4 @@
-//! The shapes of the answers about transactions: writing in one, which there are, who writes to a partition, and markers by hand.
+//! The shapes of the responses about transactions, producers and transaction markers.
 
 use crate::shape::{Field, Kind, Shape, field};
 
@@ -74,13 +74,13 @@ static ADDED_PARTITION: &[Field] = &[field("PartitionIndex", Kind::Int32), field
 static ADDED_TOPIC: &[Field] =
     &[field("Name", Kind::String), field("ResultsByPartition", Kind::Array(ADDED_PARTITION))];
 
-/// As clients are answered: later versions are for brokers.
+/// The versions for clients. Later versions are used between brokers.
 pub(crate) static ADD_PARTITIONS_TO_TXN: Shape = Shape {
     flexible_since: 3,
     fields: &[field("ThrottleTimeMs", Kind::Int32), field("ResultsByTopicV3AndBelow", Kind::Array(ADDED_TOPIC))],
 };
 
-/// AddOffsetsToTxn and EndTxn: done, or why not.
+/// The common response of AddOffsetsToTxn and EndTxn.
 pub(crate) static DONE: Shape =
     Shape { flexible_since: 3, fields: &[field("ThrottleTimeMs", Kind::Int32), field("ErrorCode", Kind::Int16)] };
 

@@ -1,4 +1,4 @@
-//! The shapes of answers against kafka-protocol's own encoder, in every version, and against bytes that lie.
+//! Tests the response shapes against kafka-protocol's encoder in every version, and against invalid input.
 
 use bytes::BufMut;
 use kafka_protocol::messages::*;
@@ -14,7 +14,7 @@ fn topic() -> TopicName {
     TopicName(name("topic"))
 }
 
-/// In every version: the encoder's bytes have the shape and decode to what was encoded, and no cut of them does.
+/// Checks in every version that an encoded response decodes to itself, and that no truncation of it decodes.
 fn holds<C: Call>(answers: impl Fn(i16) -> C::Response)
 where
     C::Response: PartialEq + std::fmt::Debug,

@@ -1,4 +1,4 @@
-//! Each rule of the walk, one hostile message each. Real messages of every API are walked in the server's `api` room.
+//! Tests each validation rule with one invalid message. The server's `api` module tests real messages of every API.
 
 use super::{Problem::*, *};
 

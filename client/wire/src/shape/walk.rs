@@ -1,15 +1,15 @@
-//! The walk itself: one pass over the bytes, guided by the shape, with a budget of elements. Not here: the shapes.
+//! Validates bytes against a shape in one pass, with a limit on the number of elements.
 
 use super::{Field, Kind, Shape};
 
-/// Array elements and tagged fields that one message may hold. A decoder turns an element of one byte into a struct of a
-/// hundred, so a frame of tiny elements would cost many times its size.
+/// The limit on array elements and tagged fields in one message. An element of one byte decodes into a struct of a
+/// hundred, so a frame of tiny elements would need many times its size in memory.
 pub const ELEMENTS_MAX: usize = 250_000;
 
 /// The longest string (Kafka: a signed 16-bit length, in compact form too).
 const STRING_LEN_MAX: usize = i16::MAX as usize;
 
-/// What is wrong with bytes.
+/// A violation of the shape.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// A fixed field, a length or a count reaches past the end.
@@ -33,17 +33,17 @@ pub enum Problem {
     /// A marker of a nullable struct that is neither -1 nor 1.
     #[error("has an unknown marker")]
     Marker,
-    /// Tags not in rising order, or one twice.
+    /// Tags are repeated or not in ascending order.
     #[error("has tags out of order")]
     TagOrder,
     /// A tag that this version does not have, though another does.
     #[error("is not in this version")]
     TagVersion,
-    /// A tagged field that is shorter than its size says.
+    /// A tagged field is shorter than its declared size.
     #[error("does not fill its size")]
     TagSize,
     /// More than [`ELEMENTS_MAX`] elements in all.
-    #[error("exceeds the elements of one message")]
+    #[error("exceeds the element limit of a message")]
     TooMany,
     /// Bytes after the message's end.
     #[error("is followed by more bytes")]
@@ -54,27 +54,27 @@ pub enum Problem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("field {field} {problem} at byte {position}")]
 pub struct ShapeError {
-    /// What is wrong.
+    /// The violation.
     pub problem: Problem,
-    /// In which field.
+    /// The name of the field.
     pub field: &'static str,
-    /// How many bytes of the message lie before the problem.
+    /// The byte position in the message.
     pub position: usize,
 }
 
-/// Whether `bytes` are exactly one message of this shape.
+/// Checks that `bytes` are exactly one message of this shape.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// Returns the first violation.
 pub fn check(shape: &Shape, version: i16, bytes: &[u8]) -> Result<(), ShapeError> {
     let walk = walk_message(shape, version, bytes)?;
     if walk.rest.is_empty() { Ok(()) } else { Err(walk.error(Problem::Trailing)) }
 }
 
-/// How many bytes the message of this shape at the front of `bytes` takes.
+/// Returns the length of the message at the start of `bytes`.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// Returns the first violation.
 pub fn message_len(shape: &Shape, version: i16, bytes: &[u8]) -> Result<usize, ShapeError> {
     Ok(bytes.len() - walk_message(shape, version, bytes)?.rest.len())
 }
@@ -87,10 +87,10 @@ fn walk_message<'a>(shape: &Shape, version: i16, bytes: &'a [u8]) -> Result<Walk
     }
 }
 
-/// How many bytes the tagged section at the front of `bytes` takes, all of its tags being unknown.
+/// Returns the length of the tagged section at the start of `bytes`, treating all tags as unknown.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// Returns the first violation.
 pub fn tagged_section_len(bytes: &[u8]) -> Result<usize, ShapeError> {
     let mut walk = Walk::new(bytes, 0, true);
     match walk.tags(&[]) {
@@ -100,12 +100,12 @@ pub fn tagged_section_len(bytes: &[u8]) -> Result<usize, ShapeError> {
 }
 
 struct Walk<'a> {
-    /// What is not walked yet; its end is that of a tagged field while one is walked.
+    /// The unread bytes. Inside a tagged field, they end where the field ends.
     rest: &'a [u8],
     message: &'a [u8],
     version: i16,
     flexible: bool,
-    /// The one being walked, for the error.
+    /// The current field, for error messages.
     field: &'static str,
     elements_left: usize,
 }
@@ -218,7 +218,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Takes `count` elements out of the budget; each takes a byte at least, so no more can follow than bytes do.
+    /// Counts elements against the limit. Each needs at least one byte, so the count cannot exceed the remaining bytes.
     fn elements(&mut self, count: usize) -> Result<(), Problem> {
         if count > self.rest.len() {
             return Err(Problem::PastEnd);

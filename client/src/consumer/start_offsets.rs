@@ -1,27 +1,27 @@
-//! Where a member begins in the partitions that it was assigned: where the group is, or where it is told to.
+//! Finds the start offsets of newly assigned partitions: the committed offset, or else that of the reset policy.
 
 use std::collections::BTreeMap;
 
-use super::{ConsumerConfig, OffsetReset, standing::Beginning};
+use super::{ConsumerConfig, OffsetReset, membership::StartOffset};
 use crate::{
     Client, ConsumeError, KafkaError,
     admin::{OffsetSpec, committed_offsets, list_offsets},
     coordinator::Coordinator,
 };
 
-/// Asks until everything is known, however long that takes. Partitions that are no more are left out.
+/// Retries without a limit until all offsets are known. Partitions that no longer exist are left out.
 pub(super) async fn find(
     client: &Client,
     coordinator: &Coordinator,
     config: &ConsumerConfig,
     partitions: &[(String, i32)],
-) -> Result<Vec<Beginning>, ConsumeError> {
+) -> Result<Vec<StartOffset>, ConsumeError> {
     if partitions.is_empty() {
         return Ok(Vec::new());
     }
     let committed = loop {
         match committed_offsets(coordinator, &config.group, true).await {
-            Err(error) if error.retryable() => tracing::warn!(%error, "the group's offsets are not to be had yet"),
+            Err(error) if error.retryable() => tracing::warn!(%error, "the group's offsets are not available yet"),
             known => break known?,
         }
     };
@@ -32,18 +32,18 @@ pub(super) async fn find(
     let mut places = reset(client, config, fresh).await?;
     places.extend(known.into_iter().filter_map(|(topic, partition)| {
         let offset = *committed.get(&(topic.as_str(), *partition))?;
-        Some(Beginning { topic: topic.clone(), partition: *partition, offset, committed: true })
+        Some(StartOffset { topic: topic.clone(), partition: *partition, offset, committed: true })
     }));
     places.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     Ok(places)
 }
 
-/// Where the config says that reading begins.
+/// Looks up the offsets of the reset policy.
 async fn reset(
     client: &Client,
     config: &ConsumerConfig,
     partitions: Vec<&(String, i32)>,
-) -> Result<Vec<Beginning>, ConsumeError> {
+) -> Result<Vec<StartOffset>, ConsumeError> {
     let Some((first, partition)) = partitions.first() else { return Ok(Vec::new()) };
     let spec = match config.offset_reset {
         OffsetReset::Earliest => OffsetSpec::Earliest,
@@ -63,9 +63,9 @@ async fn reset(
         for ((topic, partition, spec), (_, _, listed)) in asked.into_iter().zip(answers) {
             match listed.map(|listed| listed.offset) {
                 Ok(Some(offset)) => {
-                    places.push(Beginning { topic: topic.to_owned(), partition, offset, committed: false });
+                    places.push(StartOffset { topic: topic.to_owned(), partition, offset, committed: false });
                 }
-                // no record is that young: what comes next will be
+                // All records are older than the timestamp, so reading starts at the end.
                 Ok(None) if spec != OffsetSpec::Latest => open.push((topic, partition, OffsetSpec::Latest)),
                 Err(error) if error.retryable() => open.push((topic, partition, spec)),
                 Err(error) if !error.kafka_error().is_some_and(KafkaError::metadata_stale) => return Err(error.into()),

@@ -1,5 +1,5 @@
-//! The records of all partitions that a consumer reads: one fetch per broker under way, the next one asked for while the last is
-//! used. Not here: groups.
+//! Fetches the partitions of a consumer, with one request in flight per broker. The next fetch runs while the caller
+//! processes the previous one.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -9,20 +9,20 @@ use std::{
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tokio::time::sleep;
 
-use super::{OffsetReset, standing::Beginning};
+use super::{OffsetReset, membership::StartOffset};
 use crate::{
     Client, ClientError, FetchLimits, Fetched, KafkaError, ReadError,
     error::Subject,
     reader::{Place, fetch_from},
 };
 
-/// Partitions, each with how far it was read.
+/// The assigned partitions and their positions.
 #[derive(Debug)]
-pub(super) struct Fetching {
+pub(super) struct Fetcher {
     client: Client,
     limits: FetchLimits,
     reset: OffsetReset,
-    /// The one that gave records last is the last to be asked for again.
+    /// A partition moves to the end of the list when it has returned records, for fairness.
     partitions: Vec<Progress>,
     asked: FuturesUnordered<BoxFuture<'static, Vec<Answer>>>,
     ready: VecDeque<Answer>,
@@ -34,37 +34,37 @@ pub(super) struct Fetching {
 struct Progress {
     topic: String,
     partition: i32,
-    /// None: the group does not know where it is read from.
+    /// `None` if the group has no committed offset.
     committed: Option<i64>,
-    /// Behind what was given.
+    /// The offset after the last returned record.
     position: i64,
-    /// A fetch is under way, or its records wait.
+    /// A fetch is in flight, or its records are buffered.
     busy: bool,
-    /// In a row.
+    /// The number of consecutive failures.
     failures: u32,
 }
 
-/// What became of one partition in a fetch.
+/// The result of a fetch for one partition.
 #[derive(Debug)]
 struct Answer {
     topic: String,
     partition: i32,
-    /// From where it was fetched.
+    /// The fetch offset.
     offset: i64,
-    /// None: it has waited, and may be asked for again.
+    /// `None` if the partition only waited and can be fetched again.
     fetched: Option<Result<Fetched, ReadError>>,
 }
 
-impl Fetching {
+impl Fetcher {
     pub(super) fn new(client: Client, limits: FetchLimits, reset: OffsetReset) -> Self {
         let (partitions, asked, ready) = (Vec::new(), FuturesUnordered::new(), VecDeque::new());
         Self { client, limits, reset, partitions, asked, ready, unread: None }
     }
 
-    /// Reads these from now on, and nothing else. What was fetched and not given is forgotten.
-    pub(super) fn assign(&mut self, places: &[Beginning]) {
+    /// Replaces the assignment and discards buffered records.
+    pub(super) fn assign(&mut self, places: &[StartOffset]) {
         self.discard_fetches();
-        let progress = |place: &Beginning| Progress {
+        let progress = |place: &StartOffset| Progress {
             topic: place.topic.clone(),
             partition: place.partition,
             committed: Some(place.offset).filter(|_| place.committed),
@@ -79,7 +79,7 @@ impl Fetching {
         self.partitions.iter().map(|one| (one.topic.as_str(), one.partition))
     }
 
-    /// Where partitions are and the group does not know it.
+    /// Returns the positions that are not committed.
     pub(super) fn uncommitted(&self) -> Vec<(String, i32, i64)> {
         let uncommitted = self.partitions.iter().filter(|one| one.committed != Some(one.position));
         uncommitted.map(|one| (one.topic.clone(), one.partition, one.position)).collect()
@@ -91,7 +91,7 @@ impl Fetching {
         }
     }
 
-    /// Goes on elsewhere in a partition; nothing if it is not read here.
+    /// Moves the position of a partition, if it is assigned.
     pub(super) fn seek(&mut self, topic: &str, partition: i32, offset: i64) {
         if let Some(progress) = self.find(topic, partition) {
             progress.position = offset;
@@ -122,7 +122,7 @@ impl Fetching {
         self.partitions.iter_mut().for_each(|progress| progress.busy = false);
     }
 
-    /// The next records of any partition; without partitions, never. Dropping the future loses nothing.
+    /// Returns the next records of any partition, and never resolves without partitions. The future is cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Fetched, ReadError> {
         if let Some(fetched) = self.unread.take()
             && let Some(progress) = self.find(&fetched.topic, fetched.partition)
@@ -134,7 +134,7 @@ impl Fetching {
             if let Some(answer) = self.ready.pop_front() {
                 let Some(fetched) = self.take(answer) else { continue };
                 if self.ready.is_empty() {
-                    // the brokers work while these records are used
+                    // Prefetch while the caller processes these records.
                     self.ask();
                     if let Some(Some(answers)) = self.asked.next().now_or_never() {
                         self.ready.extend(answers);
@@ -150,12 +150,12 @@ impl Fetching {
         }
     }
 
-    /// What an answer means for its partition; None: nothing to give.
+    /// Applies a fetch result. Returns `None` if there is nothing to return to the caller.
     fn take(&mut self, answer: Answer) -> Option<Result<Fetched, ReadError>> {
         let (client, reset) = (self.client.clone(), self.reset);
         let progress = self.find(&answer.topic, answer.partition)?;
         progress.busy = false;
-        // unless somebody went elsewhere meanwhile
+        // A seek during the fetch makes the result obsolete.
         let fetched = answer.fetched.filter(|_| progress.position == answer.offset)?;
         match fetched {
             Ok(fetched) => {
@@ -169,7 +169,7 @@ impl Fetching {
             Err(ReadError::OffsetOutOfRange { offset, earliest, latest, .. }) if reset != OffsetReset::None => {
                 progress.position = match reset {
                     OffsetReset::Latest => latest,
-                    // the nearest there is
+                    // Use the nearest valid offset.
                     OffsetReset::Timestamp(_) if offset > latest => latest,
                     _ => earliest,
                 };
@@ -180,9 +180,9 @@ impl Fetching {
             Err(ReadError::Client(error)) if passes(&error) => {
                 progress.failures += 1;
                 progress.busy = true;
-                tracing::debug!(%error, failures = progress.failures, "fetching again");
+                tracing::debug!(%error, failures = progress.failures, "fetcher again");
                 let pause = client.cluster().retry().pause(progress.failures);
-                client.cluster().distrust(&answer.topic);
+                client.cluster().invalidate(&answer.topic);
                 let rested = Answer { fetched: None, ..answer };
                 self.asked.push(sleep(pause).map(|()| vec![rested]).boxed());
                 None
@@ -191,7 +191,7 @@ impl Fetching {
         }
     }
 
-    /// Starts a fetch at each broker that leads partitions for which none is under way; who leads the others is asked.
+    /// Starts fetches for the idle partitions, and looks up the leaders that are not known.
     fn ask(&mut self) {
         let cluster = self.client.cluster();
         let (mut led, mut unknown) = (BTreeMap::<i32, Vec<Place>>::new(), BTreeMap::<&str, Vec<(i32, i64)>>::new());
@@ -220,7 +220,7 @@ impl Fetching {
     }
 }
 
-/// Whether the same fetch may succeed later: a topic that is gone may come again, or the group gives it up.
+/// Whether a retry may succeed. A deleted topic may be created again or removed from the assignment.
 fn passes(error: &ClientError) -> bool {
     error.retryable() || error.kafka_error().is_some_and(KafkaError::metadata_stale)
 }
@@ -237,7 +237,7 @@ async fn fetch(client: Client, leader: i32, places: Vec<Place>, limits: FetchLim
     places.into_iter().zip(fetched).map(answer).collect()
 }
 
-/// Makes the leaders of a topic's partitions known.
+/// Refreshes the leaders of a topic.
 async fn look(client: Client, topic: String, places: Vec<(i32, i64)>) -> Vec<Answer> {
     let found = client.topic(&topic).await;
     let answer = |(partition, offset)| {
@@ -261,7 +261,7 @@ mod tests {
     use super::*;
     use crate::fake_broker::{FakeCluster, TOPIC};
 
-    /// Where a consumer goes on that was at `offset` of a log with records 3 and 4.
+    /// Returns where a consumer at `offset` continues in a log with the records 3 and 4.
     async fn goes_on(reset: OffsetReset, offset: i64) -> i64 {
         let cluster = FakeCluster::new();
         for offset in [3, 4] {
@@ -271,19 +271,19 @@ mod tests {
         }
         (cluster.state().log_start, cluster.state().next_offset) = (3, 5);
         let client = Client::connect(cluster.config()).await.unwrap();
-        let mut fetching = Fetching::new(client, FetchLimits::default(), reset);
-        fetching.assign(&[Beginning { topic: TOPIC.to_owned(), partition: 0, offset, committed: true }]);
-        while fetching.partitions[0].position == offset {
-            fetching.ask();
-            let answers = fetching.asked.next().await.unwrap();
-            answers.into_iter().for_each(|answer| drop(fetching.take(answer)));
+        let mut fetcher = Fetcher::new(client, FetchLimits::default(), reset);
+        fetcher.assign(&[StartOffset { topic: TOPIC.to_owned(), partition: 0, offset, committed: true }]);
+        while fetcher.partitions[0].position == offset {
+            fetcher.ask();
+            let answers = fetcher.asked.next().await.unwrap();
+            answers.into_iter().for_each(|answer| drop(fetcher.take(answer)));
         }
-        fetching.partitions[0].position
+        fetcher.partitions[0].position
     }
 
     #[tokio::test]
     async fn an_offset_outside_of_the_log_is_left_as_the_policy_says() {
-        // 9: the topic was made anew, and has fewer records
+        // Offset 9 stands for a topic that was created again with fewer records.
         for (reset, below, above) in
             [(OffsetReset::Earliest, 3, 3), (OffsetReset::Latest, 5, 5), (OffsetReset::Timestamp(0), 3, 5)]
         {
