@@ -1,12 +1,14 @@
 //! The state of a target's copies, from its metadata and from the last reports of their mirrors.
 
 use tidemark_client::{
-    Client,
+    Client, ClientError,
     admin::{MirrorState, MirroredTopic},
 };
 
 use crate::{
+    Mode,
     history::{Gap, History},
+    relay,
     report::Report,
     store::{self, Keys, StoreError, Values, with_prefix},
 };
@@ -16,6 +18,8 @@ use crate::{
 pub struct CopyStatus {
     /// The copy and its source.
     pub copy: MirroredTopic,
+    /// Whether the topic is copied in exact or in relay mode.
+    pub mode: Mode,
     /// The last report of its mirror, if there is one.
     pub report: Option<Report>,
     /// The offsets that the source deleted before they were copied, by partition.
@@ -25,9 +29,20 @@ pub struct CopyStatus {
 /// Returns the state of the named copies, or of all copies if `topics` is empty.
 ///
 /// # Errors
-/// The target is not a Tidemark, or a request failed.
+/// A request failed.
 pub async fn status(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, StoreError> {
-    let copies = target.admin().describe_mirrors(topics).await?;
+    let mut statuses = exact_statuses(target, topics).await?;
+    if topics.is_empty() || statuses.len() < topics.len() {
+        statuses.extend(relay::status::statuses(target, topics).await?);
+    }
+    Ok(statuses)
+}
+
+async fn exact_statuses(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, StoreError> {
+    let copies = match target.admin().describe_mirrors(topics).await {
+        Err(ClientError::UnsupportedVersion { .. }) => Vec::new(),
+        copies => copies?,
+    };
     if copies.is_empty() {
         return Ok(Vec::new());
     }
@@ -48,7 +63,7 @@ fn status_of(mut copy: MirroredTopic, values: &Values) -> CopyStatus {
             "the mirror now reads from cluster {cluster}: the source's disk was replaced, or two sources share a prefix"
         ));
     }
-    CopyStatus { copy, report, gaps }
+    CopyStatus { copy, mode: Mode::Exact, report, gaps }
 }
 
 /// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.

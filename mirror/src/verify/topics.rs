@@ -9,6 +9,7 @@ use crate::{
     history::Gap,
     lookup::{describe_topic, find_topic, readable_offsets},
     permission::{Requires, Side},
+    relay::verify::RelayedCopies,
     seams,
     selection::Selection,
     settings::TopicSettings,
@@ -92,13 +93,13 @@ pub async fn verify(
     let names = CopyNames::read(target).await?;
     let copies: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
     let mut verified = Verified { topics: topics.len(), ..Verified::default() };
+    let relayed = RelayedCopies::read(source, target, progress).await?;
     for (topic, name) in topics.iter().zip(&copies) {
-        verified.compare_topic((source, &topic.name), (target, name), progress).await?;
+        if !relayed.compare(&topic.name, name, &mut verified).await? {
+            verified.compare_topic((source, &topic.name), (target, name), progress).await?;
+        }
     }
-    let statuses = match status(target, &copies.iter().map(String::as_str).collect::<Vec<_>>()).await {
-        Err(StoreError::Client(ClientError::UnsupportedVersion { .. })) => Vec::new(),
-        statuses => statuses?,
-    };
+    let statuses = status(target, &copies.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     for status in statuses {
         status.gaps.into_iter().for_each(|(partition, gap)| verified.add_gap(&status.copy.topic, partition, gap));
     }

@@ -1,0 +1,47 @@
+//! Writes heartbeats into the topic `heartbeats` of a cluster. Flows copy that topic, which shows that they work.
+
+use std::{convert::Infallible, time::Duration};
+
+use tidemark_client::Producer;
+use tokio::time::sleep;
+
+use super::{
+    clients::Clients,
+    config::{Endpoint, InternalTopic},
+    error::FlowError,
+    schedule::Schedule,
+};
+use crate::{mm2::records, seams};
+
+/// The heartbeats of one ordered pair of clusters, whether or not its flow is enabled.
+#[derive(Debug, Clone)]
+pub(crate) struct HeartbeatConfig {
+    pub source_alias: String,
+    pub target: Endpoint,
+    pub topic: InternalTopic,
+    pub interval: Duration,
+}
+
+pub(super) async fn run(config: &HeartbeatConfig) -> Infallible {
+    let mut schedule = Schedule::new("write heartbeats (emit.heartbeats.enabled)", config.interval);
+    let mut producer = None;
+    loop {
+        let result = send(config, producer.take()).await.map(|working| producer = Some(working));
+        sleep(schedule.pause_after(result)).await;
+    }
+}
+
+async fn send(config: &HeartbeatConfig, producer: Option<Producer>) -> Result<Producer, FlowError> {
+    let producer = match producer {
+        Some(producer) => producer,
+        None => {
+            let clients = Clients::connect(&config.target).await?;
+            clients.ensure(&config.topic).await?;
+            clients.record_producer()
+        }
+    };
+    producer
+        .send(records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, seams::wall_ms()))
+        .await?;
+    Ok(producer)
+}

@@ -1,0 +1,243 @@
+//! Mirrors between two clusters without a properties file, and chooses the mode of each topic.
+//!
+//! Exact mode takes a topic if the target is a Tidemark and the topic is new there or was created by that mode. Relay
+//! mode takes the others, and it starts only when there is such a topic.
+
+use std::{collections::HashSet, convert::Infallible, sync::Arc};
+
+use futures_util::{
+    FutureExt, TryFutureExt,
+    future::{BoxFuture, try_join},
+};
+use tidemark_client::{Admin, Client, ClientConfig, ClientError, admin::MirroredTopic};
+use tokio::{sync::watch, time::sleep};
+
+use super::{
+    clients::{connect, describe, is_same_cluster, selected_names},
+    config::{Endpoint, FlowConfig},
+    error::FlowError,
+    run::{self, Stop, follow_stored_limit, stopped, until_shutdown},
+};
+use crate::{MirrorConfig, MirrorError, Selection, TopicRule, relay::state::State, seams};
+
+/// How topics are copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Mode {
+    /// Exact mode where it is possible, and relay mode otherwise.
+    #[default]
+    Auto,
+    /// Only exact mode: records keep their offsets, and the copy is read-only.
+    Exact,
+    /// Only relay mode: the target assigns new offsets, and the copy is an ordinary topic.
+    Relay,
+}
+
+/// The topics of relay mode, and the ids of source and target. The ids are `None` until both have been reached.
+#[derive(Debug, Default)]
+struct Routing {
+    relayed: HashSet<String>,
+    clusters: Option<(String, String)>,
+}
+
+/// The share of one mode in the selected topics.
+#[derive(Debug)]
+struct Share {
+    selection: Selection,
+    routing: watch::Receiver<Routing>,
+    is_relay: bool,
+}
+
+impl TopicRule for Share {
+    fn contains(&self, topic: &str) -> bool {
+        self.routing.borrow().relayed.contains(topic) == self.is_relay && self.selection.contains(topic)
+    }
+
+    fn copy_of(&self, topic: &str) -> String {
+        self.selection.copy_of(topic)
+    }
+}
+
+/// Mirrors until `shutdown` resolves, and waits for clusters that cannot be reached. `name` identifies the positions of
+/// relay mode at the target; the default is the source's cluster id followed by the prefix.
+///
+/// # Errors
+/// The clusters do not fit together, or only relay mode was requested and it lacks a permission that it needs to start.
+pub fn run_with_mode(
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    mode: Mode,
+    name: Option<String>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> BoxFuture<'static, Result<(), FlowError>> {
+    Router { source, target, config, mode, routing: watch::Sender::default() }.mirror(name, shutdown.boxed())
+}
+
+struct Router {
+    source: ClientConfig,
+    target: ClientConfig,
+    config: MirrorConfig,
+    mode: Mode,
+    routing: watch::Sender<Routing>,
+}
+
+impl Router {
+    fn mirror(
+        self,
+        name: Option<String>,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<(), FlowError>> {
+        if self.mode == Mode::Exact {
+            return crate::run(self.source, self.target, self.config, shutdown).err_into().boxed();
+        }
+        let (sender, stop) = watch::channel(false);
+        let work = async move {
+            tokio::select! {
+                result = try_join(self.run_exact(&stop), self.run_relay(name, &stop)) => result.map(drop),
+                result = self.run() => result.map(drop),
+            }
+        };
+        until_shutdown(work.boxed(), shutdown, sender).boxed()
+    }
+
+    fn share(&self, is_relay: bool) -> Selection {
+        let (selection, routing) = (self.config.selection.clone(), self.routing.subscribe());
+        Selection::custom(Arc::new(Share { selection, routing, is_relay }))
+    }
+
+    async fn run_exact(&self, stop: &Stop) -> Result<(), FlowError> {
+        if self.mode == Mode::Auto {
+            // Exact mode warns about topics that it cannot take, so the first routing gets a moment to finish.
+            let mut routing = self.routing.subscribe();
+            let routed = async { _ = routing.wait_for(|routing| routing.clusters.is_some()).await };
+            _ = tokio::time::timeout(std::time::Duration::from_millis(500), routed).await;
+            let config = MirrorConfig { selection: self.share(false), ..self.config.clone() };
+            match crate::run(self.source.clone(), self.target.clone(), config, stopped(stop)).await {
+                Err(MirrorError::TargetUnsupported(_)) => {
+                    tracing::info!("the target does not support exact mode; using relay mode")
+                }
+                // Two Kafka clusters may share an id, so the router decides.
+                Err(MirrorError::SameCluster(_)) => {}
+                result => return Ok(result?),
+            }
+        }
+        // Where exact mode runs, it applies the stored limit for both modes.
+        tokio::select! {
+            () = follow_stored_limit(&self.source, &self.target, &self.config.bandwidth) => {}
+            () = stopped(stop) => {}
+        }
+        Ok(())
+    }
+
+    async fn run_relay(&self, name: Option<String>, stop: &Stop) -> Result<(), FlowError> {
+        let mut routing = self.routing.subscribe();
+        let needed = async { routing.wait_for(|routing| !routing.relayed.is_empty()).await.ok()?.clusters.clone() };
+        let (source_id, target_id) = tokio::select! {
+            Some(clusters) = needed => clusters,
+            () = stopped(stop) => return Ok(()),
+        };
+        let name = name.unwrap_or_else(|| match self.config.selection.copy_of("").trim_end_matches('.') {
+            "" => source_id,
+            prefix => format!("{source_id}-{prefix}"),
+        });
+        let (source, target) = (Endpoint::new(&name, &self.source), Endpoint::new(&target_id, &self.target));
+        let flow = FlowConfig {
+            topics_interval: Some(self.config.refresh),
+            bandwidth: self.config.bandwidth.clone(),
+            metrics: self.config.metrics.clone(),
+            ..FlowConfig::new(source, target, self.share(true))
+        };
+        // In automatic mode, a problem of relay mode must not end the exact copies.
+        run::run(&flow, stop, self.mode == Mode::Relay).boxed().await
+    }
+
+    /// Assigns new topics to a mode at every refresh.
+    async fn run(&self) -> Result<Infallible, FlowError> {
+        let mut failures = 0_u32;
+        loop {
+            let Err(error) = self.follow(&mut failures).await;
+            // In automatic mode, exact mode reports the same errors.
+            let cannot_start = !error.is_retryable() && self.routing.borrow().clusters.is_none();
+            if matches!(error, FlowError::Exact(_)) || (self.mode == Mode::Relay && cannot_start) {
+                return Err(error);
+            } else if failures == 0 && (self.mode == Mode::Relay || !error.is_retryable()) {
+                tracing::warn!(%error, "cannot look for topics to relay; retrying");
+            }
+            failures = failures.saturating_add(1);
+            sleep(seams::pause(failures)).await;
+        }
+    }
+
+    async fn follow(&self, failures: &mut u32) -> Result<Infallible, FlowError> {
+        let (source, target) = (connect("source", &self.source).await?, connect("target", &self.target).await?.admin());
+        let clusters =
+            (source.admin().describe_cluster().await?.cluster_id, target.describe_cluster().await?.cluster_id);
+        if clusters.0 == clusters.1
+            && (is_same_cluster(&source.admin(), &target).await? || exact_copies(&target, &[]).await?.is_some())
+        {
+            return Err(MirrorError::SameCluster(clusters.0).into());
+        }
+        // The topics that are not relayed for good: exact copies, and topics that came from the target.
+        let mut settled: HashSet<String> = HashSet::new();
+        loop {
+            let mut topics = selected_names(&source.admin(), &self.config.selection).await?;
+            settled.retain(|topic| topics.binary_search(topic).is_ok());
+            topics.retain(|topic| !settled.contains(topic));
+            let mut relayed = self.needing_relay(&target, topics, &mut settled).await?;
+            if !relayed.is_subset(&self.routing.borrow().relayed) {
+                for topic in copied_from(&source, &clusters.1).await? {
+                    if relayed.remove(&topic) {
+                        tracing::warn!(topic, "the topic is not relayed because it is a copy from the target");
+                        settled.insert(topic);
+                    }
+                }
+            }
+            self.routing.send_replace(Routing { relayed, clusters: Some(clusters.clone()) });
+            *failures = 0;
+            sleep(self.config.refresh).await;
+        }
+    }
+
+    async fn needing_relay(
+        &self,
+        target: &Admin,
+        topics: Vec<String>,
+        settled: &mut HashSet<String>,
+    ) -> Result<HashSet<String>, ClientError> {
+        if topics.is_empty() || self.mode == Mode::Relay {
+            return Ok(topics.into_iter().collect());
+        }
+        let copies: Vec<String> = topics.iter().map(|topic| self.config.selection.copy_of(topic)).collect();
+        // The order of the two requests keeps a copy that exact mode creates meanwhile from looking like a plain topic.
+        let existing = describe(target, &copies).await?;
+        let names: Vec<&str> = copies.iter().map(String::as_str).collect();
+        let Some(exact) = exact_copies(target, &names).await? else { return Ok(topics.into_iter().collect()) };
+        let exact: HashSet<String> = exact.into_iter().map(|copy| copy.topic).collect();
+        let mut relayed = HashSet::new();
+        for (topic, copy) in topics.into_iter().zip(&copies) {
+            if exact.contains(copy) {
+                settled.insert(topic);
+            } else if existing.contains_key(copy) || self.routing.borrow().relayed.contains(&topic) {
+                relayed.insert(topic);
+            }
+        }
+        Ok(relayed)
+    }
+}
+
+/// Returns `None` if the cluster does not support exact mode.
+async fn exact_copies(cluster: &Admin, names: &[&str]) -> Result<Option<Vec<MirroredTopic>>, ClientError> {
+    match cluster.describe_mirrors(names).await {
+        Err(ClientError::UnsupportedVersion { .. }) => Ok(None),
+        copies => copies.map(Some),
+    }
+}
+
+/// Returns the topics that either mode has copied into `cluster` from `origin`. Relaying them back would make a loop.
+async fn copied_from(cluster: &Client, origin: &str) -> Result<Vec<String>, FlowError> {
+    let states = State::read_all(cluster).await?;
+    let exact = exact_copies(&cluster.admin(), &[]).await?.into_iter().flatten();
+    let exact = exact.filter(|copy| copy.source.cluster_id == origin).map(|copy| copy.topic);
+    let relayed = states.into_iter().flat_map(|(_, state)| state.positions);
+    Ok(exact.chain(relayed.filter(|(_, position)| position.source_cluster == origin).map(|(key, _)| key.0)).collect())
+}

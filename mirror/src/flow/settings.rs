@@ -1,0 +1,145 @@
+//! Keeps the settings of the copies equal to those of their source topics.
+
+use std::{convert::Infallible, future::pending};
+
+use tidemark_client::{
+    Admin, ClientError,
+    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, NewTopic},
+};
+use tokio::time::sleep;
+
+use super::{
+    clients::Clients,
+    config::{Defaults, FlowConfig, Replicas},
+    schedule::Schedule,
+    session::Session,
+};
+use crate::{lookup::has_code, settings::is_target_setting};
+
+/// Kafka's default for `max.message.bytes`.
+const BATCH_BYTES_DEFAULT: usize = 1_048_588;
+/// INVALID_CONFIG and POLICY_VIOLATION.
+const REJECTED: [i16; 2] = [40, 44];
+
+pub(crate) async fn describe(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+    let described = admin.describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?.pop();
+    described.map_or(Ok(Vec::new()), |(_, entries)| entries)
+}
+
+pub(crate) fn value<'a>(settings: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
+    settings.iter().find(|entry| entry.name == name)?.value.as_deref()
+}
+
+/// Whether a topic stores the timestamps that its producers send.
+pub(crate) fn keeps_timestamps(settings: &[ConfigEntry]) -> bool {
+    value(settings, "message.timestamp.type") != Some("LogAppendTime")
+}
+
+pub(super) fn batch_bytes_max(settings: &[ConfigEntry]) -> usize {
+    value(settings, "max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(BATCH_BYTES_DEFAULT)
+}
+
+/// Returns what the flow does to the copy for one setting of the source, by MirrorMaker 2's rules.
+fn operation(config: &FlowConfig, entry: &ConfigEntry) -> Option<ConfigOp> {
+    let name = entry.name.as_str();
+    let is_excluded = match &config.excluded_settings {
+        Some(excluded) => excluded.matches(name) || name.starts_with("tidemark.") || name == "write.caching",
+        None => is_target_setting(name) || name.starts_with("message.timestamp."),
+    };
+    if is_excluded || entry.read_only || entry.sensitive {
+        return None;
+    }
+    match (entry.source, config.defaults) {
+        (ConfigSource::Topic, _) => entry.value.clone().map(ConfigOp::Set),
+        (ConfigSource::StaticBroker, _) | (_, Defaults::Unchanged) => None,
+        (ConfigSource::Default, Defaults::Target) => Some(ConfigOp::Delete),
+        _ => entry.value.clone().map(ConfigOp::Set),
+    }
+}
+
+/// Returns the settings of a new copy.
+pub(super) fn initial(config: &FlowConfig, source: &[ConfigEntry]) -> Vec<(String, String)> {
+    let set = |entry: &ConfigEntry| match operation(config, entry)? {
+        ConfigOp::Set(value) => Some((entry.name.clone(), value)),
+        _ => None,
+    };
+    source.iter().filter_map(set).collect()
+}
+
+/// Returns the changes that an existing copy needs. Settings that the target does not know are left out.
+pub(super) fn changes(config: &FlowConfig, source: &[ConfigEntry], copy: &[ConfigEntry]) -> Vec<ConfigChange> {
+    let change = |entry: &ConfigEntry| {
+        let (op, current) = (operation(config, entry)?, copy.iter().find(|current| current.name == entry.name)?);
+        let differs = match &op {
+            ConfigOp::Set(value) => current.value.as_ref() != Some(value),
+            _ => current.source == ConfigSource::Topic,
+        };
+        differs.then(|| ConfigChange { name: entry.name.clone(), op })
+    };
+    source.iter().filter_map(change).collect()
+}
+
+fn is_rejected(error: &ClientError) -> bool {
+    REJECTED.iter().any(|code| has_code(error, *code))
+}
+
+/// Creates a topic without the settings that the target rejects, such as those of another vendor or version.
+pub(super) async fn create_with_accepted(
+    target: &Clients,
+    mut topic: NewTopic,
+    replicas: Replicas,
+) -> Result<(), ClientError> {
+    match target.create(topic.clone(), replicas, false).await {
+        Err(error) if is_rejected(&error) => {}
+        created => return created,
+    }
+    let wanted = std::mem::take(&mut topic.configs);
+    target.create(topic.clone(), replicas, true).await?;
+    for (setting, value) in wanted {
+        let extended = topic.clone().config(&setting, value);
+        match target.create(extended.clone(), replicas, true).await {
+            Ok(()) => topic = extended,
+            Err(error) if is_rejected(&error) => {
+                tracing::warn!(copy = topic.name, setting, %error, "the copy is created without a setting that the target rejects");
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    target.create(topic, replicas, false).await
+}
+
+pub(super) async fn run(session: &Session<'_>) -> Infallible {
+    let Some(interval) = session.config.settings_interval else { return pending().await };
+    let mut schedule = Schedule::new("copy topic settings", interval);
+    loop {
+        let mut result = Ok(());
+        for (topic, copy) in session.topics() {
+            let synced = sync(session, &topic, &copy).await;
+            result = result.and(synced);
+        }
+        // One topic that fails for good must not change the interval of the others.
+        schedule.pause_after(result);
+        sleep(interval).await;
+    }
+}
+
+async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), ClientError> {
+    let target = &session.target.admin;
+    let (wanted, current) = (describe(&session.source.admin, topic).await?, describe(target, copy).await?);
+    let mut bytes_max = batch_bytes_max(&current);
+    let (resource, mut result) = (ConfigResource::Topic(copy.to_owned()), Ok(()));
+    let changes = changes(session.config, &wanted, &current);
+    if !changes.is_empty() {
+        result = target.alter_configs(&resource, &changes, false).await;
+        if result.as_ref().is_err_and(is_rejected) {
+            for change in changes.chunks(1) {
+                // The error of the whole request is reported. This applies the changes that the target accepts.
+                _ = target.alter_configs(&resource, change, false).await;
+            }
+        }
+        bytes_max = batch_bytes_max(&describe(target, copy).await?);
+    }
+    let range = (copy.to_owned(), 0)..=(copy.to_owned(), i32::MAX);
+    session.table.lock().range_mut(range).for_each(|(_, partition)| partition.batch_bytes_max = bytes_max);
+    result
+}

@@ -1,0 +1,205 @@
+//! Finds the topics of a flow, creates their copies and partitions, and keeps the source's leaders up to date.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tidemark_client::{Isolation, KafkaError, admin::NewTopic, cluster::TopicMetadata};
+use tokio::time::{sleep, timeout};
+
+use super::{
+    clients::{Topics, describe},
+    error::FlowError,
+    schedule::Schedule,
+    session::Session,
+    settings,
+};
+use crate::{
+    lookup::has_code,
+    mm2::offsets::{ConnectOffsets, read_connect_offsets},
+    relay::{position::Position, table::Partition},
+};
+
+/// The shortest time between two refreshes.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+/// The longest time until a topic that could not be added is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// A partition whose source topic is missing is fetched this seldom.
+const MISSING_PAUSE: Duration = Duration::from_secs(600);
+const MISSING: &str = "the source topic does not exist, or the mirror may not describe it";
+
+pub(super) struct Discovery<'a> {
+    session: &'a Session<'a>,
+    /// The topics of the first refresh, if new topics are not wanted.
+    fixed: Option<BTreeSet<String>>,
+    /// The errors that were logged for topics that could not be added.
+    failed: BTreeMap<String, String>,
+    predecessor: Option<ConnectOffsets>,
+}
+
+impl<'a> Discovery<'a> {
+    pub fn new(session: &'a Session<'a>) -> Self {
+        Self { session, fixed: None, failed: BTreeMap::new(), predecessor: None }
+    }
+
+    /// Refreshes periodically and on request. It returns only when the session has to begin again.
+    pub async fn run(&mut self) -> FlowError {
+        let interval = self.session.config.topics_interval.unwrap_or(MISSING_PAUSE);
+        let mut schedule = Schedule::new("refresh the topics", interval);
+        let mut pause = interval;
+        loop {
+            if !self.failed.is_empty() {
+                pause = pause.min(RETRY_INTERVAL);
+            }
+            sleep(PAUSE_MIN).await;
+            _ = timeout(pause.saturating_sub(PAUSE_MIN), self.session.table.stale.notified()).await;
+            match self.refresh().await {
+                Err(error @ FlowError::Conflict(_)) => return error,
+                result => pause = schedule.pause_after(result),
+            }
+        }
+    }
+
+    pub async fn refresh(&mut self) -> Result<(), FlowError> {
+        let Session { config, source, target, table, .. } = self.session;
+        let mut topics = source.selected(&config.selection).await?;
+        if config.topics_interval.is_none() {
+            let fixed = self.fixed.get_or_insert_with(|| topics.keys().cloned().collect());
+            topics.retain(|name, _| fixed.contains(name));
+        }
+        let names: Vec<String> = topics.keys().map(|name| config.selection.copy_of(name)).collect();
+        let copies = describe(&target.admin, &names).await?;
+        for suspect in self.update(&topics, &copies) {
+            self.check_copy(&suspect).await?;
+        }
+        let logged = std::mem::take(&mut self.failed);
+        for (topic, name) in topics.values().zip(&names) {
+            if table.lock().contains_key(&(name.clone(), topic.partitions.len() as i32 - 1)) {
+                continue;
+            }
+            if let Err(error) = self.add(topic, name, copies.get(name)).await {
+                let error = error.to_string();
+                if logged.get(name) != Some(&error) {
+                    tracing::warn!(topic = topic.name, copy = name, error, "the topic is not being copied; retrying");
+                }
+                self.failed.insert(name.clone(), error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the partitions their source's new metadata, and returns the copies that seem to have been deleted.
+    fn update(&self, topics: &Topics, copies: &Topics) -> BTreeSet<String> {
+        let mut suspects = BTreeSet::new();
+        for (key, partition) in self.session.table.lock().iter_mut() {
+            let Some(topic) = topics.get(&partition.source.name) else {
+                partition.pause(key, MISSING.to_owned(), MISSING_PAUSE);
+                continue;
+            };
+            if partition.problem.take_if(|problem| problem == MISSING).is_some() {
+                partition.paused_until = None;
+            }
+            match partition.position.source_mismatch(&self.session.source.cluster_id, topic) {
+                Some(reason) => partition.stop(key, reason),
+                None => partition.source = topic.clone(),
+            }
+            if !copies.get(&key.0).is_some_and(|copy| partition.position.is_for(copy)) {
+                suspects.insert(key.0.clone());
+            }
+        }
+        suspects
+    }
+
+    /// Fails with a conflict if the copy was deleted. A copy that is merely not visible keeps its position.
+    async fn check_copy(&self, name: &str) -> Result<(), FlowError> {
+        match self.session.target.admin.describe_topics(&[name]).await?.pop() {
+            Some((_, Err(error))) if !has_code(&error, KafkaError::UNKNOWN_TOPIC_OR_PARTITION) => Ok(()),
+            _ => Err(FlowError::Conflict(format!("the copy {name} was deleted and will be created again"))),
+        }
+    }
+
+    /// Creates what the copy lacks, and adds the new partitions to the table.
+    async fn add(
+        &mut self,
+        topic: &Arc<TopicMetadata>,
+        name: &str,
+        existing: Option<&Arc<TopicMetadata>>,
+    ) -> Result<(), FlowError> {
+        let Session { config, source, target, stored, table, metrics } = self.session;
+        if existing.is_some()
+            && stored.positions_of(name).is_empty()
+            && !table.lock().contains_key(&(name.to_owned(), 0))
+        {
+            self.require_adoption(&topic.name).await?;
+        }
+        let copy = self.prepare_copy(topic, name, existing).await?;
+        let batch_bytes_max =
+            settings::batch_bytes_max(&settings::describe(&target.admin, name).await.unwrap_or_default());
+        let new =
+            (0..topic.partitions.len() as i32).filter(|index| !table.lock().contains_key(&(name.to_owned(), *index)));
+        let new: Vec<_> = new.map(|index| (topic.name.as_str(), index, config.fetch.start)).collect();
+        let starts = source.consumer.admin().list_offsets_for(&new, Isolation::ReadCommitted).await;
+        for (_, index, start) in starts {
+            let key = (name.to_owned(), index);
+            let known = stored.positions.get(&key).filter(|position| position.is_for(&copy));
+            let position = match known {
+                Some(position) => position.clone(),
+                None => Position::new(&source.cluster_id, topic, &copy, start?.offset.unwrap_or(0)),
+            };
+            let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
+            (partition.batch_bytes_max, partition.is_dirty) = (batch_bytes_max, known.is_none());
+            let mismatch = partition.position.source_mismatch(&source.cluster_id, topic);
+            if let Some(reason) = partition.position.stopped.take().or(mismatch) {
+                partition.stop(&key, reason);
+            }
+            table.lock().insert(key, partition);
+        }
+        tracing::info!(topic = topic.name, copy = name, partitions = topic.partitions.len(), "relaying the topic");
+        table.fetchable.notify_one();
+        table.writable.notify_one();
+        Ok(())
+    }
+
+    /// Refuses a topic that MirrorMaker 2 has copied, because starting at the beginning would duplicate its records.
+    async fn require_adoption(&mut self, topic: &str) -> Result<(), FlowError> {
+        if self.predecessor.is_none() {
+            self.predecessor = Some(read_connect_offsets(self.session.config, &self.session.target).await?);
+        }
+        match self.predecessor.as_ref().is_some_and(|offsets| offsets.contains_key(topic)) {
+            true => Err(FlowError::Conflict(
+                "MirrorMaker 2 has copied this topic; stop it and run `tidemark mirror adopt` with this file"
+                    .to_owned(),
+            )),
+            false => Ok(()),
+        }
+    }
+
+    async fn prepare_copy(
+        &self,
+        topic: &TopicMetadata,
+        name: &str,
+        existing: Option<&Arc<TopicMetadata>>,
+    ) -> Result<Arc<TopicMetadata>, FlowError> {
+        let Session { config, source, target, .. } = self.session;
+        let partitions = topic.partitions.len();
+        match existing {
+            Some(copy) if copy.partitions.len() >= partitions => return Ok(copy.clone()),
+            Some(_) => target.admin.create_partitions(name, partitions as i32, false).await?,
+            None => {
+                let mut new = NewTopic::new(name).partitions(partitions as i32);
+                new.configs = settings::initial(config, &settings::describe(&source.admin, &topic.name).await?);
+                settings::create_with_accepted(target, new, config.replicas).await?;
+            }
+        }
+        // The brokers learn of the change shortly after the controller.
+        for _ in 0..100 {
+            match target.find(name).await? {
+                Some(copy) if copy.partitions.len() >= partitions => return Ok(copy),
+                _ => sleep(Duration::from_millis(50)).await,
+            }
+        }
+        Err(FlowError::Conflict(format!("the target does not list all partitions of {name} yet")))
+    }
+}

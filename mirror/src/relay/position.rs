@@ -1,0 +1,81 @@
+//! How far one partition has been copied. `state` stores positions at the target.
+
+use serde::{Deserialize, Serialize};
+use tidemark_client::cluster::TopicMetadata;
+
+use super::offset_map::Span;
+use crate::{Gap, seams};
+
+/// The number of gaps that are kept per partition. Beyond it, the two oldest are joined.
+const GAPS_MAX: usize = 32;
+
+/// The committed progress of a partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub source_cluster: String,
+    pub source_topic: String,
+    /// Topic ids reveal a topic that was deleted and created again. Old brokers have none.
+    pub source_id: Option<String>,
+    pub copy_id: Option<String>,
+    /// The source offset at which copying continues.
+    pub next_offset: i64,
+    /// Offset syncs and checkpoints from before this time describe an earlier copy.
+    pub since_ms: i64,
+    /// The first and the last records that were copied.
+    pub first: Option<Span>,
+    pub last: Option<Span>,
+    /// The source's leader epoch of the last record.
+    pub epoch: Option<i32>,
+    /// The first offset, the end offset and the detection time of each gap.
+    pub gaps: Vec<(i64, i64, i64)>,
+    /// Why copying must not continue until an operator decides.
+    pub stopped: Option<String>,
+}
+
+/// Returns a topic's id as positions store it.
+pub(crate) fn id_of(topic: &TopicMetadata) -> Option<String> {
+    topic.id.map(|id| id.to_string())
+}
+
+impl Position {
+    /// Creates the position of a partition of which nothing has been copied.
+    pub fn new(source_cluster: &str, source: &TopicMetadata, copy: &TopicMetadata, next_offset: i64) -> Self {
+        Self {
+            source_cluster: source_cluster.to_owned(),
+            source_topic: source.name.clone(),
+            source_id: id_of(source),
+            copy_id: id_of(copy),
+            next_offset,
+            since_ms: seams::wall_ms(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the position belongs to this copy, and not to a deleted topic of the same name.
+    pub fn is_for(&self, copy: &TopicMetadata) -> bool {
+        self.copy_id.is_none() || copy.id.is_none() || self.copy_id == id_of(copy)
+    }
+
+    /// Explains why this is not the source that has been copied so far.
+    pub fn source_mismatch(&self, cluster: &str, source: &TopicMetadata) -> Option<String> {
+        if self.source_cluster != cluster {
+            return Some(format!("the source cluster is {cluster}, but the copy is from {}", self.source_cluster));
+        }
+        let is_recreated = self.source_id.is_some() && source.id.is_some() && self.source_id != id_of(source);
+        is_recreated.then(|| "the source topic was deleted and created again".to_owned())
+    }
+
+    /// Moves the position over offsets that the source has deleted, and records the gap.
+    pub fn skip_to(&mut self, offset: i64) {
+        self.gaps.push((self.next_offset, offset, seams::wall_ms()));
+        if self.gaps.len() > GAPS_MAX {
+            let (from, ..) = self.gaps.remove(0);
+            self.gaps[0].0 = from;
+        }
+        self.next_offset = offset;
+    }
+
+    pub fn gaps(&self) -> impl Iterator<Item = Gap> + '_ {
+        self.gaps.iter().map(|&(from, to, found_ms)| Gap { from, to, found_ms })
+    }
+}
