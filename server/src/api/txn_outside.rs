@@ -1,5 +1,5 @@
-//! The transaction coordinator's ways out: producer ids of the controller, and markers for partitions wherever they are led, as
-//! Kafka's own WriteTxnMarkers requests. Not here: what is written where (`write_txn_markers`).
+//! Connects the transaction coordinator to the cluster. It gets producer ids from the controller, and sends
+//! WriteTxnMarkers requests to partition leaders, where `write_txn_markers` handles them.
 
 use std::{
     collections::BTreeMap,
@@ -29,12 +29,12 @@ use crate::{
 
 const VERSION: i16 = 1;
 
-/// Over the broker's services; without them nothing is done any more.
+/// The coordinator's access to the broker's services. Its calls fail once they have been dropped.
 #[derive(Debug)]
 pub struct TxnOutside(Weak<BrokerServices>);
 
 impl TxnOutside {
-    /// Of a broker.
+    /// Keeps a weak reference to the services.
     pub fn new(broker: &Arc<BrokerServices>) -> Arc<Self> {
         Arc::new(Self(Arc::downgrade(broker)))
     }
@@ -45,7 +45,7 @@ impl TxnServices for TxnOutside {
         async move {
             let broker = self.0.upgrade().ok_or(TxnError::CoordinatorNotAvailable)?;
             broker.controller.allocate_producer_id().await.map_err(|error| match error {
-                // Kafka's word for "no controller gives a block of ids now": clients ask again
+                // Kafka returns this retriable error when no controller can allocate a block of ids.
                 ControllerError::Propose(ProposeError::NotController { .. }) => TxnError::CoordinatorLoadInProgress,
                 _ => TxnError::Unknown,
             })
@@ -75,7 +75,7 @@ impl TxnServices for TxnOutside {
     }
 }
 
-/// By the broker that leads them. Where nobody does, another time.
+/// Groups partitions by leader. Partitions without a leader are left for a retry.
 fn sort(
     broker: &BrokerServices,
     partitions: TopicPartitions,
@@ -101,7 +101,7 @@ fn sort(
     by_leader
 }
 
-/// Has one broker write a marker. Gives the partitions that do not have it yet.
+/// Sends a marker to one broker, and returns the partitions that still lack it.
 async fn write(
     broker: &Arc<BrokerServices>,
     leader: i32,
@@ -135,7 +135,7 @@ async fn write(
             let is_written = match ResponseError::try_from_code(partition.error_code) {
                 None => partition.error_code == NONE,
                 Some(ResponseError::TransactionCoordinatorFenced) => return Err(CoordinatorFenced),
-                // a later epoch has ended the transaction there, or begun another one
+                // A later epoch has already ended the transaction in this partition, or has begun another one.
                 Some(ResponseError::InvalidProducerEpoch) => {
                     tracing::warn!(
                         producer_id = id,

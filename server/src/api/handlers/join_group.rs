@@ -1,5 +1,5 @@
-//! JoinGroup (Kafka `JoinGroupRequest`; KIP-345 static members, KIP-394 member ids, KIP-814 skipped assignments): waits until
-//! the group's next generation begins. Not here: generations (`group`).
+//! JoinGroup (KIP-345 static members, KIP-394 member ids, KIP-814 skipped assignments): waits until `group` starts the
+//! next generation.
 
 use kafka_protocol::{
     messages::{JoinGroupRequest, JoinGroupResponse, join_group_response::JoinGroupResponseMember},
@@ -32,11 +32,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version whose members come again with the id that they were given.
+/// The first version in which a new member must rejoin with the id that it was given.
 const MEMBER_ID_REQUIRED_SINCE: i16 = 4;
-/// First version that may answer without a protocol's name.
+/// The first version in which the protocol name may be null.
 const NULL_PROTOCOL_SINCE: i16 = 7;
-/// First version whose leader can be told to assign nothing.
+/// The first version in which the leader can be instructed to skip the assignment.
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: JoinGroupRequest) -> Handling {

@@ -1,5 +1,5 @@
-//! SyncGroup (Kafka `SyncGroupRequest`): the leader brings the assignment of a generation, and every member gets its part. Not
-//! here: generations (`group`).
+//! SyncGroup: receives a generation's assignment from the group's leader and returns each member's part. `group` keeps
+//! the state.
 
 use kafka_protocol::{
     messages::{SyncGroupRequest, SyncGroupResponse},
