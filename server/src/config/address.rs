@@ -1,4 +1,4 @@
-//! Addresses as Kafka's settings write them. Not here: opening them.
+//! Parses addresses in the format of Kafka's settings.
 
 use super::error::ConfigError;
 
@@ -21,7 +21,7 @@ pub(super) fn host_port(key: &'static str, text: &str) -> Result<(String, u16), 
     Ok((if host.is_empty() { "0.0.0.0" } else { host }.to_owned(), port))
 }
 
-/// `HOST:PORT` and nothing else: both must be said.
+/// Parses `HOST:PORT`. Both parts are required.
 pub(super) fn plain_host_port(key: &'static str, text: &str) -> Result<(String, u16), ConfigError> {
     let bad = |why: &str| ConfigError::Address { key, value: text.to_owned(), why: why.to_owned() };
     let (host, port) = text.trim().rsplit_once(':').ok_or_else(|| bad("it has no port"))?;

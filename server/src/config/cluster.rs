@@ -1,4 +1,4 @@
-//! Who the cluster's voters are and where this broker's own port for other brokers is. Not here: how they talk.
+//! Reads the list of voters and the address of the port for other brokers.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use crate::transport::PeerTls;
 const RAFT_LISTENER: &str = "tidemark.raft.listener";
 const RAFT_ADVERTISED: &str = "tidemark.raft.advertised";
 const VOTERS: &str = "controller.quorum.voters";
-/// Sizes of a quorum that gain something: a fourth voter stands no more losses than the third.
+/// An even number of voters tolerates no more failures than the next smaller odd number.
 const QUORUM_SIZES: [usize; 3] = [1, 3, 5];
 
 /// One voter of the metadata quorum.
@@ -17,20 +17,20 @@ const QUORUM_SIZES: [usize; 3] = [1, 3, 5];
 pub struct Voter {
     /// Its broker id.
     pub id: i32,
-    /// Where its port for other brokers is.
+    /// The host of its port for brokers.
     pub host: String,
     /// That port.
     pub port: u16,
 }
 
-/// What makes a broker part of a cluster.
+/// The settings that make a broker part of a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {
     /// Where other brokers connect.
     pub raft_listener: SocketAddr,
-    /// What other brokers are told to connect to, if it is not the listener.
+    /// The address that other brokers connect to, if it differs from the listener.
     pub raft_advertised: Option<(String, u16)>,
-    /// The metadata quorum as it is formed, and whom to ask once it is; empty for a lone broker that may get company later.
+    /// The voters of a new cluster; in an existing cluster, the brokers to contact first. Empty for a single broker.
     pub voters: Vec<Voter>,
     /// Mutual TLS between brokers, if it is enabled.
     pub tls: Option<PeerTls>,
@@ -42,7 +42,7 @@ impl ClusterConfig {
         self.voters.iter().any(|voter| voter.id == broker_id)
     }
 
-    /// `None` for a broker that is alone.
+    /// Returns `None` for a single broker without a port for other brokers.
     pub(super) fn resolve(
         settings: &Settings<'_>,
         node_id: i32,
@@ -52,7 +52,7 @@ impl ClusterConfig {
         let voters = settings.first(&[VOTERS]).map(voters).transpose()?.unwrap_or_default();
         let own = voters.iter().find(|voter| voter.id == node_id);
         let said = settings.first(&[RAFT_LISTENER]).map(str::to_owned);
-        // Kafka's file for one node names a controller's listener too, which means nothing without voters
+        // Kafka's sample file for one node has a controller listener, which is ignored without voters.
         let controllers = controller_address(settings).filter(|_| !voters.is_empty());
         let own_address = own.map(|voter| format!("{}:{}", voter.host, voter.port));
         let Some(address) = said.or(controllers).or_else(|| own_address.clone()) else {
@@ -76,7 +76,7 @@ impl ClusterConfig {
     }
 }
 
-/// `1@host:port,2@host:port,…`, sorted by id.
+/// Parses `1@host:port,2@host:port,…` and sorts the voters by id.
 fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
     let mut voters = Vec::new();
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {

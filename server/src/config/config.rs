@@ -1,4 +1,4 @@
-//! Everything a broker is told at start, room by room. Not here: how a value is read from its text (`settings`).
+//! Builds the configuration of each module from the properties. `settings` parses individual values.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,10 +24,10 @@ use crate::{
     txn::TxnConfig,
 };
 
-/// Settings of our own, with their defaults; all others are Kafka's.
+/// Tidemark's own settings with their defaults. A default that depends on other values is `COMPUTED`.
 pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.http.listener", "127.0.0.1:8080"),
-    // what these say is read where the bridge is made, in client/cli/server/bridge.rs
+    // client/cli/server/bridge.rs reads the other HTTP settings.
     ("tidemark.http.connections.max", "1024"),
     ("tidemark.http.body.bytes.max", "1048576"),
     ("tidemark.http.body.timeout.ms", "30000"),
@@ -57,42 +57,42 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.mirror.bandwidth", ""),
 ];
 
-/// Everything a broker is told at start.
+/// The complete configuration of a broker.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The listeners for Kafka clients, and the TLS and SASL settings of all ports.
     pub security: SecurityConfig,
-    /// Where HTTP clients connect; none: no bridge.
+    /// The address of the HTTP bridge, or `None` if it is turned off.
     pub http_listener: Option<SocketAddr>,
-    /// Other brokers; none for one that is alone.
+    /// The cluster settings, or `None` for a single broker.
     pub cluster: Option<ClusterConfig>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// The data directory.
+    /// The settings of the data directory.
     pub storage: StorageConfig,
-    /// Partitions.
+    /// The settings of partitions.
     pub partitions: PartitionsConfig,
-    /// Decisions.
+    /// The settings of the controller.
     pub controller: ControllerConfig,
-    /// Groups.
+    /// The settings of consumer groups.
     pub group: GroupConfig,
-    /// Transactions.
+    /// The settings of transactions.
     pub transactions: TxnConfig,
-    /// Connections.
+    /// The limits for client connections.
     pub net: NetConfig,
-    /// Handlers.
+    /// The settings of the request handlers.
     pub api: ApiConfig,
     /// Another cluster that gets copies of this one's topics.
     pub mirror: Option<MirrorSettings>,
-    /// Keys that are neither Kafka's nor ours.
+    /// The keys that neither Kafka nor Tidemark defines.
     pub unknown: Vec<String>,
 }
 
 impl Config {
-    /// From properties; a flag is a property that was put in last.
+    /// Builds the configuration from properties, into which the caller has merged the command-line flags.
     ///
     /// # Errors
-    /// The first value that does not fit.
+    /// The first invalid value.
     pub fn resolve(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::check(properties)?;
         let node_id: i32 = settings.kafka_value("node.id", Some("broker.id"), 1)?;
@@ -144,7 +144,7 @@ impl Config {
     }
 }
 
-/// What holds where nothing is said: of this broker's own settings all, of Kafka's those whose value is found out here.
+/// Returns the effective defaults of all Tidemark settings, and of the Kafka settings whose default is computed.
 fn in_force(
     node_id: i32,
     net: &NetConfig,
@@ -185,7 +185,7 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
     })
 }
 
-/// What lies before a snapshot goes by whole segments.
+/// The log before a snapshot is deleted in whole segments, so a segment must be smaller than the snapshot interval.
 const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 
 #[cfg(test)]

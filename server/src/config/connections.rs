@@ -1,19 +1,19 @@
-//! Connections: how many, how fast, and the memory of their requests. Not here: where they are accepted (`config`).
+//! Reads the limits for the number and rate of connections and for the memory of requests.
 
 use std::time::Duration;
 
 use super::{error::ConfigError, settings::Settings};
 use crate::{net::NetConfig, os::memory};
 
-/// Memory that requests have even on the smallest machine: four of the longest.
+/// The minimum memory for requests, which holds four of the longest.
 const REQUEST_MEMORY_BYTES_MIN: u64 = 64 << 20;
-/// The longest request that even the smallest machine takes.
+/// The request size limit on the smallest machines.
 const REQUEST_BYTES_MAX_MIN: usize = 16 << 20;
 
-/// What the settings say of connections.
+/// Reads the connection settings.
 ///
 /// # Errors
-/// The first value that does not fit.
+/// The first invalid value.
 pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
     let default = NetConfig::default();
     let memory_bytes_max =
@@ -34,7 +34,7 @@ pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
     })
 }
 
-/// A quarter of what there is: the rest is the page cache's, which serves the reads.
+/// Requests get a quarter of the memory. The rest is left to the page cache, which serves reads.
 fn request_memory_bytes(total_bytes: u64) -> usize {
     usize::try_from((total_bytes / 4).max(REQUEST_MEMORY_BYTES_MIN)).unwrap_or(usize::MAX)
 }

@@ -1,29 +1,29 @@
-//! Why settings do not make a broker. Not here: who says so.
+//! Errors in the settings.
 
 use std::net::SocketAddr;
 
-/// Why settings do not make a broker.
+/// An invalid setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A value does not fit its key, or another key's value.
+    /// A value is invalid or conflicts with another setting.
     #[error("{why}")]
     Value {
         /// The key.
         key: String,
-        /// What is wrong, with key and value.
+        /// The complete message.
         why: String,
     },
-    /// A listener or an advertised address is none.
+    /// An address is malformed or cannot be resolved.
     #[error("{key}={value} does not have the form HOST:PORT ({why})")]
     Address {
         /// The key.
         key: &'static str,
         /// The value.
         value: String,
-        /// What is wrong.
+        /// The cause.
         why: String,
     },
-    /// A listener that others can reach, without encryption.
+    /// A port without TLS would be reachable from other machines.
     #[error(
         "{address} can be reached from other machines and is not encrypted ({key}); use TLS (see `tidemark cert init`), listen on 127.0.0.1, or pass --allow-plaintext"
     )]
@@ -36,12 +36,12 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// A value that is none of those that are allowed.
+    /// Returns an error that lists the allowed values.
     pub(super) fn not_allowed(key: &str, value: &str, allowed: &str) -> Self {
         Self::value(key, format!("{key}={value} is not allowed; the value must be {allowed}"))
     }
 
-    /// A value that is wrong for a reason of its own.
+    /// Returns an error with a custom message.
     pub(super) fn value(key: &str, why: String) -> Self {
         Self::Value { key: key.to_owned(), why }
     }

@@ -6,10 +6,9 @@ use crate::{
     group::{Assignor, ConsumerGroupConfig, ConsumerTimes, GroupConfig, MigrationPolicy},
 };
 
-/// Milliseconds of a minute.
 const MINUTE_MS: i64 = 60_000;
 
-/// What the coordinator follows.
+/// Reads the settings of the group coordinator.
 pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError> {
     let default = GroupConfig::default();
     let minutes = default.offsets_retention_ms / MINUTE_MS;
@@ -55,7 +54,7 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
     Ok(config)
 }
 
-/// What groups under the consumer protocol follow.
+/// Reads the settings of groups that use the consumer protocol.
 fn consumer(settings: &Settings<'_>) -> Result<ConsumerGroupConfig, ConfigError> {
     const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
     let default = ConsumerGroupConfig::default();
@@ -78,7 +77,7 @@ fn list(text: &str) -> Vec<&str> {
     text.split(',').map(str::trim).filter(|name| !name.is_empty()).collect()
 }
 
-/// `group.consumer.`, what stands before each name, and the name.
+/// Reads the keys `group.consumer.{before}NAME`.
 fn times(settings: &Settings<'_>, before: &str, default: ConsumerTimes) -> Result<ConsumerTimes, ConfigError> {
     let time = |name: &str, default| settings.kafka_value(&format!("group.consumer.{before}{name}"), None, default);
     Ok(ConsumerTimes {
@@ -105,7 +104,7 @@ fn within(times: ConsumerTimes, min: &ConsumerTimes, max: &ConsumerTimes) -> Res
     Ok(times)
 }
 
-/// Kafka's two by name or by class.
+/// Reads Kafka's two assignors, by name or by class.
 fn assignors(settings: &Settings<'_>) -> Result<Option<Vec<Assignor>>, ConfigError> {
     const KEY: &str = "group.consumer.assignors";
     let Some(text) = settings.first(&[KEY]) else { return Ok(None) };
@@ -133,7 +132,7 @@ fn migration_policy(settings: &Settings<'_>) -> Result<Option<MigrationPolicy>, 
     }
 }
 
-/// How a coordinator's own topic is made.
+/// Reads the settings with which a coordinator's internal topic is created.
 pub(super) fn internal_topic(settings: &Settings<'_>, prefix: &str) -> Result<InternalTopic, ConfigError> {
     let default = InternalTopic::default();
     let key = |name: &str| format!("{prefix}.{name}");

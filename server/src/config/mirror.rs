@@ -1,4 +1,4 @@
-//! Where this broker's topics are mirrored to. The mirror itself is no part of a broker: whoever assembles the process runs it.
+//! Reads the settings of the embedded mirror. The program that assembles the process runs the mirror.
 
 use super::{error::ConfigError, settings::Settings};
 
@@ -9,7 +9,7 @@ pub struct MirrorSettings {
     pub to: Vec<String>,
     /// Regular expressions for whole names of topics.
     pub topics: Vec<String>,
-    /// What the names of the copies begin with.
+    /// The prefix of the target topics' names.
     pub prefix: String,
     /// The path of a client.properties for the target, or empty.
     pub to_config: String,
@@ -18,10 +18,10 @@ pub struct MirrorSettings {
 }
 
 impl MirrorSettings {
-    /// None where no target is named.
+    /// Returns `None` if no target is set.
     ///
     /// # Errors
-    /// Topics or a prefix are, and no target: nothing would be mirrored, without a word.
+    /// Other mirror settings are present without a target, so they would be ignored silently.
     pub(super) fn resolve(settings: &Settings<'_>) -> Result<Option<Self>, ConfigError> {
         let list = |key: &str| {
             let entries = settings.first(&[key]).unwrap_or_default().split(',').map(str::trim);

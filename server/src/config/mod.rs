@@ -1,6 +1,6 @@
-//! Every room's settings, put together from a properties file with Kafka's key names and from flags. Nothing else reads them.
+//! Turns properties with Kafka's key names into the configuration of each module. No other module reads properties.
 //!
-//! Not here: reading the file, and what a setting does.
+//! The command line reads the file and merges the flags.
 
 mod address;
 mod authorization;

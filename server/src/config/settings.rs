@@ -1,4 +1,4 @@
-//! Properties as typed values. Not here: which room wants which.
+//! Validates properties and parses their values.
 
 use std::{
     collections::BTreeMap,
@@ -15,10 +15,10 @@ use crate::{
     partition::CleanerConfig,
 };
 
-/// The data directory where nothing else is said.
+/// The default data directory.
 pub(super) const DATA_DIR: &str = "tidemark-data";
 
-/// Properties whose values were held against their types.
+/// Properties whose values have been validated against their types.
 pub(super) struct Settings<'a> {
     properties: &'a BTreeMap<String, String>,
     pub unknown: Vec<String>,
@@ -48,7 +48,7 @@ impl<'a> Settings<'a> {
         Ok(Self { properties, unknown })
     }
 
-    /// A second directory would stay empty without a word, so it is refused.
+    /// Rejects a list of directories, because all but the first would be ignored.
     pub fn data_dir(&self) -> Result<PathBuf, ConfigError> {
         let dir = self.first(&["log.dirs", "log.dir"]).unwrap_or(DATA_DIR);
         match dir.split_once(',') {
@@ -60,7 +60,7 @@ impl<'a> Settings<'a> {
         }
     }
 
-    /// Whether consumers are sent to replicas in their rack: Kafka's two selectors by name, and no others.
+    /// Returns whether consumers are sent to replicas in their rack. Only Kafka's two selectors are accepted.
     pub fn rack_aware(&self) -> Result<bool, ConfigError> {
         const KEY: &str = "replica.selector.class";
         match self.first(&[KEY]).unwrap_or_default() {
@@ -78,7 +78,7 @@ impl<'a> Settings<'a> {
         keys.iter().find_map(|key| self.properties.get(*key)).map(String::as_str)
     }
 
-    /// A number or a boolean, under its own key or else under an older one.
+    /// Reads a number or a boolean from `key`, or else from its older name.
     pub fn kafka_value<T: Typed>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
         let key = if self.first(&[key]).is_some() { key } else { other.unwrap_or(key) };
         self.first(&[key]).map_or(Ok(default), |text| typed(key, text))
@@ -106,10 +106,11 @@ impl<'a> Settings<'a> {
         })
     }
 
-    /// What topics inherit, and DescribeConfigs shows. Kafka's coarser units count where the millisecond keys are absent.
+    /// Returns the values that topics inherit and DescribeConfigs shows. Keys in minutes or hours apply if the key in
+    /// milliseconds is absent.
     pub fn broker_defaults(&self, node_id: i32, in_force: BTreeMap<String, String>) -> BrokerDefaults {
         let mut fixed = self.properties.clone();
-        // one setting under two names
+        // The two keys are synonyms.
         if self.first(&["node.id", "broker.id"]).is_some() {
             fixed.extend(["node.id", "broker.id"].map(|key| (key.to_owned(), node_id.to_string())));
         }
@@ -143,7 +144,7 @@ impl<'a> Settings<'a> {
     }
 }
 
-/// How a value is understood that requests refuse, but that has always started a broker from its file.
+/// Normalizes a value that requests reject but that released versions accept in the settings file.
 fn tolerated(key: &str, valid: Valid, value: &str) -> Option<String> {
     match valid {
         Valid::ListOf(_) => Some(tidy_list(value)),
@@ -162,7 +163,7 @@ fn tolerated(key: &str, valid: Valid, value: &str) -> Option<String> {
     }
 }
 
-/// Each item once, and no empty ones.
+/// Removes duplicate and empty items.
 fn tidy_list(text: &str) -> String {
     let mut items: Vec<&str> = Vec::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {

@@ -3,7 +3,7 @@
 use super::{error::ConfigError, groups::at_least_one, settings::Settings};
 use crate::txn::TxnConfig;
 
-/// What the coordinator follows.
+/// Reads the settings of the transaction coordinator.
 pub(super) fn config(settings: &Settings<'_>) -> Result<TxnConfig, ConfigError> {
     let default = TxnConfig::default();
     let every = |key: &str, default: u64| {

@@ -1,10 +1,10 @@
-//! A setting's text as a value of its type, and which values people are told that the type has.
+//! Parses the text of a setting, and describes the valid values of each type.
 
-/// What a room may want a setting to be.
+/// A type that a setting can have.
 pub(super) trait Typed: Sized {
-    /// None: the text is no such value.
+    /// Returns `None` if the text is invalid.
     fn read(text: &str) -> Option<Self>;
-    /// The values that there are, for people.
+    /// Describes the valid values for an error message.
     fn allowed() -> String;
 }
 
@@ -34,7 +34,7 @@ impl Typed for f64 {
 }
 
 impl Typed for bool {
-    /// In any letter case, as Kafka reads them.
+    /// Ignores letter case, as Kafka does.
     fn read(text: &str) -> Option<Self> {
         [true, false].into_iter().find(|value| text.eq_ignore_ascii_case(&value.to_string()))
     }

@@ -1,4 +1,4 @@
-//! Answers of one connection, in the order of their requests. Not here: writing them.
+//! Queues the responses of one connection in request order. `writer` sends them.
 
 use std::{
     collections::VecDeque,
@@ -14,14 +14,14 @@ use crate::{
     os::budget::Charge,
 };
 
-/// An answer, or the wait for one.
+/// A response that is ready or still pending.
 pub(super) struct Answer {
     pub(super) header: ReplyHeader,
     pub(super) api: usize,
-    /// When its request was whole.
+    /// The time at which the request was completely received.
     pub(super) since: Instant,
     pub(super) state: State,
-    /// Memory of its request that is still in use, until the answer has left.
+    /// The memory that the request still uses. It is released when the response has been sent.
     #[allow(dead_code, reason = "held for its drop")]
     pub(super) charge: Option<Charge>,
 }
@@ -38,13 +38,12 @@ impl State {
     }
 }
 
-/// Memory of answers that wait for their turn; beyond it the connection reads no more.
+/// The connection stops reading while its queued responses hold this much memory.
 const HELD_BYTES_MAX: usize = 1 << 20;
 
-/// The queue.
 #[derive(Default)]
 pub(super) struct Answers {
-    /// With the memory of those that came ready.
+    /// Each entry has the size of the response if it was ready when it was queued, and otherwise 0.
     queue: VecDeque<(usize, Answer)>,
     held_bytes: usize,
 }
@@ -65,12 +64,12 @@ impl Answers {
         self.queue.len() < pipelined_max && self.held_bytes < HELD_BYTES_MAX && !self.is_exclusive()
     }
 
-    /// Whether a request waits that nothing is read past.
+    /// Returns whether a pending request blocks further reads.
     pub(super) fn is_exclusive(&self) -> bool {
         matches!(self.queue.back(), Some((_, Answer { state: State::Waiting { exclusive: true, .. }, .. })))
     }
 
-    /// Waits until the first answer is there.
+    /// Waits until the first response is ready.
     pub(super) async fn first_ready(&mut self) -> Result<(), Close> {
         poll_fn(|context| self.poll_first(context)).await
     }
@@ -88,7 +87,7 @@ impl Answers {
         }
     }
 
-    /// Takes the first answer if it is there already. Only the first is ever asked: the others cannot leave before it.
+    /// Removes the first response if it is ready. Later responses are not polled, because they cannot be sent earlier.
     pub(super) async fn pop_ready(&mut self) -> Result<Option<(Answer, Reply)>, Close> {
         let ready = poll_fn(|context| Poll::Ready(self.poll_first(context))).await;
         match ready {

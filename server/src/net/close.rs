@@ -1,33 +1,22 @@
-//! Why a connection ends.
+//! The reasons for closing a client connection.
 
 use std::io;
 
 use crate::{api::Refusal, os::disk::SharedFile};
 
-/// The reason, for the log and the metric.
+/// A reason, as the log and the metrics report it.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Close {
-    /// The peer left between requests.
     #[error("the peer closed the connection")]
     Peer,
-    /// The peer left in the middle of a frame.
     #[error("the peer closed the connection in the middle of a frame")]
     InsideFrame,
-    /// A frame cannot be so short, or negative.
     #[error("frame length {0} is too small for a request")]
     Length(i32),
-    /// `socket.request.max.bytes`.
     #[error("frame length {len} is above socket.request.max.bytes {max}")]
-    TooLong {
-        /// Claimed.
-        len: usize,
-        /// Allowed.
-        max: usize,
-    },
-    /// A browser, or curl at the wrong port.
+    TooLong { len: usize, max: usize },
     #[error("the peer speaks HTTP; this port speaks the Kafka protocol")]
     Http,
-    /// A TLS client.
     #[error("the peer speaks TLS; this port is plaintext")]
     Tls,
     #[error("the TLS handshake failed: {0}")]
@@ -48,38 +37,27 @@ pub(super) enum Close {
     /// `connections.max.idle.ms`.
     #[error("idle for too long")]
     Idle,
-    /// A frame that does not arrive.
     #[error("a frame did not arrive in time")]
     SlowFrame,
-    /// Answers that are not read.
     #[error("the peer does not read its responses")]
     SlowReader,
-    /// A frame that gets no answer.
+    /// The request is malformed or unsupported.
     #[error("{0}")]
     Refused(#[from] Refusal),
-    /// A handler wants it: acks=0 failed, or an answer could not be made.
+    /// A request with acks=0 failed, or a response could not be encoded.
     #[error("{0}")]
     Handler(String),
-    /// The disk did not give a segment's bytes, of which the answer has promised to consist.
+    /// A segment could not be read after the length of the response had been sent.
     #[error("a segment cannot be read at byte {position}: {cause}")]
-    Unreadable {
-        /// The segment.
-        file: SharedFile,
-        /// The first byte that is not given.
-        position: u64,
-        /// What the machine said.
-        cause: io::Error,
-    },
-    /// The broker ends.
+    Unreadable { file: SharedFile, position: u64, cause: io::Error },
     #[error("the broker is shutting down")]
     Shutdown,
-    /// The socket failed.
     #[error("{0}")]
     Io(#[from] io::Error),
 }
 
 impl Close {
-    /// A word for the metric's label.
+    /// Returns the value of the metric's `reason` label.
     pub(super) fn reason(&self) -> &'static str {
         match self {
             Self::Peer => "peer",
@@ -105,7 +83,7 @@ impl Close {
         }
     }
 
-    /// Whether somebody should read about it; the rest is everyday life.
+    /// Returns whether the reason deserves a warning.
     pub(super) fn is_notable(&self) -> bool {
         let is_audited = matches!(self, Self::TlsHandshake(_) | Self::Authentication);
         !is_audited

@@ -1,4 +1,4 @@
-//! Limits of this room.
+//! The limits for client connections.
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ pub struct NetConfig {
     pub idle_max: Duration,
     /// The time for the TLS handshake and the SASL exchange together.
     pub login_max: Duration,
-    /// How long a frame that has begun may take for its next 128 KiB; for all of it where memory is short.
+    /// The timeout for the next 128 KiB of a partial frame, or for the whole frame while memory is short.
     pub frame_max: Duration,
-    /// How long a peer may take for an answer's next 128 KiB.
+    /// The timeout for writing the next 128 KiB of a response.
     pub write_max: Duration,
-    /// How long answers on their way are waited for at shutdown.
+    /// The time that pending responses get at shutdown.
     pub drain_max: Duration,
-    /// Produce answers that a connection may wait for before it reads on.
+    /// The number of pending Produce responses at which a connection stops reading.
     pub pipelined_max: usize,
 }
 

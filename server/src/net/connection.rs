@@ -1,4 +1,4 @@
-//! One connection: reads frames, hands them on, writes the answers in order, until one side has enough.
+//! The request loop of one connection: reads frames, dispatches them, and writes the responses in order.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,10 +23,9 @@ use crate::{
     os::{budget::Budget, network::Stream},
 };
 
-/// A connection and all it holds.
 pub(super) struct Connection {
     net: Arc<Net>,
-    /// What its frames are charged to.
+    /// The memory budget for this connection's frames.
     budget: Budget,
     info: Arc<ConnectionInfo>,
     stream: Stream,
@@ -38,7 +37,7 @@ pub(super) struct Connection {
     answers: Answers,
     writer: Writer,
     shutdown: watch::Receiver<bool>,
-    /// Set once nothing more will be read: what is left to answer is answered, then it closes.
+    /// Set when reading has stopped. The connection closes after the pending responses, or at the deadline.
     ending: Option<(Close, Instant)>,
     /// No request is read before this time, because the client exceeded a quota.
     muted_until: Option<Instant>,
@@ -88,11 +87,11 @@ impl Connection {
         }
     }
 
-    /// Serves it until it closes; says why.
+    /// Serves the connection and returns the reason why it closed.
     pub(super) async fn run(mut self) -> Close {
         let close = self.serve().await;
         if let Close::Unreadable { file, position, .. } = &close {
-            // before the peer can ask again: it is told of the disk then, and not for ever of a broken connection
+            // Record the damage before the client retries, so that it gets a storage error and not another disconnect.
             self.net.dispatcher.cannot_read(&Part::File { file: file.clone(), position: *position, len: 1 });
         }
         self.stream.close();
@@ -112,7 +111,7 @@ impl Connection {
             if let Err(close) = self.step().await {
                 return close;
             }
-            // a peer that wants no answers may send faster than its requests are done, and never make this task wait
+            // A client that uses acks=0 may send so fast that this task would never yield otherwise.
             if self.answers.is_empty() {
                 yield_now().await;
             }
@@ -166,8 +165,8 @@ impl Connection {
         }
     }
 
-    /// Reads no more. Produce answers on their way still leave, since a peer may close its sending side only; a long
-    /// poll is given up.
+    /// Stops reading. Pending Produce responses are still sent, because the peer may have closed only its sending side.
+    /// A long poll is abandoned.
     fn end(&mut self, close: Close) -> Result<(), Close> {
         if !matches!(close, Close::Peer | Close::Shutdown | Close::SessionExpired) || self.answers.is_exclusive() {
             return Err(close);
@@ -202,11 +201,11 @@ impl Connection {
         Ok(())
     }
 
-    /// A peer that takes its answers slowly, or not at all, must not hold up a shutdown.
+    /// Writes the ready responses, but does not let a slow reader delay a shutdown.
     async fn write_unless_late(&mut self) -> Result<(), Close> {
         let (mut shutdown, drain_max) = (self.shutdown.clone(), self.net.config.drain_max);
         let late = async {
-            // an error means that the sender is gone, which says the same
+            // A dropped sender also means shutdown.
             let _ = shutdown.wait_for(|shutdown| *shutdown).await;
             sleep(drain_max).await;
         };
@@ -217,7 +216,7 @@ impl Connection {
         }
     }
 
-    /// Writes every answer that is there and whose turn it is.
+    /// Writes the ready responses at the front of the queue.
     async fn write_ready(&mut self) -> Result<(), Close> {
         let Self { net, stream, writer, answers, reader, muted_until, .. } = self;
         let write_timeout = net.config.write_max;

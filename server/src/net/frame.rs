@@ -1,10 +1,11 @@
-//! Frames off a stream: the length judged before anything is allocated for it, memory only for what has begun to come.
+//! Reads request frames. The length is validated first, and memory is allocated only after data has arrived.
 //!
-//! The first bytes of a frame go into a buffer of 16 KiB that is made when the socket has something (of 64 KiB where the last
-//! frame was not a tiny one: a busy peer then costs one read for several frames). A longer frame gets its whole length in one piece, so that records can be kept as slices
-//! of it, but only once that buffer is full and the budget has room: a length that is only claimed costs nothing.
+//! The start of a frame goes into a 16 KiB buffer that is allocated when the socket is readable. After a frame that was
+//! not tiny, the buffer has 64 KiB, so one read serves several frames of a busy client. A longer frame gets one
+//! allocation of its full length, so that records can be slices of it, but only when the first buffer is full and the
+//! budget allows it. Merely announcing a length costs no memory.
 //!
-//! Every method here can be dropped between polls without losing a byte.
+//! All methods are cancellation safe.
 
 use std::{future::pending, time::Duration};
 
@@ -17,15 +18,15 @@ use crate::os::{
     network::Stream,
 };
 
-/// Room for the first bytes of a frame, and for small frames behind each other.
+/// The size of the buffer for the start of a frame, or for several small frames.
 const FIRST_BYTES: usize = 16 * 1024;
-/// The same for a peer that sends records.
+/// The size of that buffer for a client that sends records.
 const FIRST_BYTES_MAX: usize = 64 * 1024;
 /// A frame without records is seldom longer.
 const TINY_BYTES: usize = 2 * 1024;
 /// How long the memory of a large frame is kept for the next one.
 const KEEP: Duration = Duration::from_secs(1);
-/// A frame that has come so much further has its time anew, unless memory is short: a slow line is no stalled one.
+/// The timeout of a frame restarts after this much progress, unless memory is short, so slow networks still work.
 const STEP_BYTES: usize = 128 * 1024;
 /// The longest frame of a client that has not authenticated.
 pub(super) const LOGIN_FRAME_BYTES_MAX: usize = 64 * 1024;
@@ -37,7 +38,7 @@ const FRAME_BYTES_MIN: i32 = 8;
 #[derive(Debug)]
 pub(super) struct Frame {
     pub(super) bytes: Bytes,
-    /// What its memory takes of the budget; a small frame takes nothing.
+    /// The frame's share of the memory budget. Small frames are not charged.
     pub(super) charge: Option<Charge>,
 }
 
@@ -46,11 +47,11 @@ pub(super) struct Frame {
 pub(super) struct FrameReader {
     buf: BytesMut,
     charge: Option<Charge>,
-    /// Since when the frame at the front is being waited for; none while there is no such frame.
+    /// The start of the timeout of the current frame, if part of one has arrived.
     started: Option<Instant>,
-    /// Since when nothing came.
+    /// The time of the last activity.
     quiet_since: Instant,
-    /// How much of a frame is read before its length counts.
+    /// The number of bytes that are read before the full length is allocated.
     first_bytes: usize,
 }
 
@@ -65,12 +66,11 @@ impl FrameReader {
         }
     }
 
-    /// The connection is alive: an answer left.
+    /// Restarts the idle timeout.
     pub(super) fn touch(&mut self) {
         self.quiet_since = Instant::now();
     }
 
-    /// The next frame.
     pub(super) async fn next(
         &mut self,
         stream: &mut Stream,
@@ -84,14 +84,14 @@ impl FrameReader {
                 return Ok(self.take(whole));
             }
             if whole > self.buf.capacity() && self.buf.len() >= self.first_bytes {
-                // not while holding what an earlier frame took: two that wait for each other would wait for ever
+                // Release the previous charge first, or two connections could deadlock on each other's memory.
                 self.charge = None;
                 self.charge = Some(budget.charge(whole).await);
                 self.buf.reserve(whole - self.buf.len());
-                // waiting for memory was not the peer's fault
+                // Time spent waiting for memory does not count against the peer.
                 self.started = Some(Instant::now());
             }
-            // of a long frame nothing is read past its end: what follows would have to be moved
+            // Do not read past the end of a long frame, because the extra bytes would have to be copied.
             let end = if whole <= self.first_bytes { self.first_bytes } else { whole.min(self.buf.capacity()) };
             let capacity = end.max(self.first_bytes) - self.buf.len();
             let steps = self.buf.len() / STEP_BYTES;
@@ -120,8 +120,7 @@ impl FrameReader {
         }
     }
 
-    /// Keeps an eye on the peer while nothing may be read: resolves when it closes, and reads no more than the next
-    /// frame's first bytes.
+    /// Resolves when the peer closes the connection while reading is paused. Reads at most the start of the next frame.
     pub(super) async fn look_ahead(&mut self, stream: &mut Stream) -> Close {
         while self.buf.len() < FIRST_BYTES {
             let capacity = FIRST_BYTES - self.buf.len();
@@ -151,7 +150,7 @@ impl FrameReader {
         }
     }
 
-    /// Waits for a frame to begin; holds a large buffer for a moment only, and a small one not at all.
+    /// Waits for the start of a frame. A large buffer is kept for a short time, and a small one is freed at once.
     async fn read_first(&mut self, stream: &mut Stream, config: &NetConfig, capacity: usize) -> Result<usize, Close> {
         if self.charge.is_some() {
             let read = stream.read_fresh(&mut self.buf, capacity);
@@ -172,13 +171,13 @@ impl FrameReader {
         let mut bytes = self.buf.split_to(whole);
         bytes.advance(LEN_BYTES);
         if self.buf.is_empty() {
-            // nothing of the next frame is here: let go of this one's memory, so that it has one owner
+            // Drop the reference to the buffer, so that the frame is its only owner.
             self.buf = BytesMut::new();
         }
         Frame { bytes: bytes.freeze(), charge: self.charge.take() }
     }
 
-    /// Gives the memory of a large frame back for the next, if nothing else holds it and memory is not short.
+    /// Keeps the buffer of a large frame for the next frame, unless it is still shared or memory is short.
     pub(super) fn reuse(&mut self, frame: Frame, budget: &Budget) -> Option<Charge> {
         let Frame { bytes, charge } = frame;
         match bytes.try_into_mut() {
@@ -190,13 +189,13 @@ impl FrameReader {
                 }
                 None
             }
-            // a handler kept a part of it: charged until that is answered
+            // A handler holds a slice, so the memory stays charged until the response is sent.
             Err(_) => charge,
         }
     }
 }
 
-/// The length of the frame at the front, once its four bytes are there.
+/// Validates and returns the length of the first frame, or `None` if its prefix is incomplete.
 fn frame_len(buf: &[u8], max: usize) -> Result<Option<usize>, Close> {
     let Some(prefix) = buf.first_chunk::<LEN_BYTES>() else { return Ok(None) };
     if [b"GET ", b"POST", b"PUT ", b"HEAD", b"OPTI", b"DELE", b"PATC", b"CONN", b"PRI "].contains(&prefix) {

@@ -20,7 +20,7 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// How long accepting rests after the machine refused, e.g. for want of descriptors.
+/// The pause after a failed accept, for example when file descriptors are exhausted.
 const REST: Duration = Duration::from_millis(100);
 
 /// A connection from the HTTP bridge or the mirror of a broker, which has already authenticated the client.
@@ -50,7 +50,7 @@ pub(super) async fn accept_loop(
     endpoint: Arc<ClientEndpoint>,
     mut shutdown: watch::Receiver<bool>,
 ) {
-    // never carries anything: it is closed once the last connection has dropped its end
+    // The channel carries no messages. It closes when the last connection drops its sender.
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
     let mut even_until = None;
     while let Some(accepted) = listener.accept_until(&mut shutdown).await {
@@ -106,7 +106,7 @@ pub(super) async fn accept_trusted(
     let _ = all_gone.recv().await;
 }
 
-/// Lets a connection in when it is its turn. The bridge has limits of its own, and is not the clients that come from this machine.
+/// Applies the connection limits. They do not apply inside the process.
 async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Admission>, NotAdmitted> {
     match stream {
         Stream::Tcp(_) | Stream::Tls(_) => {
@@ -169,7 +169,7 @@ async fn establish(
     }
 }
 
-/// Counts a connection as open, even past a panic in its handler.
+/// Counts a connection as open until it is dropped, also by a panic.
 struct Open {
     net: Arc<Net>,
 }

@@ -1,13 +1,13 @@
-//! Listeners and connections: frames in, answers out, and the limits that keep a hostile peer cheap.
+//! Serves client connections, with limits that bound the cost of a hostile peer.
 //!
 //! ```text
-//! accept -> quota -> connection: [ frame -> dispatch -> answers (in order) -> write ]*
+//! accept -> limits -> TLS -> SASL -> [ read frame -> dispatch -> queue response -> write ]*
 //! ```
-//! One task per listener, one per connection; a handler runs on its connection's task. An idle connection holds no
-//! buffer and one timer. Produce answers wait in a queue while reading goes on; past any other request nothing is read
-//! until it is answered. All frames together stay inside one memory budget: above it, reading pauses.
+//! Each listener and each connection has one task, and handlers run on the connection's task. An idle plaintext
+//! connection holds one timer and no buffer. Reading continues while Produce responses are pending; any other request
+//! pauses it until its response is ready. All frames share one memory budget, and reading pauses when it is exhausted.
 //!
-//! Not here: what is in a frame beyond its length (`api`), TLS, who may do what.
+//! `api` decodes and authorizes requests.
 
 mod answers;
 mod close;

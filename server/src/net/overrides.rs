@@ -1,5 +1,4 @@
-//! `max.connections.per.ip.overrides`: addresses that may have another number of connections than all others. Not here: counting
-//! (`quota`).
+//! Parses `max.connections.per.ip.overrides`, the connection limits of individual hosts. `quota` enforces them.
 
 use std::{collections::HashMap, io, net::IpAddr, sync::Arc, time::Duration};
 
@@ -8,10 +7,10 @@ use tokio::time::timeout;
 
 use crate::os::network::addresses_of;
 
-/// New connections wait so long for the addresses of one name at most.
+/// The timeout for resolving one host name. New connections wait meanwhile.
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
 
-/// The setting as it was read last.
+/// The most recently parsed value of the setting.
 #[derive(Debug, Default)]
 pub(super) struct Overrides(ArcSwap<Read>);
 
@@ -22,7 +21,7 @@ struct Read {
 }
 
 impl Overrides {
-    /// What an address may have, if the setting says so. Names are looked up once, when it is new.
+    /// Returns the limit of an address, if it has one. Host names are resolved only when the setting changes.
     pub(super) async fn limit_of(&self, text: &str, ip: IpAddr) -> Option<usize> {
         if self.0.load().text != text {
             self.0.store(Arc::new(Read::of(text).await));

@@ -1,5 +1,5 @@
-//! How many connections there may be: in all, per address, and new ones per second, of all and per address. And what part of the
-//! memory budget those of one address share. Connections inside the process are not counted.
+//! Limits the number and the rate of connections, in total and per address, and gives each address a share of the
+//! memory budget. Connections inside the process are not counted.
 
 use std::{
     collections::HashMap,
@@ -16,8 +16,8 @@ use crate::os::budget::Budget;
 /// Addresses without a connection are forgotten once this many are known.
 const ADDRESSES_KEPT: usize = 4096;
 const RATE_WINDOW: Duration = Duration::from_secs(1);
-/// What all may make in so long they may make at once: Kafka takes the average of this time, so that clients that come back together
-/// are not held up.
+/// The allowance of this period may be used at once. Kafka averages the rate over the same period, so that clients that
+/// reconnect together are not delayed.
 const BURST: Duration = Duration::from_secs(10);
 
 /// Counts connections.
@@ -41,7 +41,7 @@ pub(super) struct Limits {
 struct State {
     open: usize,
     addresses: HashMap<IpAddr, Address>,
-    /// When the connections made so far would all have been due, had they come evenly.
+    /// The time by which all connections so far would have arrived at exactly the allowed rate.
     even_until: Option<Instant>,
 }
 
@@ -53,16 +53,13 @@ struct Address {
     made_in_window: u32,
 }
 
-/// Why a connection is not let in.
+/// The limit that a refused connection exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NotAdmitted {
-    /// `max.connections`.
     #[error("max.connections is reached")]
     Total,
-    /// `max.connections.per.ip`.
     #[error("max.connections.per.ip is reached")]
     PerIp,
-    /// Too many in a second.
     #[error("the address connects too often")]
     Rate,
 }
@@ -82,7 +79,7 @@ impl NotAdmitted {
 pub(super) struct Admission {
     quota: Arc<Quota>,
     ip: IpAddr,
-    /// Its address's part of the memory.
+    /// The address's share of the memory budget.
     pub(super) budget: Budget,
 }
 
@@ -99,12 +96,12 @@ impl Quota {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How long the next connection has to wait where so many may be made in a second.
+    /// Returns how long the next connection must wait at the given rate.
     pub(super) fn turn(&self, per_s: u32) -> Duration {
         next_turn(&mut self.state().even_until, per_s)
     }
 
-    /// Lets a connection in, or says why not.
+    /// Admits a connection unless it exceeds a limit.
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr, limits: Limits) -> Result<Admission, NotAdmitted> {
         let ip = ip.to_canonical();
         let now = Instant::now();
@@ -177,7 +174,7 @@ mod tests {
         assert_eq!(quota.admit(a, LIMITS).unwrap_err(), NotAdmitted::Rate);
         tokio::time::advance(RATE_WINDOW).await;
         let one = quota.admit(a, LIMITS).unwrap();
-        // a limit that was lowered counts from now on
+        // A lowered limit applies immediately.
         assert_eq!(quota.admit(a, Limits { per_ip: 1, ..LIMITS }).unwrap_err(), NotAdmitted::PerIp);
         drop(one);
     }

@@ -1,4 +1,4 @@
-//! The room's door: what all listeners share, and starting one.
+//! The state that all listeners share, and the functions that start them.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -22,7 +22,7 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// What all listeners and connections of a broker share.
+/// The limits, metrics and dispatcher that all client connections share.
 #[derive(Debug)]
 pub struct Net {
     pub(super) config: NetConfig,
@@ -35,7 +35,7 @@ pub struct Net {
 }
 
 impl Net {
-    /// Limits and metrics for any number of listeners.
+    /// Creates the shared state and registers its metrics.
     pub fn new(config: NetConfig, dispatcher: Dispatcher, registry: &Registry) -> Arc<Self> {
         let budget = Budget::new(config.memory_bytes_max);
         Arc::new(Self {
@@ -49,7 +49,7 @@ impl Net {
         })
     }
 
-    /// As they were configured, or changed since, for a connection from this address.
+    /// Returns the limits for an address, including dynamic changes of the settings.
     pub(super) async fn limits(&self, peer: IpAddr) -> Limits {
         let set = |key| self.dispatcher.changed_setting(key);
         let overrides: Option<String> = self.dispatcher.changed_setting("max.connections.per.ip.overrides");
@@ -92,7 +92,6 @@ impl Net {
     }
 }
 
-/// This room's metrics.
 #[derive(Debug)]
 pub(super) struct NetMetrics {
     registry: Registry,

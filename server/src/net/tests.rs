@@ -1,4 +1,4 @@
-//! Connections from end to end: in this process where time is moved by hand, over TCP where the kernel matters.
+//! End-to-end tests of connections: in memory with paused time, and over TCP where the kernel matters.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -44,7 +44,6 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// A room under test.
 struct Fixture {
     net: Arc<Net>,
     endpoint: Arc<ClientEndpoint>,
@@ -72,12 +71,12 @@ impl Fixture {
         self.connector.connect().await.unwrap()
     }
 
-    /// Opens a TCP port on the same room.
+    /// Opens a TCP listener and connects to it.
     async fn connect_tcp(&self) -> TcpStream {
         self.connect_tcp_from("127.0.0.1").await
     }
 
-    /// The same from another address of this machine.
+    /// Connects from another loopback address.
     async fn connect_tcp_from(&self, from: &str) -> TcpStream {
         let listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
@@ -100,13 +99,13 @@ fn api_versions(correlation_id: i32) -> Vec<u8> {
     framed(&frame(0, correlation_id, &ApiVersionsRequest::default()))
 }
 
-/// A request of about this many bytes, about topics that are not there.
+/// Builds a request of about this size for topics that do not exist.
 fn long_request(correlation_id: i32, bytes: usize) -> Vec<u8> {
     let names = (0..bytes / 100).map(|place| TopicName(format!("{place:0>98}").into())).collect();
     framed(&frame(1, correlation_id, &DeleteTopicsRequest::default().with_topic_names(names)))
 }
 
-/// The correlation id of the next answer.
+/// Reads the next response and returns its correlation id.
 async fn next_answer(stream: &mut (impl AsyncRead + Unpin)) -> i32 {
     let len = stream.read_u32().await.unwrap();
     let id = stream.read_i32().await.unwrap();
@@ -132,7 +131,7 @@ async fn in_order(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     }
     let (mut reading, mut writing) = tokio::io::split(&mut stream);
     let write = async {
-        // in pieces that fall across every boundary
+        // The chunks are not aligned with the frames.
         for piece in requests.chunks(7001) {
             writing.write_all(piece).await.unwrap();
         }
@@ -270,7 +269,7 @@ async fn a_peer_that_never_reads_is_closed() {
     let (reading, mut writing) = tokio::io::split(stream);
     let begin = Instant::now();
     let mut sent = 0;
-    // more answers than the connection can hold, until the other side has had enough
+    // Send requests without reading the responses until the broker closes the connection.
     while writing.write_all(&long_request(sent, 100 << 10)).await.is_ok() {
         sent += 1;
         assert!(sent < 1000);
@@ -311,7 +310,7 @@ async fn slow_frames_from_one_address_hold_up_no_other() {
     let fixture = Fixture::new(NetConfig { memory_bytes_max: 8 << 20, ..NetConfig::default() }).await;
     let long = long_request(1, 1 << 20);
     let mut slow = Vec::new();
-    // enough of them for the whole budget
+    // Together these requests would use the whole budget.
     for _ in 0..8 {
         let mut stream = fixture.connect_tcp_from("127.0.0.1").await;
         stream.write_all(&long[..128 << 10]).await.unwrap();
@@ -324,7 +323,7 @@ async fn slow_frames_from_one_address_hold_up_no_other() {
     other.write_all(&long).await.unwrap();
     assert_eq!(timeout(Duration::from_secs(20), next_answer(&mut other)).await.unwrap(), 1);
     assert!(fixture.net.budget.free_bytes() >= 6 << 20, "a quarter is for one address");
-    // they get their turn one after the other
+    // The requests get their memory one after another.
     let rest = slow.iter_mut().map(async |stream| {
         stream.write_all(&long[128 << 10..]).await.unwrap();
         next_answer(stream).await
@@ -501,7 +500,7 @@ async fn produces_that_wait_for_their_commit_keep_their_place() {
             _ => produce_to_t(id, -1, 10 << (id % 9)),
         });
     }
-    // nothing answers acks=0
+    // A request with acks=0 gets no response.
     requests.extend(produce_to_t(91, 0, 10));
     requests.extend(api_versions(92));
     let (mut reading, mut writing) = tokio::io::split(stream);

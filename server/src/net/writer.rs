@@ -1,4 +1,4 @@
-//! Answers onto a stream: memory pieces in vectored writes, file ranges by sendfile, as many answers at once as are there.
+//! Writes responses: buffers with vectored writes and file ranges with sendfile. Ready responses are batched.
 
 use std::{
     future::Future,
@@ -15,28 +15,28 @@ use crate::{
     os::{disk::SharedFile, network::Stream},
 };
 
-/// Bytes of one write: a peer has the write timeout for each, however long the whole answer is. At the default of 30 s
-/// a line of 5 KB/s is fast enough.
+/// The write timeout applies to each chunk of this size, whatever the length of the response. At the default of 30 s, a
+/// network with 5 KB/s is fast enough.
 const WRITE_BYTES: usize = 128 * 1024;
-/// A file range up to so long leaves in one packet with what stands around it. Longer ones leave in slices that are nearly a
-/// packet each; what would be kept back of one makes the next odd (measured: 0.40 against 0.30 CPU s/GB).
+/// A file range up to this size is corked into one packet with the surrounding bytes. Longer ranges are sent in slices
+/// of almost a packet each, which corking would misalign (measured: 0.40 against 0.30 CPU s/GB).
 const HELD_BYTES: usize = 32 * 1024;
-/// Bytes read at once in search of those that the disk does not give.
+/// The size of each read that searches for the unreadable part of a file.
 const READ_AGAIN_BYTES: usize = 4096;
-/// Pieces of one vectored write.
+/// The maximum number of buffers in one vectored write.
 const PIECES_MAX: usize = 64;
 
-/// Pieces on their way out.
+/// Collects buffers until they are written.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     pieces: Vec<Bytes>,
     bytes: usize,
-    /// Packets that are not full are kept back.
+    /// Whether the socket is corked.
     holding: bool,
 }
 
 impl Writer {
-    /// Adds a piece; writes first what has gathered, where that is enough or a file comes.
+    /// Adds a part. The collected buffers are written when they reach a limit, and before a file range.
     pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
         match part {
             Part::Bytes(bytes) if bytes.is_empty() => Ok(()),
@@ -60,7 +60,7 @@ impl Writer {
         }
     }
 
-    /// Writes what has gathered and lets the last packet go.
+    /// Writes the collected buffers and uncorks the socket.
     pub(super) async fn flush(&mut self, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
         self.write(stream, false, write_timeout).await?;
         if std::mem::take(&mut self.holding) {
@@ -112,7 +112,7 @@ async fn send(
     Ok(())
 }
 
-/// An error of sendfile does not say whether the socket or the file has it. A file is read once more: if it can be, it was the socket.
+/// Finds out whether the socket or the file caused a sendfile error, by reading the file range again.
 fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Error) -> Close {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, NotConnected, TimedOut};
     if matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | NotConnected | TimedOut) {
@@ -120,7 +120,7 @@ fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Err
     }
     let (mut piece, mut position, end) = ([0; READ_AGAIN_BYTES], position, position + len as u64);
     while position < end {
-        // what comes before the first bad byte is given, however much was asked for
+        // A read returns the bytes before the first bad one, so the position of the damage is exact.
         let capacity = READ_AGAIN_BYTES.min((end - position) as usize);
         let cause = match file.read_at(&mut piece[..capacity], position) {
             Ok(0) => io::ErrorKind::UnexpectedEof.into(),

@@ -1,4 +1,4 @@
-//! Why a broker did not start, or could not go on.
+//! Errors that prevent the start of a broker or end it.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The metadata's log holds what this program cannot read.
+    /// The metadata log is damaged or has a newer format.
     #[error("the metadata log cannot be read: {0}")]
     Metadata(String),
-    /// The metadata's log takes no records.
+    /// The registration could not be written to the metadata log.
     #[error("this broker could not register itself: {0}")]
     Register(#[from] ControllerError),
-    /// The brokers of the cluster do not fit together.
+    /// The brokers' configurations or directories conflict.
     #[error("{0}")]
     Cluster(String),
     /// Another process has this broker's id.
@@ -29,10 +29,10 @@ pub enum StartError {
     IdTaken {
         /// This broker.
         broker_id: i32,
-        /// Who has a connection of the other process.
+        /// The broker that is connected to the other process.
         reported_by: i32,
     },
-    /// A port that was free at first is not any more.
+    /// Another process took a reserved port.
     #[error("cannot listen for connections: {0}")]
     Listen(std::io::Error),
     /// A Raft group could not be started.
@@ -40,7 +40,7 @@ pub enum StartError {
     RaftGroup(#[from] RaftGroupError),
 }
 
-/// The broker could not go on.
+/// A running broker had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A write or a sync failed. Nothing is retried; the next start recovers what was acknowledged.
@@ -56,7 +56,7 @@ pub enum RunError {
     IdTaken {
         /// This broker.
         broker_id: i32,
-        /// Who has a connection of the other process.
+        /// The broker that is connected to the other process.
         reported_by: i32,
     },
 }

@@ -1,4 +1,4 @@
-//! The metadata's log: records in batches of one partition, hidden from clients. One change is one batch.
+//! Reads and writes the metadata log, a partition that clients cannot see. Each change is one record batch.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ const COMMIT_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes read at once at start.
 const READ_BYTES: usize = 1 << 20;
 
-/// Where the controller's records go.
+/// The log to which the controller writes.
 #[derive(Debug)]
 pub(super) struct PartitionLog {
     pub partition: Arc<Partition>,
@@ -42,7 +42,7 @@ impl MetadataLog for PartitionLog {
             self.partition.append(&batch, &AppendOptions::coordinator()).map_err(|error| self.refused(&error))
         });
         Box::pin(async move {
-            // without a quorum it would hold up every other decision
+            // Without a timeout, a missing quorum would block all other changes.
             let done = tokio::time::timeout(COMMIT_WITHIN, appended?.done()).await;
             let placed = done.map_err(|_| self.unknown())?.map_err(|error| self.refused(&error))?;
             Ok(Committed { base_offset: placed.base_offset, next_offset: placed.last_offset + 1 })
@@ -97,7 +97,7 @@ impl MetadataLog for PartitionLog {
 }
 
 impl PartitionLog {
-    /// Whether it is committed some day is not known: as for whoever loses the leadership meanwhile.
+    /// Reports a change that may or may not be committed later, as after a loss of leadership.
     fn unknown(&self) -> ProposeError {
         let (node_id, within) = (self.node_id, COMMIT_WITHIN);
         tracing::warn!(node_id, ?within, "metadata is not committed in time: are enough brokers up?");
@@ -115,11 +115,11 @@ impl PartitionLog {
     }
 }
 
-/// Another replica, as its leader knows it; nobody else knows anything.
+/// Describes another replica. Only the leader knows its progress.
 fn there(node: NodeId, known: Option<&Standing>, now_ms: i64) -> QuorumReplica {
     let at = |age_ms: Option<u64>| age_ms.and_then(|ms| i64::try_from(ms).ok()).map_or(-1, |ms| now_ms - ms);
     let heard = known.and_then(|standing| standing.contact_ms);
-    // one that is silent is not known to have had anything since, though nothing was written meanwhile
+    // A replica counts as caught up only until its last response, even if nothing was written since.
     let caught_up = known.and_then(|standing| standing.caught_up_ms).zip(heard).map(|(age, silence)| age.max(silence));
     QuorumReplica {
         broker_id: node.broker(),
@@ -129,10 +129,10 @@ fn there(node: NodeId, known: Option<&Standing>, now_ms: i64) -> QuorumReplica {
     }
 }
 
-/// What all committed records of the log add up to, and the offset behind them.
+/// Returns the image of all committed records and the next offset.
 ///
 /// # Errors
-/// Damage, or a record of a newer version.
+/// The log is damaged or has a record of a newer version.
 pub(super) fn replay(partition: &Partition) -> Result<(Image, i64), StartError> {
     let mut replayed = Replayed::from(partition.log_start_offset().max(0));
     read_batches(partition, replayed.start, |base_offset, records, next_offset| {
@@ -160,10 +160,10 @@ pub(super) fn deleted_topics(partition: &Partition) -> HashSet<Uuid> {
     deleted
 }
 
-/// What all records of a log add up to, those too that are not known to be committed.
+/// Returns the image of all records, including those that may be uncommitted.
 ///
 /// # Errors
-/// Damage, or a record of a newer version.
+/// The log is damaged or has a record of a newer version.
 pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
     let bounds = |log: &Log| (log.log_start_offset(), log.log_end_offset());
     let (start, end) = replica.look(bounds).map_err(unreadable)?;
@@ -189,13 +189,13 @@ pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
     Ok(replayed.image)
 }
 
-/// A log's records on their way to an image.
+/// The state of a replay.
 struct Replayed {
     image: Image,
-    /// Where the log starts.
+    /// The log start offset.
     start: i64,
     next: i64,
-    /// It starts at its beginning, or with a snapshot.
+    /// Whether the log starts at offset 0 or with a snapshot.
     whole: bool,
 }
 
@@ -207,7 +207,7 @@ impl Replayed {
     fn take(&mut self, base_offset: i64, records: &[MetadataRecord], next_offset: i64) {
         let is_snapshot = records.first() == Some(&MetadataRecord::Snapshot);
         self.whole &= base_offset > self.start || self.start == 0 || is_snapshot;
-        // one that does not begin the log says nothing new, and may lack what came just before it
+        // A snapshot in the middle of the log adds nothing, and it may lack the records just before it.
         if !is_snapshot || base_offset == self.start {
             records.iter().for_each(|record| self.image.apply(record));
         }
@@ -215,10 +215,10 @@ impl Replayed {
     }
 }
 
-/// Reads the committed batches from an offset on: base offset, records, offset behind.
+/// Passes the base offset, the records and the next offset of each committed batch to a callback.
 ///
 /// # Errors
-/// Damage, or a record of a newer version. Batches before it were handed out.
+/// The log is damaged or has a record of a newer version. Earlier batches have been passed on.
 pub(super) fn read_batches(
     partition: &Partition,
     offset: i64,
@@ -238,7 +238,7 @@ pub(super) fn read_batches(
     hand_out_all(offset, || partition.high_watermark(), read, each)
 }
 
-/// Reads from an offset up to an end that may move, and hands out each batch.
+/// Passes on each batch from an offset up to an end that may move.
 fn hand_out_all<B: AsRef<[u8]>>(
     mut offset: i64,
     end: impl Fn() -> i64,
@@ -255,7 +255,7 @@ fn hand_out_all<B: AsRef<[u8]>>(
     Ok(())
 }
 
-/// Hands out the whole batches at the front; the offset behind the last.
+/// Passes on the complete batches in a buffer and returns the next offset.
 fn hand_out(mut rest: &[u8], each: &mut impl FnMut(i64, &[MetadataRecord], i64)) -> Result<i64, StartError> {
     let mut next_offset = -1;
     while let Ok(header) = BatchHeader::parse(rest) {

@@ -1,7 +1,7 @@
-//! Builds the rooms, joins them, and shuts them down in order.
+//! Creates the modules of a broker, connects them, and shuts them down in order.
 //!
-//! Here the metadata's log becomes an image, the controller writes to it, and partitions follow the image. Tasks: one per
-//! listener, one for retention. Not here: any decision of a room.
+//! It builds the image from the metadata log, lets the controller write to that log, and makes the partitions follow
+//! the image. It starts the listeners and the tasks for retention, compaction and key reloads.
 
 mod certificates;
 mod cluster;

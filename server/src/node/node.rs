@@ -1,4 +1,4 @@
-//! One broker: built, serving, and stopped.
+//! Starts, runs and stops one broker.
 
 use std::{future::Future, sync::Arc};
 
@@ -41,11 +41,11 @@ pub struct Node {
 pub type RaftListener = Option<Listener>;
 
 impl Node {
-    /// Recovers the data directory and serves the listeners; in a cluster, once this broker has taken its place in it. Blocks on
-    /// the disk meanwhile.
+    /// Recovers the data directory, joins the cluster if there is one, and starts to serve. `listeners` has one socket
+    /// for each configured listener. The call blocks on the disk.
     ///
     /// # Errors
-    /// The data directory cannot be used, or the brokers do not fit together.
+    /// The data directory cannot be used, or it conflicts with the other brokers.
     pub async fn start(
         disk: SharedDisk,
         config: &Config,
@@ -144,7 +144,7 @@ impl Node {
         &self.registry
     }
 
-    /// Prometheus text, with the gauges that are only looked at when asked.
+    /// Returns a function that updates the sampled metrics and renders all metrics as Prometheus text.
     pub fn metrics_page(&self) -> impl Fn() -> String + Send + Sync + 'static {
         let (registry, partitions, storage) = (self.registry.clone(), self.partitions.clone(), self.storage.clone());
         let gauge = |name, help| -> Gauge { registry.gauge(name, help, &[]) };
@@ -189,10 +189,10 @@ impl Node {
         }
     }
 
-    /// Serves until `shutdown` resolves, then stops cleanly: answers on their way leave, a last checkpoint is written.
+    /// Serves until `shutdown` resolves, then sends the pending responses and writes a last checkpoint.
     ///
     /// # Errors
-    /// The disk failed: nothing more was acknowledged from that moment on.
+    /// The disk failed, after which nothing was acknowledged, or another process has this broker's id.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
         let id_taken = async {
             match &self.cluster {
@@ -213,7 +213,7 @@ impl Node {
             return Err(failed);
         }
         for listener in self.ports.tasks {
-            // a panic there has ended the process already
+            // A panic in a listener has already ended the process.
             let _ = listener.await;
         }
         if let Some(cluster) = &self.cluster {
@@ -236,7 +236,7 @@ fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Ar
     Ok(storage)
 }
 
-/// Takes this broker's place among others, or alone; it is registered when this returns.
+/// Registers this broker, in a cluster or alone.
 async fn register(
     cluster: Option<&Cluster>,
     config: &Config,
@@ -270,7 +270,7 @@ async fn register(
     }
 }
 
-/// Damaged metadata is filled anew, if there is another voter that could.
+/// Replaces a damaged metadata replica if another voter can supply the log.
 fn renew_metadata(storage: &Storage, config: &ClusterConfig, random: &Random) -> Result<(), StartError> {
     let own = storage.properties().node_id;
     match config.voters.iter().any(|voter| voter.id != own) {

@@ -1,4 +1,4 @@
-//! Changes of who keeps the metadata's log, as changes of its Raft group. Not here: who may ask for them (`controller`).
+//! Changes the voters of the metadata's Raft group. `controller` validates the requests.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{
     raft::{NodeId, RaftGroupError},
 };
 
-/// How often a broker that catches up is looked at.
+/// The interval at which a member's progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 impl PartitionLog {
@@ -43,7 +43,7 @@ impl PartitionLog {
         }
     }
 
-    /// Waits until a member has all that is committed now.
+    /// Waits until a member has all records that are committed now.
     async fn caught_up(&self, node: NodeId, within: Duration) -> Result<(), VoterError> {
         let deadline = Instant::now() + within;
         let mut until = None;
@@ -64,7 +64,8 @@ impl PartitionLog {
         }
     }
 
-    /// Lets another broker lead, which can take this one's vote: the answer that sends whoever asked there.
+    /// Transfers the leadership, so that the new leader can remove this voter. Returns the error that redirects the
+    /// client.
     async fn hand_over(&self, others: &[NodeId]) -> VoterError {
         let mut why = String::new();
         for other in others {

@@ -1,7 +1,7 @@
-//! Who may call: what a hello is held against, and the open connections of other brokers, one per broker and lane.
+//! Validates handshakes and tracks the inbound connections, one per broker and lane.
 //!
-//! Of two processes with one id the one that is connected stays, if it proves that it lives; a restarted one takes the place of
-//! connections that a dead process or a cut left behind.
+//! If two processes claim one id, the connected one stays as long as it responds to a ping. A restarted broker thus
+//! replaces the connections that a crash or a network failure left behind.
 
 use std::{
     collections::HashMap,
@@ -30,7 +30,7 @@ use super::{
 #[derive(Debug, Default)]
 pub(super) struct Admissions(Mutex<HashMap<(i32, Lane), Arc<Slot>>>);
 
-/// What others may ask of an open connection.
+/// The handle through which other tasks ping or stop a connection.
 #[derive(Debug)]
 struct Slot {
     process: Uuid,
@@ -38,11 +38,11 @@ struct Slot {
     ping: AtomicBool,
     /// Wakes the connection's task.
     waker: AtomicWaker,
-    /// Pongs so far; closed once the connection has ended.
+    /// Counts the pongs. The channel closes when the connection ends.
     pongs: watch::Receiver<u64>,
 }
 
-/// An admitted connection's place; given up when dropped.
+/// Holds the slot of an admitted connection until it is dropped.
 #[derive(Debug)]
 pub(super) struct Admission {
     admissions: Arc<Admissions>,
@@ -52,7 +52,7 @@ pub(super) struct Admission {
     pongs: watch::Sender<u64>,
 }
 
-/// Who is in the way of a new connection.
+/// The existing connections that conflict with a new one.
 enum Blocker {
     /// Another process with the same id, on one lane or both.
     Rivals(Vec<Arc<Slot>>),
@@ -61,11 +61,11 @@ enum Blocker {
 }
 
 impl Admissions {
-    /// Judges a hello in a version that both speak. Takes as long as [`probe_max`](super::TransportConfig::probe_max) where another
-    /// process has the caller's id.
+    /// Validates a handshake and assigns a slot. If another process has the caller's id, this takes up to
+    /// [`probe_max`](super::TransportConfig::probe_max).
     pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admission, NotAdmitted> {
         let us = shared.us();
-        // who belongs to none yet may ask
+        // A broker without a cluster id may connect to discover its cluster.
         if hello.cluster_id != us.cluster_id && !hello.cluster_id.is_empty() {
             let theirs = us.cluster_id;
             return Err(if theirs.is_empty() { NotAdmitted::NoCluster } else { NotAdmitted::Cluster { theirs } });
@@ -130,14 +130,14 @@ impl Slot {
         self.waker.wake();
     }
 
-    /// Makes it end, and waits until it has: what a new connection brings must come behind what this one brought.
+    /// Stops the connection and waits for its end, so that calls on a new connection are ordered after its calls.
     async fn leave(&self) {
         self.stop();
         let mut pongs = self.pongs.clone();
         while pongs.changed().await.is_ok() {}
     }
 
-    /// Whether its process answers; false if it ends meanwhile.
+    /// Pings the peer. Returns false if the connection ends before the pong arrives.
     async fn is_alive(&self) -> bool {
         let mut pongs = self.pongs.clone();
         pongs.mark_unchanged();
@@ -148,13 +148,13 @@ impl Slot {
 }
 
 impl Admission {
-    /// Whether the connection must end; else the task is woken when it must, or when a ping is wanted.
+    /// Returns whether the connection must end, and registers the task to be woken for a stop or a ping.
     pub(super) fn must_stop(&self, cx: &Context<'_>) -> bool {
         self.slot.waker.register(cx.waker());
         self.slot.stop.load(Ordering::Acquire)
     }
 
-    /// Whether somebody asks if the peer lives.
+    /// Returns whether a ping was requested, and clears the request.
     pub(super) fn take_ping(&self) -> bool {
         self.slot.ping.swap(false, Ordering::AcqRel)
     }

@@ -1,4 +1,4 @@
-//! The calling side of one connection: makes it, sends a line's calls, matches answers to them, notices a stall.
+//! An outbound connection: connects, sends the calls of a line, matches the responses, and detects stalls.
 
 use std::{
     collections::VecDeque,
@@ -27,15 +27,15 @@ use super::{
     writer::FrameWriter,
 };
 
-/// With so many bytes on their way to the kernel no more calls are taken from the line.
+/// No more calls are taken from the line while this many bytes wait to be written.
 const WRITE_AHEAD_BYTES: usize = 1 << 20;
-/// The slowest line that does not count as one that stands still, in bytes a millisecond: 2 Mbit/s. Much of a long call may still
-/// lie in the kernel when that has taken its last byte.
+/// The lowest throughput that does not count as a stall, 2 Mbit/s. Much of a long call may still be in the kernel's
+/// buffer after its last write.
 const LINE_BYTES_PER_MS: usize = 256;
-/// The id of frames that are no calls.
+/// The correlation id of frames other than calls.
 const NO_CALL: u64 = u64::MAX;
 
-/// The task of a line: from making a connection to its end.
+/// Runs one connection of a line, from connecting until it closes.
 pub(super) async fn run(line: Arc<Line>) {
     let mut unfinished = TaskGuard(Some(line.clone()));
     match open(&line).await {
@@ -54,7 +54,7 @@ pub(super) async fn run(line: Arc<Line>) {
     unfinished.0 = None;
 }
 
-/// A task that ends in another way (a panic, the runtime's end) leaves a line that can be used again.
+/// Makes the line usable again if its task panics or is cancelled.
 struct TaskGuard(Option<Arc<Line>>);
 
 impl Drop for TaskGuard {
@@ -85,7 +85,7 @@ async fn open(line: &Line) -> Result<Box<dyn Wire>, CallError> {
     }
 }
 
-/// Says who we are; hears whether we may call.
+/// Sends the handshake and checks the response.
 async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError> {
     let unreachable = |close: Close| CallError::Unreachable { broker_id: line.to, why: close.to_string() };
     let us = line.shared.us();
@@ -112,24 +112,24 @@ async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError>
     }
 }
 
-/// A connection and its calls without an answer.
+/// A connection and its pending calls.
 struct OutboundConnection<S> {
     line: Arc<Line>,
     stream: S,
     reader: FrameReader,
     writer: FrameWriter,
     watchdog: Watchdog,
-    /// In the order of their ids, the oldest unanswered one in front.
+    /// Ordered by id, starting with the oldest call that has no response.
     waiting: VecDeque<PendingCall>,
     first_id: u64,
-    /// Since when the oldest one is that.
+    /// The time at which the first call became the oldest.
     first_since: Instant,
 }
 
 struct PendingCall {
-    /// None once it is answered.
+    /// `None` after the response has arrived.
     answered: Option<ResponseSender>,
-    /// When its last byte was taken.
+    /// The time at which the last byte was written.
     sent_at: Option<Instant>,
     len: usize,
 }
@@ -153,7 +153,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
             self.line.shared.metrics.received(&frame);
             match frame.header.form {
                 Form::Answer | Form::Refusal => self.answer(frame)?,
-                // one that does not read its pongs gets no more of them
+                // A peer that does not read gets no further pongs.
                 Form::Ping if self.writer.bytes() >= WRITE_AHEAD_BYTES => {}
                 Form::Ping => self.writer.push(Form::Pong, 0, NO_CALL, Vec::new()),
                 Form::Call | Form::Pong => return Err(Close::Form(frame.header.form as u8)),
@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
                 Err(CallError::Refused(String::from_utf8_lossy(text).into_owned()))
             }
         };
-        // whoever called may have left meanwhile
+        // The caller may have stopped waiting.
         let _ = answered.send(result);
         let done = self.waiting.iter().take_while(|waiting| waiting.answered.is_none()).count();
         if done > 0 {
@@ -187,7 +187,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
         Ok(())
     }
 
-    /// Sends until nothing waits or the kernel takes no more.
+    /// Writes until the queue is empty or the socket is full.
     fn write(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         loop {
             self.take(cx)?;
@@ -228,7 +228,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
         let frame = self.reader.deadline(self.line.shared.config.frame_max);
         let write = self.writer.deadline(stall_max);
         let answer = self.waiting.front().and_then(|oldest| {
-            // the broker was busy with those before it, or sends a long answer
+            // Time spent on earlier calls, or on a long response that is still arriving, does not count.
             let since = oldest.sent_at?.max(self.first_since);
             let since = self.reader.long_since().map_or(since, |moved| moved.max(since));
             Some(since + stall_max + Duration::from_millis((oldest.len / LINE_BYTES_PER_MS) as u64))

@@ -1,4 +1,4 @@
-//! Limits of this room.
+//! The limits and timeouts of connections between brokers.
 
 use std::time::Duration;
 
@@ -6,49 +6,48 @@ use super::{identity::Lane, tls::PeerTls};
 
 /// The longest request that a client of the smallest machine can send.
 const LONG_BYTES: usize = 16 << 20;
-/// A log from before batches had a limit may hold one of 256 MiB, and a new replica needs that too.
+/// Logs written before batches had a size limit may hold a batch of 256 MiB, which a new replica must receive.
 const FRAME_BYTES_MAX: usize = 257 << 20;
 
 /// Limits of all connections between this broker and others.
 #[derive(Debug, Clone)]
 pub struct TransportConfig {
-    /// The longest body of a call or an answer.
+    /// The longest body of a call or a response.
     pub frame_bytes_max: usize,
     /// Bytes of all long bodies that are being read or served, all connections together.
     pub memory_bytes_max: usize,
     /// Bytes that may wait to be sent to one broker on one lane; one call may always wait, whatever its length.
     pub queue_bytes_max: usize,
-    /// Calls to one broker on one lane without an answer yet; also how many one connection may have served at once.
+    /// The maximum number of pending calls per broker and lane, and of calls that one connection serves at once.
     pub calls_max: usize,
-    /// Bytes of answers that may wait to be sent before no more calls are read.
+    /// A connection stops reading calls while this many response bytes wait to be sent.
     pub answer_bytes_max: usize,
-    /// How long a broker may take no byte, or leave the oldest call unanswered, on [`Lane::Append`]; a long call has more.
+    /// The timeout for a blocked write or the oldest pending call on [`Lane::Append`]. Long calls get extra time.
     pub append_stall_max: Duration,
-    /// The same on [`Lane::Bulk`].
+    /// The same timeout on [`Lane::Bulk`].
     pub bulk_stall_max: Duration,
-    /// How long connecting, and the first words on a connection, may each take.
+    /// The timeout for connecting, and separately for the handshake.
     pub handshake_max: Duration,
-    /// How long an open connection may take to prove that its broker lives, once another process claims its id.
+    /// The timeout for the ping that is sent when another process claims the id of a connected broker.
     pub probe_max: Duration,
-    /// How long a frame that has begun may take for its next 128 KiB.
+    /// The timeout for the next 128 KiB of a partial frame.
     pub frame_max: Duration,
-    /// How long a caller may take none of the bytes of its answers.
+    /// The timeout for a blocked write of responses.
     pub write_max: Duration,
-    /// How long a broker is left alone after a first failure; doubled by each further one.
+    /// The backoff after the first failure. Each further failure doubles it.
     pub back_off_min: Duration,
-    /// The longest that a broker is left alone.
+    /// The longest backoff.
     pub back_off_max: Duration,
     /// Connections from other brokers; one broker has at most one per lane.
     pub connections_max: usize,
-    /// Connections that have not said yet who they are.
+    /// The maximum number of connections with an incomplete handshake.
     pub handshakes_max: usize,
     /// Mutual TLS, if it is enabled.
     pub tls: Option<PeerTls>,
 }
 
 impl TransportConfig {
-    /// With as much memory for what goes and comes as a machine of `total_bytes` can spare beside its clients' requests, whose
-    /// longest one has room everywhere.
+    /// Scales the memory limits to a machine with `total_bytes` of memory. The longest client request always fits.
     pub fn on_machine_of(total_bytes: u64) -> Self {
         let most = Self::default();
         let part = |part: u64, min: usize, max: usize| {

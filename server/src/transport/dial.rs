@@ -1,4 +1,4 @@
-//! The seam under calls: how a connection to another broker is made. TLS will be another dialer.
+//! Opens plaintext connections to other brokers, behind a trait that tests replace. `tls` opens encrypted ones.
 
 use std::{fmt::Debug, io};
 
@@ -7,18 +7,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::os::network::Stream;
 
-/// Bytes both ways: TCP, TLS over it, or memory.
+/// A bidirectional byte stream: TCP, TLS or memory.
 pub trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
 /// Makes connections.
 pub trait Dialer: Debug + Send + Sync {
-    /// A new connection to a host and port; dropped if it takes too long.
+    /// Opens a connection. The future is dropped after a timeout.
     fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>>;
 }
 
-/// Over TCP, as plain text.
+/// Opens plain TCP connections.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDialer;
 

@@ -1,62 +1,62 @@
-//! What a caller is told when a call fails, and what a service says instead of an answer. Not here: why a connection ended.
+//! The errors of calls between brokers. `close` has the reasons for closing a connection.
 
-/// Why a call has no answer.
+/// The reason why a call has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Nobody told this broker where that one is.
+    /// The broker's address is unknown.
     #[error("the address of broker {0} is unknown")]
     NoAddress(i32),
-    /// No connection, or none yet again: it was not sent.
+    /// Connecting failed, or the line is backing off. The call was not sent.
     #[error("broker {broker_id} cannot be reached: {why}")]
     Unreachable {
-        /// Called.
+        /// The called broker.
         broker_id: i32,
-        /// What went wrong last.
+        /// The most recent failure.
         why: String,
     },
-    /// Who answers does not talk to us, or is not who was meant: it was not sent.
+    /// The peer rejected the handshake or is a different broker. The call was not sent.
     #[error("broker {broker_id} rejects calls from this broker: {why}")]
     NotAdmitted {
-        /// Called.
+        /// The called broker.
         broker_id: i32,
-        /// What it said.
+        /// The reason for the rejection.
         why: NotAdmitted,
     },
-    /// Too much waits already for that broker on that lane: it was not sent.
+    /// The queue for the broker and lane is full. The call was not sent.
     #[error("the send queue for broker {0} is full")]
     QueueFull(i32),
-    /// It was not sent.
+    /// The body exceeds the limit. The call was not sent.
     #[error("a body of {len} bytes is above the limit of {max}")]
     TooLarge {
         /// Bytes of the body.
         len: usize,
-        /// Allowed.
+        /// The limit.
         max: usize,
     },
-    /// The caller's own patience ended; the connection goes on.
+    /// The caller's timeout elapsed. The connection stays open.
     #[error("the call timed out")]
     Timeout,
-    /// That broker took no bytes, or left a call unanswered, for too long; every call of the connection fails with it.
+    /// The broker did not read or respond for too long. All calls on the connection fail.
     #[error("broker {0} stalled")]
     Stalled(i32),
-    /// The connection ended meanwhile.
+    /// The connection closed while the call was pending.
     #[error("the connection to broker {broker_id} ended: {why}")]
     Cut {
-        /// Called.
+        /// The called broker.
         broker_id: i32,
-        /// How it ended.
+        /// The reason why it closed.
         why: String,
     },
-    /// It arrived and was not carried out.
+    /// The call arrived but was not executed.
     #[error("refused: {0}")]
     Refused(String),
-    /// This broker makes no calls any more.
+    /// This broker is shutting down.
     #[error("this broker is shutting down")]
     Stopped,
 }
 
 impl CallError {
-    /// A word for the metric's label.
+    /// Returns the value of the metric's `reason` label.
     pub(super) fn reason(&self) -> &'static str {
         match self {
             Self::NoAddress(_) => "no_address",
@@ -73,30 +73,30 @@ impl CallError {
     }
 }
 
-/// Why a broker does not take another's calls.
+/// The reason why a broker rejects a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotAdmitted {
-    /// No version of the protocol between brokers that both speak.
+    /// The two brokers have no protocol version in common.
     #[error("it speaks versions {oldest} to {newest} of the protocol between brokers")]
     Version {
-        /// Its oldest.
+        /// The peer's oldest version.
         oldest: u8,
-        /// Its newest.
+        /// The peer's newest version.
         newest: u8,
     },
-    /// Another cluster.
+    /// The peer belongs to another cluster.
     #[error("it belongs to cluster {theirs}")]
     Cluster {
         /// Its cluster id.
         theirs: String,
     },
-    /// It does not know its cluster yet: a new one is being formed, and it will soon.
+    /// The peer does not know its cluster yet, because the cluster is still forming.
     #[error("it belongs to no cluster yet")]
     NoCluster,
-    /// Another broker lives at that address.
+    /// The address belongs to a different broker.
     #[error("its address belongs to broker {actual}")]
     Target {
-        /// Who is there.
+        /// The id of that broker.
         actual: i32,
     },
     /// Another process with the caller's id is connected and alive.
@@ -108,7 +108,7 @@ pub enum NotAdmitted {
 }
 
 impl NotAdmitted {
-    /// What whoever runs the caller can do.
+    /// Returns advice for the operator of the calling broker.
     pub fn next_step(&self) -> &'static str {
         match self {
             Self::Version { .. } => "upgrade the older broker first; brokers one version apart understand each other",
@@ -120,7 +120,7 @@ impl NotAdmitted {
         }
     }
 
-    /// A word for the metric's label.
+    /// Returns the value of the metric's `reason` label.
     pub(super) fn reason(&self) -> &'static str {
         match self {
             Self::Version { .. } => "version",
@@ -136,11 +136,11 @@ impl NotAdmitted {
 /// The longest text of a refusal.
 pub(super) const REFUSAL_BYTES_MAX: usize = 1024;
 
-/// What a service says instead of an answer. Texts above 1 KiB are cut.
+/// A service's rejection of a call. Messages longer than 1 KiB are truncated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    /// The caller hears it, and calls go on.
+    /// The caller receives the message, and the connection stays open.
     Answer(String),
-    /// The caller hears it, and the connection is closed: the bytes were no call.
+    /// The caller receives the message, and the connection closes because the call was malformed.
     Close(String),
 }

@@ -1,7 +1,7 @@
-//! A frame's header as bytes. Not here: reading and writing frames.
+//! Encodes and decodes frame headers. `reader` and `writer` do the I/O.
 //!
 //! ```text
-//! length of the body u32 | kind u8 | form u8 | 0 u16 | correlation id u64 | checksum of the body u32 | of the 20 bytes before u32
+//! body length u32 | kind u8 | form u8 | 0 u16 | correlation id u64 | body checksum u32 | header checksum u32
 //! ```
 
 use bytes::Bytes;
@@ -12,14 +12,14 @@ use crate::os::checksum;
 pub(super) const HEADER_BYTES: usize = 24;
 const CHECKED_BYTES: usize = HEADER_BYTES - 4;
 
-/// What a frame is.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Call,
     Answer,
-    /// An answer that is a text: the call was not carried out.
+    /// An error message in place of a response. The call was not executed.
     Refusal,
-    /// From the side that serves: are you there?
+    /// A liveness check from the serving side.
     Ping,
     Pong,
 }
@@ -32,7 +32,6 @@ impl Form {
     }
 }
 
-/// What stands before a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) body_len: usize,
@@ -43,7 +42,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Of a body in parts, whose length its maker holds below 4 GiB.
+    /// Builds the header for a body, which the caller must keep below 4 GiB.
     pub(super) fn of(form: Form, kind: u8, id: u64, body: &[Bytes]) -> Self {
         let body_len = body.iter().map(Bytes::len).sum();
         let body_crc = body.iter().fold(0, |crc, part| checksum::append(crc, part));
@@ -62,7 +61,7 @@ impl Header {
         out
     }
 
-    /// Once its bytes are there; judges the length.
+    /// Decodes a header and validates the length. Returns `None` if the header is incomplete.
     pub(super) fn decode(bytes: &[u8], body_bytes_max: usize) -> Result<Option<Self>, Close> {
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let u32_at = |at: usize| bytes[at..].first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes));
@@ -87,6 +86,6 @@ impl Header {
 pub(super) struct Frame {
     pub(super) header: Header,
     pub(super) body: Bytes,
-    /// What a long body's memory takes of the budget.
+    /// The share of the memory budget that a long body uses.
     pub(super) charge: Option<crate::os::budget::Charge>,
 }

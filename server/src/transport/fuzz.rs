@@ -1,4 +1,4 @@
-//! Any bytes as what a hostile broker sends: for the fuzz runner. Must never panic, nor hold memory that is only claimed.
+//! The fuzz target for bytes from a peer. It must never panic or allocate for a length that is only announced.
 
 use std::{future::poll_fn, pin::pin};
 
@@ -12,7 +12,7 @@ use crate::os::budget::Budget;
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
-/// Reads the bytes as frames, and as first words.
+/// Parses the bytes as frames and as a handshake.
 pub fn fuzz_peer_bytes(bytes: &[u8]) {
     let mut reader = FrameReader::new(Budget::new(BODY_BYTES_MAX), BODY_BYTES_MAX);
     let (mut stream, mut taken) = (bytes, 0);

@@ -1,12 +1,12 @@
-//! The first words on a connection: who calls whom, and the answer. Not here: who is admitted.
+//! The handshake messages between brokers. `admission` decides whether a caller is admitted.
 //!
 //! ```text
-//! "TMRK" | oldest version u8 | newest version u8 | length of the words u16 | words | checksum of all before u32
+//! "TMRK" | oldest version u8 | newest version u8 | payload length u16 | payload | checksum of all before u32
 //! hello    lane u8, from i32, to i32, incarnation 16, process 16, cluster id
 //! tunnel   0x80, from i32, cluster id
 //! answer   code u8, broker id i32, incarnation 16, cluster id
 //! ```
-//! The outer form, and the answer's words, stay as they are for ever, so that brokers of any two versions can refuse each other in words.
+//! The envelope and the answer must never change, so that brokers of any two versions can explain a rejection.
 
 use std::{io, ops::RangeInclusive};
 
@@ -24,24 +24,23 @@ const MAGIC: [u8; 4] = *b"TMRK";
 /// Takes the place of the lane in the first message of a tunnel.
 const TUNNEL: u8 = 0x80;
 const PREFIX_BYTES: usize = 8;
-/// The longest words.
 const PAYLOAD_BYTES_MAX: usize = 512;
 /// Versions of the protocol between brokers that this build speaks.
 pub(super) const VERSIONS: RangeInclusive<u8> = 1..=1;
 
-/// What a caller says first.
+/// The caller's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hello {
     pub(super) lane: Lane,
     pub(super) from: i32,
     pub(super) to: i32,
     pub(super) incarnation: Uuid,
-    /// Drawn at every start of a process.
+    /// A random id that is new at every start.
     pub(super) process: Uuid,
     pub(super) cluster_id: String,
 }
 
-/// First words as they came.
+/// A handshake message whose payload has not been decoded.
 #[derive(Debug)]
 pub(super) struct Envelope {
     pub(super) oldest: u8,
@@ -60,7 +59,7 @@ impl Hello {
         enveloped(&payload)
     }
 
-    /// Of words in a version that both speak.
+    /// Decodes an envelope of a supported version.
     pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
         let mut payload = Fields(&envelope.payload);
         let lane = Lane::from_code(u8::from_be_bytes(payload.take()?)).ok_or(Close::Hello("no such lane"))?;
@@ -94,10 +93,10 @@ impl TunnelHello {
     }
 }
 
-/// What a caller hears.
+/// The response to a handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Answer {
-    /// Why it may not call, without the values that go with it.
+    /// 0 if the caller is admitted, and otherwise the kind of rejection.
     code: u8,
     pub(super) broker_id: i32,
     pub(super) incarnation: Uuid,
@@ -135,7 +134,7 @@ impl Answer {
         })
     }
 
-    /// Whether we may call; an answer that says yes is held against whom we meant all the same.
+    /// Checks that the caller was admitted, and that the intended broker of the same cluster responded.
     pub(super) fn validate(self, envelope: &Envelope, us: &Identity, to: i32) -> Result<Self, NotAdmitted> {
         match self.code {
             1 => Err(NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest }),
@@ -152,12 +151,12 @@ impl Answer {
 }
 
 impl Envelope {
-    /// Whether this build speaks one of its versions.
+    /// Returns whether this build supports one of the peer's versions.
     pub(super) fn is_understood(&self) -> bool {
         self.oldest <= *VERSIONS.end() && self.newest >= *VERSIONS.start()
     }
 
-    /// The first words off a stream. The length is judged before anything is allocated.
+    /// Reads an envelope. The length is validated before anything is allocated.
     pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Result<Self, Close> {
         let mut prefix = [0; PREFIX_BYTES];
         let (magic, rest) = prefix.split_at_mut(MAGIC.len());
@@ -191,7 +190,7 @@ fn foreign(first: &[u8]) -> Close {
     Close::Foreign(match first {
         _ if http.contains(&first) => "HTTP",
         [0x16, 0x03, ..] => "TLS",
-        // a request's length
+        // The length prefix of a Kafka request starts with 0.
         [0, ..] => "the Kafka protocol",
         _ => "another protocol",
     })
@@ -207,7 +206,7 @@ fn enveloped(payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// What is left of the words.
+/// The unread part of a payload.
 struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {

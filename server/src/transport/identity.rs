@@ -1,33 +1,34 @@
-//! Who speaks, and on which lane.
+//! The identities of brokers, and the lanes between them.
 
 use uuid::Uuid;
 
-/// Who this broker is.
+/// The identity of this broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster that it belongs to; at most 200 bytes. Empty: none yet, until [`Transport::join_cluster`](super::Transport::join_cluster).
+    /// The cluster id, at most 200 bytes. If it is empty, [`join_cluster`](super::Transport::join_cluster) sets it
+    /// later.
     pub cluster_id: String,
     /// `node.id`.
     pub broker_id: i32,
-    /// Which data directory: a wiped one comes back with another.
+    /// The id of the data directory, which changes when the directory is wiped.
     pub incarnation: Uuid,
 }
 
-/// Who called: what the connection's handshake said.
+/// The identity of a calling broker, from its handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Caller {
     /// Its `node.id`.
     pub broker_id: i32,
     /// Its data directory.
     pub incarnation: Uuid,
-    /// It belongs to no cluster yet, and may only ask which there is.
+    /// Whether the caller has no cluster yet. It may then only ask for the cluster id.
     pub stranger: bool,
 }
 
 /// Which of the connections to a broker carries a call. Lanes do not wait for each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Calls that are answered at once, or a stall: appends, heartbeats, votes.
+    /// Calls that need a prompt response: appends, heartbeats and votes.
     Append,
     /// Calls that may take long: snapshots, catching up, forwarded requests.
     Bulk,

@@ -1,11 +1,11 @@
-//! A line: all calls to one broker on one lane, in the order in which they were made. Not here: the connection under it.
+//! A line is the ordered queue of calls to one broker on one lane. `calling` runs its connection.
 //!
 //! ```text
-//!   idle --call--> connecting --> open --cut, stall--> backing off --call, once the time is over--> connecting
-//!                      '-----------failed-----------------^
+//!   idle --call--> connecting --> open --close, stall--> backing off --call after the backoff--> connecting
+//!                      '-----------failed-------------------^
 //! ```
-//! A line has a task only while it has, or makes, a connection. While it backs off, calls fail at once, unless the broker has
-//! made a connection to this one meanwhile: then it is there.
+//! A line has a task only while it is connecting or open. During the backoff, calls fail at once, unless the broker has
+//! connected to this one in the meantime.
 
 use std::{
     collections::VecDeque,
@@ -26,7 +26,7 @@ use super::{
     shared::Shared,
 };
 
-/// What a call of no bytes counts for, so that many small ones are bounded too.
+/// The fixed cost of a call, which bounds the number of small calls in the queue.
 const CALL_BYTES: usize = 128;
 
 pub(super) type ResponseSender = oneshot::Sender<Result<Bytes, CallError>>;
@@ -55,18 +55,18 @@ pub(super) struct Line {
 #[derive(Debug)]
 struct LineState {
     queue: VecDeque<QueuedCall>,
-    /// Of calls that are not wholly sent.
+    /// The size of the calls that are not completely sent.
     bytes: usize,
-    /// Calls without an answer, queued ones included.
+    /// The number of calls without a response, including queued ones.
     calls: usize,
-    /// Whether a task has, or makes, a connection.
+    /// Whether a task is connecting or connected.
     has_task: bool,
-    /// While this lies ahead, calls fail with `last`.
+    /// Until this time, calls fail with `last`.
     retry_at: Instant,
     failed_at: Instant,
     back_off: Duration,
     last: Option<CallError>,
-    /// What was logged last about failures, so that each is said once.
+    /// The kind of failure that was logged last, which is not logged again.
     said: Option<&'static str>,
     ended: Option<CallError>,
 }
@@ -119,7 +119,7 @@ impl Line {
         Ok(first)
     }
 
-    /// Moves calls of about `bytes_max` from the queue to a connection; skips those that nobody waits for any more.
+    /// Moves about `bytes_max` bytes of calls from the queue to a connection, and skips cancelled calls.
     pub(super) fn take(
         &self,
         cx: &Context<'_>,
@@ -141,14 +141,14 @@ impl Line {
                 continue;
             }
             drop(state);
-            // its checksum is taken here, which is no work to do under a lock
+            // The connection computes the checksum, so the lock must not be held here.
             taken += len;
             connection(call);
         }
         Ok(())
     }
 
-    /// Calls have left for the kernel: their frames' lengths together.
+    /// Records that frames with a total size of `bytes` were written.
     pub(super) fn sent(&self, frames: usize, bytes: usize) {
         self.state().bytes -= bytes + frames * (CALL_BYTES - HEADER_BYTES);
     }
@@ -157,7 +157,7 @@ impl Line {
         self.state().calls -= calls;
     }
 
-    /// The other side admitted us.
+    /// Records a successful handshake.
     pub(super) fn opened(&self) {
         let mut state = self.state();
         state.back_off = self.shared.config.back_off_min;
@@ -166,14 +166,14 @@ impl Line {
         }
     }
 
-    /// No connection: all that waits fails, and the broker is left alone for a while.
+    /// Fails all queued calls and starts the backoff.
     pub(super) fn not_opened(&self, error: &CallError) {
         self.log_once(error);
         let calls = self.back_off(error);
         self.fail(calls, error);
     }
 
-    /// The connection ended. Calls that were on it fail with an error that says so, the rest as not sent.
+    /// Handles a closed connection. Its calls fail as interrupted, and the queued ones as not sent.
     pub(super) fn cut(&self, close: &Close, on_connection: impl Iterator<Item = ResponseSender>) {
         let why = close.to_string();
         let error = if close.is_stall() {
@@ -196,7 +196,7 @@ impl Line {
         self.fail(calls, &unsent);
     }
 
-    /// No calls any more, for good.
+    /// Closes the line permanently.
     pub(super) fn end(&self, error: &CallError) {
         let calls = {
             let mut state = self.state();
@@ -207,7 +207,7 @@ impl Line {
         self.fail(calls, error);
     }
 
-    /// Whether it makes calls no more; if it does, the task is woken when it ends.
+    /// Returns whether the line is closed, and registers the task to be woken when it closes.
     pub(super) fn is_ended(&self, cx: &Context<'_>) -> bool {
         self.waker.register(cx.waker());
         self.state().ended.is_some()
@@ -237,7 +237,7 @@ impl Line {
     fn fail_one(&self, answered: ResponseSender, error: &CallError) {
         if !answered.is_closed() {
             self.shared.metrics.failed(error.reason());
-            // the caller may have left meanwhile
+            // The caller may have stopped waiting.
             let _ = answered.send(Err(error.clone()));
         }
     }

@@ -1,4 +1,4 @@
-//! The port for other brokers: accepts, hears who calls, serves.
+//! Accepts connections from other brokers, authenticates them, and serves them.
 
 use std::{future::poll_fn, net::IpAddr, sync::Arc, time::Duration};
 
@@ -24,10 +24,10 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// How long accepting rests after the machine refused, e.g. for want of descriptors.
+/// The pause after a failed accept, for example when file descriptors are exhausted.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What a port serves, and for whom.
+/// The state that the connections of the port share.
 #[derive(Clone)]
 pub(super) struct Port {
     pub(super) shared: Arc<Shared>,
@@ -46,7 +46,7 @@ enum Purpose {
 pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
     let handshakes = Arc::new(Semaphore::new(port.shared.config.handshakes_max));
     let mut shutdown = port.shutdown.clone();
-    // never carries anything: it is closed once the last connection has dropped its end
+    // The channel carries no messages. It closes when the last connection drops its sender.
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
     while let Some(accepted) = listener.accept_until(&mut shutdown).await {
         match (accepted, handshakes.clone().try_acquire_owned()) {
@@ -81,7 +81,7 @@ impl Port {
         let close = tokio::select! {
             biased;
             close = self.serve_to_end(stream, permit) => close,
-            // an error means that the sender is gone, which says the same
+            // A dropped sender also means shutdown.
             _ = shutdown.wait_for(|shutdown| *shutdown) => Some(Close::Shutdown),
         };
         let Some(close) = close else { return };
@@ -127,7 +127,7 @@ impl Port {
             let why = NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest };
             stream.write_all(&Answer::new(&self.shared.us(), Some(&why)).encode()).await?;
             stream.shutdown().await?;
-            // words of another version: who speaks is not known
+            // The payload has an unknown version, so the caller's id cannot be read.
             return Err(Close::NotAdmitted { broker_id: -1, why });
         }
         if let Some(hello) = TunnelHello::decode(&envelope)? {

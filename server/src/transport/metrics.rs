@@ -1,4 +1,4 @@
-//! This room's metrics.
+//! The metrics of connections between brokers.
 
 use super::frame::{Frame, HEADER_BYTES};
 use crate::metrics::{Counter, Gauge, Registry};
@@ -52,7 +52,7 @@ impl TransportMetrics {
     }
 }
 
-/// Counts a connection as open, even past a panic.
+/// Counts a connection as open until it is dropped, also by a panic.
 #[derive(Debug)]
 pub(super) struct ConnectionGuard(Gauge);
 

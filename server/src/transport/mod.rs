@@ -1,16 +1,16 @@
-//! Calls between brokers: own frames over TCP, one connection per broker and lane, made by the side that calls.
+//! Calls between brokers, over TCP or mutual TLS. The caller opens one connection per broker and lane.
 //!
 //! ```text
-//! call -> line (bounded queue) -> connection ---[ frames ]---> connection -> service      in the order of the calls
-//!   ^------------ matched by id <-------------[ frames ]-------- answers, as they come
+//! call -> line (bounded queue) -> connection ---[ frames ]---> connection -> service, in call order
+//!   ^------------ matched by id <-------------[ frames ]-------- responses, in any order
 //! ```
-//! Frames are at most 64 MiB, with checksums of header and body; all that wait leave in one vectored write, and bodies are
-//! never copied together. One task per connection at either end and one per port; no task per call. Queues are bounded in
-//! bytes and calls, long bodies share one memory budget. A broker that takes no bytes or leaves a call unanswered for too
-//! long (3 s, on the bulk lane 30 s) fails every call of its connection. Locks: a line's state, the open connections, the
-//! table of brokers; none is held over an await or another.
+//! A frame has a size limit and checksums of its header and body. Queued frames are sent in one vectored write without
+//! copying their bodies. The port and each end of a connection have one task; calls have none. Queues are bounded in
+//! bytes and calls, and long bodies share one memory budget. If a broker does not read or respond for 3 s (30 s on the
+//! bulk lane), all calls on its connection fail.
 //!
-//! Not here: what is called (Raft, the metadata), who is a member, TLS.
+//! There are locks for a line's state, the inbound connections and the table of brokers. None is held across an await
+//! or together with another. `node` defines the calls and the membership.
 
 mod admission;
 mod calling;

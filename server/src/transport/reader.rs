@@ -1,7 +1,7 @@
-//! Frames off a stream: the header judged before anything is allocated for a body, memory only for what has begun to come.
+//! Reads frames. The header is validated first, and memory is allocated only after data has arrived.
 //!
-//! Bytes go into a chunk of 32 KiB, and small bodies are slices of it. A longer body gets memory of its own in one piece, so
-//! that it is never moved again, but only once a chunk of it is here and the budget has room: a claim costs nothing.
+//! Bytes go into a 32 KiB chunk, and small bodies are slices of it. A longer body gets one allocation of its full
+//! length, so it is never moved again, but only when a whole chunk of it has arrived and the budget allows it.
 
 use std::{
     pin::pin,
@@ -26,24 +26,24 @@ use crate::os::{
 };
 
 pub(super) const CHUNK_BYTES: usize = 32 * 1024;
-/// With less room than this left, a new chunk is begun.
+/// A new chunk is allocated when the current one has less spare capacity than this.
 const SPARE_BYTES_MIN: usize = 4 * 1024;
-/// A frame that has come so much further has its time anew.
+/// The timeout of a frame restarts after this much progress.
 const STEP_BYTES: usize = 128 * 1024;
 
 /// The reading side of a connection.
 pub(super) struct FrameReader {
     buf: BytesMut,
-    /// Of the frame at the front.
+    /// The header of the current frame.
     header: Option<Header>,
     memory: Memory,
-    /// Since when the frame at the front is being waited for; none while there is no such frame.
+    /// The start of the timeout of the current frame, if part of one has arrived.
     started: Option<Instant>,
     budget: Budget,
     body_bytes_max: usize,
 }
 
-/// What the frame at the front has of the budget.
+/// The current frame's use of the memory budget.
 enum Memory {
     Chunk,
     Asked(BoxFuture<'static, Charge>),
@@ -55,7 +55,7 @@ impl FrameReader {
         Self { buf: BytesMut::new(), header: None, memory: Memory::Chunk, started: None, budget, body_bytes_max }
     }
 
-    /// The next frame; none where the peer has closed between two.
+    /// Returns the next frame, or `None` if the peer closed the connection between two frames.
     pub(super) fn poll_next<S: AsyncRead + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -81,7 +81,7 @@ impl FrameReader {
         }
     }
 
-    /// Makes room for more of the frame at the front; says how much may be read.
+    /// Grows the buffer for the current frame and returns how many bytes may be read.
     fn poll_capacity(&mut self, cx: &mut Context<'_>, whole: usize) -> Poll<usize> {
         if whole > CHUNK_BYTES && self.buf.len() >= CHUNK_BYTES {
             if matches!(self.memory, Memory::Chunk) {
@@ -91,10 +91,10 @@ impl FrameReader {
             if let Memory::Asked(asked) = &mut self.memory {
                 self.memory = Memory::Own(ready!(asked.poll_unpin(cx)));
                 self.move_into(whole);
-                // waiting for memory was not the peer's fault
+                // Time spent waiting for memory does not count against the peer.
                 self.started = Some(Instant::now());
             }
-            // nothing is read past its end: what follows would lie in its memory
+            // Do not read past the end of the frame, because the next frame would share its allocation.
             return Poll::Ready(whole - self.buf.len());
         }
         let capacity = self.buf.capacity() - self.buf.len();
@@ -125,13 +125,13 @@ impl FrameReader {
         Ok(Frame { header, body: body.freeze(), charge })
     }
 
-    /// When the frame at the front must have come further.
+    /// Returns the time by which the current frame must make progress.
     pub(super) fn deadline(&self, frame_max: Duration) -> Option<Instant> {
         let waits_for_peer = !matches!(self.memory, Memory::Asked(_));
         self.started.filter(|_| waits_for_peer).map(|started| started + frame_max)
     }
 
-    /// Since when a body that is on its way stands still: the sender of a long answer is not silent.
+    /// Returns when a long body last made progress. A peer that is sending one has not stalled.
     pub(super) fn long_since(&self) -> Option<Instant> {
         match self.memory {
             Memory::Chunk => None,

@@ -1,4 +1,4 @@
-//! The serving side of one connection: hands calls to the service in the order of their arrival, sends answers as they come.
+//! An inbound connection: passes calls to the service in order, and sends each response when it is ready.
 
 use std::{
     io,
@@ -24,11 +24,11 @@ use super::{
 };
 use crate::os::{budget::Charge, network::Stream};
 
-/// What answers calls.
+/// The handler of calls from other brokers.
 pub trait Service: Send + Sync {
-    /// Answers a call of a kind. The futures of one connection are made and polled for the first time in the order in which
-    /// their calls were made, then driven together on the connection's task: they must not block, and one that is dropped
-    /// (the connection has ended) must leave nothing half done.
+    /// Handles a call. The futures of one connection are created and first polled in call order, and then run
+    /// concurrently on the connection's task. They must not block, and they must be safe to drop when the connection
+    /// ends.
     fn call(&self, from: Caller, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Vec<Bytes>, Refusal>>;
 
     /// Takes over a tunnel that another broker has opened. The future ends as soon as the stream has a new owner.
@@ -47,7 +47,7 @@ pub(super) struct InboundConnection<S> {
     writer: FrameWriter,
     watchdog: Watchdog,
     running: FuturesUnordered<RunningCall>,
-    /// Set once nothing more is read: what is written is sent, then it closes.
+    /// Set when reading has stopped. The connection closes after the queued frames have been sent.
     ending: Option<Close>,
 }
 
@@ -56,7 +56,7 @@ struct RunningCall {
     id: u64,
     kind: u8,
     call: BoxFuture<'static, Result<Vec<Bytes>, Refusal>>,
-    /// Its body's memory is taken for as long as it runs.
+    /// The body stays charged to the budget while the call runs.
     _charge: Option<Charge>,
 }
 
@@ -82,7 +82,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
         Self { shared, service, admitted, stream, reader, writer, watchdog, running, ending: None }
     }
 
-    /// Serves it; ready when it must close.
+    /// Serves the connection and resolves when it must close.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Close> {
         if self.admitted.must_stop(cx) {
             return Poll::Ready(Close::Replaced);
@@ -103,10 +103,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
             let held_read = !self.may_read();
             self.finish(cx);
             let held_finish = !self.may_go_on();
-            // where it is not done yet, it wakes this task when it can go on
+            // A pending write wakes this task when it can continue.
             let bytes_out = &self.shared.metrics.bytes_out;
             let _ = self.writer.poll_write(cx, &mut self.stream, |_, len| bytes_out.add(len as u64))?;
-            // nothing else wakes it for what was held back by a limit that has room again
+            // Nothing wakes the task when a limit stops applying, so the loop repeats in that case.
             if !(held_read && self.may_read() || held_finish && self.may_go_on()) {
                 break;
             }
@@ -123,7 +123,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
         Ok(())
     }
 
-    /// Whether answers leave as fast as they are made.
+    /// Returns whether the queue of responses is below its limit.
     fn may_go_on(&self) -> bool {
         self.writer.bytes() < self.shared.config.answer_bytes_max
     }

@@ -1,4 +1,4 @@
-//! What all connections of a broker share, in both directions.
+//! The state that all inbound and outbound connections share.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -24,9 +24,9 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) identity: Identity,
-    /// Joined since the start.
+    /// The cluster id, if it became known after the start.
     joined: OnceLock<String>,
-    /// Drawn at this start: tells two processes with one id apart.
+    /// A random id that distinguishes two processes with the same broker id.
     pub(super) process: Uuid,
     pub(super) config: TransportConfig,
     pub(super) budget: Budget,
@@ -40,13 +40,13 @@ pub(super) struct Shared {
     arrivals: Mutex<HashMap<i32, Instant>>,
 }
 
-/// How many connections with each broker, made by either side, ended so far though nobody wanted it.
+/// The number of connections with each broker, in either direction, that have closed unexpectedly.
 pub type Losses = BTreeMap<i32, u64>;
 
 /// Another process runs with this broker's id: one of the two must end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IdTaken {
-    /// The broker that has a live connection of the other process, and so refuses ours.
+    /// The broker that is connected to the other process and therefore rejects this one.
     pub reported_by: i32,
 }
 
@@ -95,30 +95,30 @@ impl Shared {
         self.config.tls.as_ref().map_or(Ok(()), |tls| tls.verify(stream, broker_id))
     }
 
-    /// Who this broker is now.
+    /// Returns the current identity of this broker.
     pub(super) fn us(&self) -> Identity {
         let cluster_id = self.joined.get().unwrap_or(&self.identity.cluster_id).clone();
         Identity { cluster_id, ..self.identity.clone() }
     }
 
-    /// From now on it belongs to a cluster. The first one counts.
+    /// Sets the cluster id. Later calls have no effect.
     pub(super) fn join(&self, cluster_id: &str) {
         let _ = self.joined.set(cluster_id.to_owned());
     }
 
-    /// A connection with a broker has ended.
+    /// Counts a closed connection as a loss, unless it was closed on purpose.
     pub(super) fn note_end(&self, broker_id: i32, close: &Close) {
         if !matches!(close, Close::Replaced | Close::Forgotten | Close::Shutdown) {
             self.losses.send_modify(|losses| *losses.entry(broker_id).or_default() += 1);
         }
     }
 
-    /// A broker was let in: it is there.
+    /// Records that a broker has connected and is therefore running.
     pub(super) fn note_arrival(&self, broker_id: i32) {
         self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).insert(broker_id, Instant::now());
     }
 
-    /// Whether a broker was let in since.
+    /// Returns whether a broker has connected after `since`.
     pub(super) fn has_arrived_since(&self, broker_id: i32, since: Instant) -> bool {
         self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).get(&broker_id).is_some_and(|at| *at > since)
     }

@@ -1,4 +1,4 @@
-//! Brokers that call each other: over TCP where the kernel matters, in memory where time is moved by hand and links break.
+//! Fixtures for brokers that call each other: over TCP, or in memory with paused time and links that can fail.
 
 use std::{
     collections::HashMap,
@@ -39,11 +39,10 @@ mod order;
 mod refused;
 
 const CLUSTER: &str = "a-cluster";
-/// Longer than any wait of a test that goes well.
+/// Longer than any wait in a passing test.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A kind that is echoed, one that is never answered, one that is refused, one that is no call, one whose answer is too long.
-/// Answers whether the caller belongs to no cluster.
+/// The kinds of calls that the scripted service knows. This one reports whether the caller has no cluster.
 const STRANGER: u8 = 9;
 const ECHO: u8 = 0;
 const SILENCE: u8 = 1;
@@ -57,7 +56,7 @@ const PANIC: u8 = 6;
 /// Answered after as many yields as the first byte says.
 const LATE: u8 = 5;
 
-/// Answers by kind; remembers what came, in the order of first polls.
+/// Responds according to the kind, and records the calls in the order of their first poll.
 #[derive(Default)]
 struct Scripted {
     seen: Mutex<Vec<(i32, Bytes)>>,
@@ -80,7 +79,7 @@ impl Drop for Held {
     }
 }
 
-/// The service, so that its futures can know it.
+/// Shares the service with its futures.
 struct Script(Arc<Scripted>);
 
 impl Service for Script {
@@ -185,7 +184,7 @@ impl Node {
     }
 }
 
-/// Waits until something is so; where time is moved by hand, giving up takes a moment.
+/// Waits for a condition. With paused time, a timeout takes almost no real time.
 async fn until(what: impl Fn() -> bool) {
     let since = tokio::time::Instant::now();
     while !what() {
@@ -195,19 +194,19 @@ async fn until(what: impl Fn() -> bool) {
     }
 }
 
-/// Connections in memory that can be held and cut; hosts are not looked at.
+/// In-memory connections that can be paused and cut. Host names are ignored.
 #[derive(Debug, Default)]
 struct Links {
     ports: Mutex<HashMap<u16, InProcessConnector>>,
     control: Arc<Control>,
 }
 
-/// What the links of one caller do.
+/// Controls the links of one caller.
 #[derive(Debug, Default)]
 struct Control {
-    /// Nothing moves.
+    /// While this is set, no bytes are transferred.
     held: AtomicBool,
-    /// Counted up by each cut: links made before are dead.
+    /// Each cut increments this, which breaks all older links.
     cuts: AtomicUsize,
     dialled: AtomicUsize,
     writes: AtomicUsize,

@@ -1,4 +1,4 @@
-//! The room's door: brokers by address, calls to them, and the port for theirs.
+//! The public interface of the module: the addresses of brokers, outbound calls, and the port for inbound ones.
 
 use std::{
     collections::HashMap,
@@ -34,10 +34,10 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// What comes from outside so that a test can own it.
+/// The dependencies that tests replace.
 #[derive(Debug, Clone)]
 pub struct Seams {
-    /// Of the process's mark and of the jitter between attempts.
+    /// The source of the process id and of the backoff jitter.
     pub random: Random,
     /// Makes connections.
     pub dialer: Arc<dyn Dialer>,
@@ -64,15 +64,15 @@ struct Peers {
 }
 
 impl Transport {
-    /// Without connections yet.
+    /// Creates a transport without connections.
     pub fn new(identity: Identity, config: TransportConfig, seams: Seams, registry: &Registry) -> Arc<Self> {
         let metrics = TransportMetrics::new(registry);
         let shared = Arc::new(Shared::new(identity, config, (seams.random, seams.dialer), metrics));
         Arc::new(Self { shared, admissions: Arc::default(), peers: RwLock::default() })
     }
 
-    /// Serves calls that other brokers make, until `shutdown` turns true (or its sender is gone); calls that are being served
-    /// then are dropped. The task ends when its connections have.
+    /// Serves calls from other brokers until `shutdown` turns true or its sender is dropped. Running calls are then
+    /// cancelled. The task ends after its last connection.
     pub fn serve(
         &self,
         listener: Listener,
@@ -83,7 +83,7 @@ impl Transport {
         tasks::spawn(TaskKind::Listener, accept_loop(Port { shared, admissions, service, shutdown }, listener))
     }
 
-    /// Says where a broker is. If it was elsewhere before, what is under way there fails.
+    /// Sets the address of a broker. If the address has changed, pending calls to the old one fail.
     pub fn set_peer(&self, broker_id: i32, host: &str, port: u16) {
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
         let known = peers.lines.get(&broker_id).is_some_and(|[line, _]| line.host == host && line.port == port);
@@ -97,8 +97,7 @@ impl Transport {
         end(former.iter().flatten(), &CallError::NoAddress(broker_id));
     }
 
-    /// This broker, which belonged to none, belongs to a cluster now: connections are made anew, and then all that the others
-    /// serve may be called.
+    /// Sets the cluster id and reconnects, after which other brokers accept all kinds of calls.
     pub fn join_cluster(&self, cluster_id: &str) {
         self.shared.join(cluster_id);
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
@@ -112,11 +111,11 @@ impl Transport {
         end(former.iter().flatten(), &CallError::Stopped);
     }
 
-    /// Calls a broker. The call takes its place behind earlier ones on its lane now, not when the future is first polled; if the
-    /// future is dropped before the call is sent, it is not sent.
+    /// Calls a broker. The call is queued on its lane immediately, not when the future is first polled. If the future
+    /// is dropped while the call is still queued, it is not sent.
     ///
     /// # Errors
-    /// Each [`CallError`] says whether the call was sent: one that was may have been carried out.
+    /// Each [`CallError`] states whether the call was sent. A call that was sent may have been executed.
     pub fn call(
         &self,
         to: i32,
@@ -132,7 +131,7 @@ impl Transport {
             let answered = queued.inspect_err(|error| shared.metrics.failed(error.reason()))?;
             match timeout_at(deadline, answered).await {
                 Ok(Ok(result)) => result,
-                // only where the runtime ends, or the connection's task has panicked
+                // The runtime is shutting down, or the connection's task has panicked.
                 Ok(Err(_)) => Err(CallError::Cut { broker_id: to, why: "its task ended".to_owned() }),
                 Err(_) => {
                     shared.metrics.failed(CallError::Timeout.reason());
@@ -176,17 +175,17 @@ impl Transport {
         Ok(receiver)
     }
 
-    /// Turns `Some` once another broker has refused us because another live process runs with our id: this one must end.
+    /// Turns `Some` when a broker reports that another live process has this broker's id. This process must then exit.
     pub fn id_taken(&self) -> watch::Receiver<Option<IdTaken>> {
         self.shared.id_taken.subscribe()
     }
 
-    /// Changes with each connection that breaks: a broker whose connections do is gone, most likely.
+    /// Changes whenever a connection breaks, which usually means that its broker is down.
     pub fn losses(&self) -> watch::Receiver<Losses> {
         self.shared.losses.subscribe()
     }
 
-    /// Makes no calls any more; what is under way fails.
+    /// Fails all pending and future calls.
     pub fn close(&self) {
         let lines = {
             let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! One timer for deadlines that mostly move away before they are due: it is set anew when it fires, not when they move.
+//! A timer for deadlines that are usually postponed before they expire. It is reset only when it fires.
 
 use std::{
     pin::Pin,
@@ -12,7 +12,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 pub(super) struct Watchdog(Option<Pin<Box<Sleep>>>);
 
 impl Watchdog {
-    /// Whether the deadline has passed; if not, the task is woken when it may have.
+    /// Returns whether the deadline has passed. If not, the task is woken by the deadline at the latest.
     pub(super) fn poll_expired(&mut self, cx: &mut Context<'_>, deadline: Option<Instant>) -> bool {
         let Some(deadline) = deadline else { return false };
         let sleep = self.0.get_or_insert_with(|| Box::pin(sleep_until(deadline)));

@@ -1,4 +1,4 @@
-//! Frames onto a stream: all that wait leave in one vectored write, bodies as the parts that they came in.
+//! Writes all queued frames with one vectored write, without copying their bodies.
 
 use std::{
     collections::VecDeque,
@@ -13,7 +13,7 @@ use tokio::{io::AsyncWrite, time::Instant};
 
 use super::frame::{Form, HEADER_BYTES, Header};
 
-/// The most parts that the kernel takes at once.
+/// The kernel's limit for the buffers of one write.
 const PARTS_MAX: usize = 1024;
 
 /// A frame that waits to be sent.
@@ -32,13 +32,13 @@ pub(super) struct FrameWriter {
     /// Bytes of the frame at the front that are sent.
     front_sent: usize,
     bytes: usize,
-    /// Since when no byte was taken; none while nothing waits.
+    /// The time of the last progress, or `None` if the queue is empty.
     since: Option<Instant>,
     flushed: bool,
 }
 
 impl FrameWriter {
-    /// Bytes that wait.
+    /// Returns the number of unsent bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -56,7 +56,7 @@ impl FrameWriter {
         self.frames.push_back(OutgoingFrame { id, header: header.encode(), body, len });
     }
 
-    /// Sends what the stream takes; ready once all is sent. Each frame that has left is told to `sent`, with its id and length.
+    /// Writes until the queue is empty, and calls `sent` with the id and length of each completed frame.
     pub(super) fn poll_write<S: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,7 +98,7 @@ impl FrameWriter {
         left.take(PARTS_MAX).collect()
     }
 
-    /// When the next byte must have been taken.
+    /// Returns the time by which the write must make progress.
     pub(super) fn deadline(&self, write_max: Duration) -> Option<Instant> {
         self.since.map(|since| since + write_max)
     }

@@ -1,6 +1,7 @@
-//! A broker that is started without voters over a directory that was a cluster's: alone again, if it is all that is left of the
-//! cluster. What it was goes in one step, the journal's record that its metadata's log is in no group; a start before and a start
-//! behind that record find the same records. Not here: how a log leaves its group (`raft`).
+//! Turns the last broker of a cluster back into a single broker when it starts without voters.
+//!
+//! The change is atomic: one journal record takes the metadata log out of its Raft group, and the log has the same
+//! records before and after it. `raft` implements leaving a group.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,11 +18,11 @@ use crate::{
     tasks::{self, TaskKind},
 };
 
-/// How long the only member of a group may take to lead it.
+/// The timeout for the only member of a Raft group to become its leader.
 const LEAD_WITHIN: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// There is no other broker.
+/// The network of a Raft group that has no other members.
 struct NoPeers;
 
 impl Carrier for NoPeers {
@@ -30,10 +31,10 @@ impl Carrier for NoPeers {
     }
 }
 
-/// Makes all that the metadata's log holds count, where it is of a group.
+/// If the metadata log is in a Raft group, becomes its leader so that all its records are committed.
 ///
 /// # Errors
-/// Other brokers have a part in the metadata; or the disk's.
+/// Other brokers are voters, or the disk failed.
 pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Partitions) -> Result<(), StartError> {
     let log = partitions.metadata_log();
     if matches!(log.role(), Role::Solo { .. }) {
@@ -67,10 +68,10 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
     }
 }
 
-/// Makes the directory one of a lone broker, if the metadata knows no other.
+/// Marks the directory as that of a single broker.
 ///
 /// # Errors
-/// It does; or the disk's.
+/// The metadata still refers to another broker, or the disk failed.
 pub(in crate::node) async fn be_alone(
     storage: &Storage,
     partitions: &Partitions,
@@ -83,7 +84,7 @@ pub(in crate::node) async fn be_alone(
     }
     let log = partitions.metadata_log();
     if !matches!(log.role(), Role::Solo { .. }) {
-        // brokers that are registered no more, and would be sent the log all the same
+        // Unregistered brokers may still be learners.
         let (_, learners) = log.members();
         if !learners.is_empty() {
             log.forget(&learners).await?;
@@ -92,7 +93,7 @@ pub(in crate::node) async fn be_alone(
         tracing::info!(cluster_id = own.cluster_id, "this broker now runs as a single broker");
     }
     if !own.quorum.is_empty() || own.cluster_id.is_empty() {
-        // one that waited for its cluster in vain has no id yet
+        // The directory has no cluster id if its cluster never formed.
         let fresh = || random_id(random);
         let cluster_id = Some(own.cluster_id.clone()).filter(|id| !id.is_empty()).unwrap_or_else(fresh);
         storage.join_cluster(&cluster_id, &[], own.incarnation)?;
@@ -100,7 +101,7 @@ pub(in crate::node) async fn be_alone(
     Ok(())
 }
 
-/// Why a broker cannot be alone: partitions, or brokers, that it is not all of.
+/// Returns an error message if a partition or a registration involves another broker.
 fn not_alone(image: &Image, broker_id: i32) -> Option<String> {
     let elsewhere = image.topics().find_map(|topic| {
         let mut partitions = (0..).zip(&topic.partitions);
@@ -115,7 +116,7 @@ fn not_alone(image: &Image, broker_id: i32) -> Option<String> {
     ))
 }
 
-/// Lets partitions that are still groups of one be alone, too.
+/// Converts the remaining Raft groups with one member into solo replicas.
 pub(in crate::node) fn end_groups(
     partitions: &Arc<Partitions>,
     mut stop: tokio::sync::watch::Receiver<bool>,

@@ -1,4 +1,4 @@
-//! This broker's way into its cluster, from an open port to a registered broker; and out of it. Not here: what the loops do.
+//! Joins the cluster, from opening the port to registering the broker, and leaves it at shutdown.
 
 use std::{
     cell::LazyCell,
@@ -35,7 +35,7 @@ use crate::{
     txn::TxnCoordinator,
 };
 
-/// How long others get to take over. A message that waits for an answer may hold up the goodbye itself.
+/// The timeout of the controlled shutdown. A pending request to the controller may delay its start.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(8);
 
 /// A broker that knows which cluster it belongs to.
@@ -45,21 +45,21 @@ pub(in crate::node) struct Cluster {
     pub links: Links,
     peer_service: Arc<PeerService>,
     origin: Origin,
-    /// Of the metadata's replica here.
+    /// The Raft id of this broker's metadata replica.
     node: NodeId,
     voters: Vec<NodeId>,
     raft: Endpoint,
     /// Set once this broker wants to stop.
     leaving: watch::Sender<bool>,
-    /// Set once it may.
+    /// Set when the controlled shutdown is complete.
     stopped: watch::Sender<bool>,
 }
 
 impl Cluster {
-    /// Opens the port for other brokers and waits until it is known which cluster this is.
+    /// Opens the port for other brokers and waits until the cluster id is known.
     ///
     /// # Errors
-    /// The brokers do not fit together, or the disk's.
+    /// The brokers' configurations or directories conflict, or the disk failed.
     pub async fn gather(
         storage: &Arc<Storage>,
         config: &ClusterConfig,
@@ -72,7 +72,7 @@ impl Cluster {
         let bound = listener.local_addr().unwrap_or(config.raft_listener);
         let (host, port) = config.raft_advertised.clone().unwrap_or((bound.ip().to_string(), bound.port()));
         let raft = Endpoint { host, port };
-        // a lone broker's cluster has no other broker that could know it
+        // No other broker knows the cluster id of a former single broker.
         let cluster_id = if properties.quorum.is_empty() { String::new() } else { properties.cluster_name() };
         let incarnation = properties.directory_uuid()?;
         let identity = Identity { cluster_id, broker_id, incarnation };
@@ -96,7 +96,7 @@ impl Cluster {
         Ok(Self { config, links, peer_service, origin, node, voters, raft, leaving, stopped })
     }
 
-    /// What the metadata's replica is, where it has to be made.
+    /// Returns the role with which the metadata replica is created if it does not exist.
     pub fn metadata_replica(&self) -> ReplicaKind<'_> {
         match self.origin {
             Origin::Founder => ReplicaKind::Voter { node: self.node, voters: &self.voters },
@@ -104,10 +104,10 @@ impl Cluster {
         }
     }
 
-    /// Takes part: runs the metadata's group, registers, and makes here what the metadata says.
+    /// Starts the metadata's Raft group, registers this broker, and creates its replicas.
     ///
     /// # Errors
-    /// The metadata's log cannot be read, or the disk's.
+    /// The metadata log cannot be read, or the disk failed.
     pub async fn enter(
         &self,
         storage: &Storage,
@@ -124,7 +124,7 @@ impl Cluster {
         self.peer_service.open(modules);
         until_stopped(TaskKind::Succession, stop.clone(), succeed(self.links.transport.clone(), groups));
         partitions.start_metadata_group(self.node).await?;
-        // brokers that no list of voters names
+        // Add the brokers that are not in the list of voters.
         for known in controller.image().brokers().filter(|known| !self.config.names(known.id)) {
             self.links.set_peer(known);
         }
@@ -169,7 +169,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until the image knows this process: then it holds all that was decided before.
+    /// Waits until the image has this process's registration, and therefore all earlier records.
     async fn registered(&self, controller: &Controller, incarnation: Uuid) {
         let mut followed = controller.image_handle().follow();
         let known =
@@ -181,7 +181,7 @@ impl Cluster {
         }
     }
 
-    /// From now on requests of clients that come to other brokers are answered.
+    /// Starts to serve requests that other brokers forward.
     pub fn take_forwarded(&self, broker: &Arc<BrokerServices>) {
         self.peer_service.take_forwarded(broker.clone());
     }
@@ -196,12 +196,12 @@ impl Cluster {
         self.raft.clone()
     }
 
-    /// Resolves once another process turns out to have this broker's id, with the broker that says so.
+    /// Resolves with the id of a broker which reports that another process has this broker's id.
     pub async fn id_taken(&self) -> i32 {
         taken(&self.links.transport).await
     }
 
-    /// Waits, for a while, until others lead what this broker leads.
+    /// Waits, up to a timeout, until other brokers lead this broker's partitions.
     pub async fn hand_over(&self) {
         self.leaving.send_replace(true);
         let mut stopped = self.stopped.subscribe();
@@ -210,7 +210,7 @@ impl Cluster {
         }
     }
 
-    /// Ends all groups and calls.
+    /// Stops all Raft groups and calls.
     pub async fn leave(&self, partitions: &Partitions) {
         partitions.stop_groups().await;
         self.links.transport.close();
@@ -239,14 +239,14 @@ pub(in crate::node) fn until_stopped(
     });
 }
 
-/// Partitions, coordinators of groups, and the addresses of brokers, follow the image.
+/// Applies changes of the image to the partitions, the coordinators and the addresses of brokers.
 #[derive(Debug)]
 pub(in crate::node) struct Follower {
     partitions: Arc<Partitions>,
     consumer_groups: Arc<GroupCoordinator>,
     transactions: Arc<TxnCoordinator>,
     links: Option<Links>,
-    /// Before the start the image is not followed: what it says of this broker may be of a directory that is gone.
+    /// Changes are ignored before the start, because the image may still describe a lost directory of this broker.
     started: Mutex<bool>,
 }
 
@@ -260,14 +260,14 @@ impl Follower {
         Self { partitions, consumer_groups, transactions, links, started: Mutex::new(false) }
     }
 
-    /// Begins to follow.
+    /// Applies the current image and starts to follow changes.
     ///
     /// # Errors
-    /// The disk's.
+    /// The disk failed.
     pub fn start(&self, controller: &Controller) -> Result<(), StorageError> {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         let image = controller.image();
-        // most starts do not ask
+        // Most starts do not need the list.
         let deleted = LazyCell::new(|| metadata_log::deleted_topics(self.partitions.metadata_log()));
         self.partitions.start(&image, &|topic_id| deleted.contains(&topic_id))?;
         self.consumer_groups.follow(&Image::default(), &image);
@@ -280,7 +280,7 @@ impl Follower {
 impl ImageListener for Arc<Follower> {
     fn image_changed(&self, old: &Image, new: &Image) {
         if let Some(links) = &self.links {
-            // one that was there already may be elsewhere by now, as a newer list of voters says
+            // An unchanged registration must not override an address from a newer list of voters.
             let is_news = |broker: &&Broker| old.broker(broker.id).is_none_or(|known| known.raft != broker.raft);
             new.brokers().filter(is_news).for_each(|broker| links.set_peer(broker));
         }

@@ -1,13 +1,13 @@
-//! How a cluster begins. A broker with voters and an empty directory asks all of them; the voter with the lowest id forms
-//! the cluster once every voter has answered that it belongs to none, and the others take the cluster's id from it.
+//! Decides how a cluster forms. A broker with an empty directory contacts all voters. When none of them has a cluster,
+//! the voter with the lowest id forms one, and the others adopt its id.
 //!
-//! So a voter whose disk was lost is never mistaken for a new one: the others belong to a cluster already, their list of
-//! directories lacks its own, and it joins as a learner under a new incarnation instead of voting without its memory.
+//! A voter that lost its disk is therefore never mistaken for a new one. The others already have a cluster whose list
+//! of directories lacks the new one, so it joins as a learner with a new incarnation instead of voting without its log.
 //!
-//! The data of a lone broker become those of a cluster in the same way: its broker, among the voters, is the first and only one
-//! that votes, and the others join it with empty directories. Once there is a cluster, a list of voters only says whom to ask.
+//! A single broker becomes a cluster in the same way: it is the only voter at first, and the others join with empty
+//! directories. Once a cluster exists, the list of voters only names the brokers to contact.
 //!
-//! Pure: it is told what the peers say. Not here: asking them, and what is written down (`raft::MetaProperties`).
+//! This module does no I/O. `gather` sends the requests, and `raft::MetaProperties` stores the result.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ use serde_json::{Value, json};
 /// The longest hello that is read.
 const HELLO_BYTES_MAX: usize = 64 * 1024;
 
-/// What a broker says of itself to another one.
+/// A broker's description of its state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hello {
-    /// Empty: it belongs to none yet.
+    /// Empty if the broker has no cluster yet.
     pub cluster_id: String,
     pub directory_id: String,
-    /// `1@host:port,…`, as it was told at start.
+    /// The configured voters, as `1@host:port,…`.
     pub voters: String,
-    /// Who formed the cluster, each with its directory then; empty for a lone broker that has a cluster id.
+    /// The founding voters and their directory ids. Empty for a single broker.
     pub quorum: Vec<(i32, String)>,
 }
 
@@ -37,7 +37,7 @@ impl Hello {
             .into_bytes()
     }
 
-    /// `None` for anything that is no hello.
+    /// Returns `None` if the message is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let value: Value = serde_json::from_slice(bytes.get(..HELLO_BYTES_MAX.min(bytes.len()))?).ok()?;
         let text = |key: &str| value[key].as_str().map(str::to_owned);
@@ -47,24 +47,24 @@ impl Hello {
     }
 }
 
-/// What to do next.
+/// The next step of the formation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Ask again; these have not answered, or wait themselves.
+    /// Ask again later. The listed voters have not responded.
     Wait(Vec<i32>),
     /// This broker forms the cluster, with this quorum.
     Form(Vec<(i32, String)>),
     /// The cluster was formed with this directory in it.
     Formed { cluster_id: String, quorum: Vec<(i32, String)> },
-    /// The cluster was formed without it.
+    /// The cluster was formed without this directory.
     Join { cluster_id: String, quorum: Vec<(i32, String)> },
-    /// The data of this lone broker become those of a cluster, with this quorum.
+    /// This single broker becomes a cluster with this quorum.
     Grow(Vec<(i32, String)>),
-    /// It cannot work; an operator must act.
+    /// The brokers conflict, and an operator must act.
     Refuse(String),
 }
 
-/// Judges what the other voters said so far. `voters` are all of them, this broker perhaps among them.
+/// Decides from the responses so far. `voters` lists all voters and may include this broker.
 pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
     for (id, hello) in responses.iter().filter(|(_, hello)| hello.quorum.is_empty()) {
         if hello.voters != own.voters {
@@ -86,7 +86,7 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTree
             ));
         }
         let Some(Hello { quorum, .. }) = responses.values().find(|hello| !hello.quorum.is_empty()) else {
-            // a lone broker's data, which wait for the same as this broker
+            // The peer is a former single broker that is also still waiting.
             return Verdict::Wait(Vec::new());
         };
         let (cluster_id, quorum) = (cluster_id.clone(), quorum.clone());
@@ -104,13 +104,13 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTree
     Verdict::Form(quorum)
 }
 
-/// The same for a broker whose directory holds the data of a lone one.
+/// Decides for a directory that holds the data of a single broker.
 fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
     let Hello { cluster_id, directory_id, .. } = own;
     let refused = |why: String| Verdict::Refuse(format!("the directory holds the data of cluster {cluster_id}, {why}"));
     if let Some((id, other)) = responses.iter().find(|(_, other)| !other.cluster_id.is_empty()) {
         return refused(match other.cluster_id == *cluster_id {
-            // it was written down before anybody could join
+            // The original directory recorded its quorum before any broker could join.
             true => {
                 format!("which broker {id} belongs to already: this is an older copy; start with an empty directory")
             }
@@ -180,7 +180,7 @@ mod tests {
             judge(2, &wiped, &VOTERS, &responses),
             Verdict::Join { cluster_id: cluster_id.clone(), quorum: quorum.clone() }
         );
-        // the founder too
+        // This also applies to the founder.
         let responses = BTreeMap::from([(2, formed(2)), (3, fresh(3))]);
         let wiped = Hello { directory_id: "new".into(), ..fresh(1) };
         assert_eq!(judge(1, &wiped, &VOTERS, &responses), Verdict::Join { cluster_id, quorum });
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!(judge(2, &second, &VOTERS, &responses(&[(1, fresh(1))])), Verdict::Wait(vec![3]));
         let all = responses(&[(1, fresh(1)), (3, fresh(3))]);
         assert_eq!(judge(2, &second, &VOTERS, &all), Verdict::Grow(vec![(2, "d2".to_owned())]));
-        // the lowest voter does not form another one meanwhile, and joins then
+        // The lowest voter waits instead of forming a second cluster, and then joins.
         assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[(2, second), (3, fresh(3))])), Verdict::Wait(vec![]));
         let grown = Hello { quorum: alone.clone(), ..lone(1, "c") };
         let joins = Verdict::Join { cluster_id: "c".into(), quorum: alone };

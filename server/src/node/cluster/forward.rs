@@ -1,6 +1,6 @@
-//! Clients' requests that the controller answers, on their way to it and back. Not here: which ones those are (`api`).
+//! Carries forwarded client requests to another broker and back. `api` decides which requests are forwarded.
 //!
-//! An answer is a byte that says how it went, then the answer's body, or why there is none.
+//! A response is a status byte followed by the response body or the error.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl Forward for Links {
     }
 }
 
-/// Answers what another broker sent on.
+/// Handles a forwarded request.
 pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> ResponseFuture {
     async move {
         let (how, rest) = match answer_forwarded(&broker, from.broker_id, frame).await {

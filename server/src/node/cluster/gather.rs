@@ -1,5 +1,4 @@
-//! Asking the other voters until it is known which cluster this broker belongs to. Not here: what follows from their answers
-//! (`formation`).
+//! Contacts the other voters until this broker's cluster is known. `formation` evaluates their responses.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,29 +20,29 @@ use crate::{
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How often somebody who looks at the log is told what is waited for.
+/// The interval between two log lines about the wait.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How this broker came to its cluster.
+/// The way in which this broker's directory entered the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum Origin {
-    /// With what its directory holds.
+    /// The directory took part in forming the cluster.
     Founder,
-    /// With a directory that did not form the cluster: whatever another one held here before is lost.
+    /// The directory joined later. The data of any earlier directory of this broker is lost.
     Joiner,
 }
 
 impl Origin {
-    /// By the incarnation of the metadata's replica.
+    /// Derives the origin from the incarnation of the metadata replica.
     fn of(incarnation: u32) -> Self {
         if incarnation == 0 { Self::Founder } else { Self::Joiner }
     }
 }
 
-/// Waits until the directory belongs to a cluster, and writes that down.
+/// Waits until the cluster is known, and records it in the directory.
 ///
 /// # Errors
-/// The brokers do not fit together, or the disk's.
+/// The brokers' configurations or directories conflict, or the disk failed.
 pub(in crate::node) async fn discover_cluster(
     transport: &Transport,
     storage: &Storage,
@@ -102,7 +101,7 @@ pub(in crate::node) fn check_certified_id(storage: &Storage, tls: Option<&PeerTl
     }
 }
 
-/// What this broker says of itself.
+/// Describes this broker's state.
 pub(in crate::node) fn hello(storage: &Storage, config: &ClusterConfig) -> Hello {
     let properties = storage.properties();
     let voters = config.voters.iter().map(|voter| format!("{}@{}:{}", voter.id, voter.host, voter.port));
@@ -123,7 +122,8 @@ async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> BTreeMap<i3
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Resolves if all voters turn out to belong to another cluster, or one to a recovery of this one: this broker's place is not here.
+/// Resolves if all other voters belong to another cluster, or if one belongs to a recovery that excluded this
+/// directory.
 pub(in crate::node) async fn foreign_cluster(
     transport: &Transport,
     storage: &Storage,
@@ -136,7 +136,7 @@ pub(in crate::node) async fn foreign_cluster(
         for id in &others {
             let asked = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
             match asked.await {
-                // one that waits for its cluster has none yet
+                // A voter that is still waiting has an empty cluster id.
                 Err(CallError::NotAdmitted { why: NotAdmitted::Cluster { theirs }, .. }) if !theirs.is_empty() => {
                     if own.was_left_out_of(&theirs) {
                         return StartError::Cluster(format!(
@@ -159,7 +159,7 @@ pub(in crate::node) async fn foreign_cluster(
     }
 }
 
-/// Tells the transport where the voters are.
+/// Registers the addresses of the voters with the transport.
 pub(in crate::node) fn introduce(transport: &Arc<Transport>, config: &ClusterConfig) {
     for voter in &config.voters {
         transport.set_peer(voter.id, &voter.host, voter.port);

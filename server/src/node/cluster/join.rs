@@ -1,6 +1,7 @@
-//! A directory that did not form the cluster takes part in the metadata's log: it asks whoever leads it to be let in. A broker whose
-//! disk was lost takes the place of its former self, with its vote if it had one; any other follows. Whom to ask is in the list of
-//! voters at first; those who are asked know who leads. Not here: how members are changed (`raft`).
+//! Adds a directory that did not form the cluster to the metadata's Raft group, by a request to its leader.
+//!
+//! A broker that lost its disk replaces its former member and inherits its vote. Any other broker becomes a learner.
+//! The request goes to the configured voters, which name the leader. `raft` changes the membership.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -17,27 +18,26 @@ use crate::{
 };
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How often somebody who looks at the log is told that nobody answers.
+/// The interval between two warnings about a missing leader.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// One that is let in, and not registered, says again where it is: another may lead by now.
+/// Until it is registered, a member repeats its address, because the leader may have changed.
 const REANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a start waits for somebody who knows better.
+/// The time that a restarting broker waits to learn whether it has been replaced.
 const COME_BACK_WITHIN: Duration = Duration::from_secs(1);
 /// Longest host name of DNS.
 const HOST_BYTES_MAX: usize = 255;
-/// The answers.
+/// The responses to a join request.
 const REPLACED: &[u8] = b"replaced";
 const IN: &[u8] = b"in";
 const NOT_LEADER: &[u8] = b"not leader ";
 
-/// Who asks to be let in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::node) struct JoinRequest {
-    /// Its member of the metadata's log.
+    /// The sender's member id in the metadata's Raft group.
     pub node: NodeId,
-    /// It was a member before, by what its log holds.
+    /// Whether the sender's log shows that it already was a member.
     pub was_in: bool,
-    /// Where it can be called.
+    /// The sender's port for brokers.
     pub raft: Endpoint,
 }
 
@@ -62,20 +62,20 @@ impl JoinRequest {
     }
 }
 
-/// Those who are asked.
+/// Sends join requests.
 #[derive(Debug)]
 pub(in crate::node) struct JoinClient<'a> {
     pub links: &'a Links,
     pub config: &'a ClusterConfig,
     pub joining: JoinRequest,
-    /// Brokers beside those of the list: who votes by what the log here holds, and who is said to lead.
+    /// Further brokers to contact: the voters in the local log, and the leaders named in responses.
     pub others: BTreeSet<i32>,
-    /// Whoever leads said that there is a newer directory of this broker.
+    /// Whether the leader reported a newer directory of this broker.
     pub replaced: bool,
 }
 
 impl JoinClient<'_> {
-    /// Asks until this member is let in. All of them hear where it is: any may lead next.
+    /// Retries until this member is admitted. All brokers get the request, because any may be the next leader.
     pub async fn join(&mut self) {
         let mut last_logged = Instant::now();
         while !self.asked().await {
@@ -89,7 +89,7 @@ impl JoinClient<'_> {
         tracing::info!(node = %self.joining.node, "joined the metadata log");
     }
 
-    /// Says it again and again; resolves if another directory of this broker took the place of this one.
+    /// Repeats the request periodically. Resolves if another directory has replaced this one.
     pub async fn stay_known(&mut self) -> StartError {
         loop {
             tokio::time::sleep(REANNOUNCE_INTERVAL).await;
@@ -100,12 +100,12 @@ impl JoinClient<'_> {
         }
     }
 
-    /// Says it once, for a moment, before this broker takes part.
+    /// Sends the request once, with a short timeout, before this broker takes part.
     ///
     /// # Errors
-    /// Another directory of this broker took the place of this one.
+    /// Another directory has replaced this one.
     pub async fn come_back(&mut self) -> Result<(), StartError> {
-        // who does not answer now is asked again later
+        // Brokers that do not respond now are contacted again later.
         let _ = tokio::time::timeout(COME_BACK_WITHIN, self.asked()).await;
         self.judged()
     }
@@ -118,7 +118,7 @@ impl JoinClient<'_> {
         if self.replaced { Err(StartError::Cluster(why)) } else { Ok(()) }
     }
 
-    /// Whether somebody let it in.
+    /// Sends the request to all known brokers and returns whether one admitted this member.
     async fn asked(&mut self) -> bool {
         let mut let_in = false;
         let listed = self.config.voters.iter().map(|voter| voter.id);
@@ -142,7 +142,7 @@ impl JoinClient<'_> {
     }
 }
 
-/// The answer of one that does not lead; with the leader's id and place behind it, where they are known.
+/// Builds the response of a follower, with the leader's id and address if they are known.
 fn not_leader(leader: Option<(i32, &Endpoint)>) -> Bytes {
     let place = |(id, Endpoint { host, port }): (i32, &Endpoint)| format!("{id}@{host}:{port}");
     [NOT_LEADER, leader.map(place).unwrap_or_default().as_bytes()].concat().into()
@@ -157,20 +157,20 @@ fn read_not_leader(answer: &[u8]) -> Option<(i32, Endpoint)> {
     Some((id.parse().ok()?, endpoint)).filter(|_| fits)
 }
 
-/// Notes where a member is, and lets it in if this broker leads the metadata's log.
+/// Records the sender's address, and admits it if this broker leads the metadata log.
 pub(super) async fn admit(modules: &Modules, from: Caller, body: &[u8]) -> Result<Vec<Bytes>, Refusal> {
     let joining =
         JoinRequest::decode(body).ok_or_else(|| Refusal::Close("the join request is malformed".to_owned()))?;
     if joining.node.broker() != from.broker_id {
         return Err(Refusal::Close("the join request names another broker".to_owned()));
     }
-    // where a live broker is, the metadata says: another with its id shall not draw its messages away
+    // Keep the registered address of a live broker, so that a duplicate cannot divert its messages.
     let image = modules.controller.image();
     if image.broker(from.broker_id).is_none_or(|known| known.fenced) {
         modules.links.transport.set_peer(from.broker_id, &joining.raft.host, joining.raft.port);
     }
     let log = modules.partitions.metadata_log();
-    // what it promised since is in the other directory
+    // The broker's more recent votes and acknowledgements are in the other directory.
     if joining.was_in && log.role().leads() && log.is_replaced(joining.node) {
         return Ok(vec![Bytes::from_static(REPLACED)]);
     }

@@ -1,20 +1,20 @@
-//! What brokers call each other for. Not here: what is in a call.
+//! The kinds of calls between brokers.
 
 /// The kind byte of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(in crate::node) enum Kind {
-    /// Who are you? Answered to those, too, that belong to no cluster yet.
+    /// Asks for a broker's state. Brokers without a cluster may send it, too.
     Hello = 1,
     /// A request of a Raft group's member.
     Raft = 2,
-    /// A broker to the controller.
+    /// A request from a broker to the controller.
     Controller = 3,
-    /// The controller to a leader.
+    /// An order from the controller to a partition leader.
     Order = 4,
-    /// A client's request, for the controller.
+    /// A forwarded client request.
     Forward = 5,
-    /// Let this log follow the metadata's.
+    /// A request to join the metadata's Raft group.
     Join = 6,
 }
 

@@ -1,4 +1,4 @@
-//! The rooms' ways to other brokers, all over one transport. Not here: connections.
+//! Implements the network interfaces of `raft` and `controller` on top of the transport.
 
 use std::{
     sync::{Arc, Weak},
@@ -17,15 +17,15 @@ use crate::{
     transport::{CallError, Caller, Lane, Service, Transport},
 };
 
-/// How long an append may take: with a whole queue before it on a line of 1 Mbit/s. A line that stands still fails it within
-/// seconds (`transport`), and votes have less.
+/// The timeout of an append, which allows for a full queue at 1 Mbit/s. The transport detects a stalled connection
+/// within seconds, and votes have a shorter timeout.
 const APPEND_WITHIN: Duration = Duration::from_secs(600);
-/// How long a snapshot's piece may take.
+/// The timeout for one chunk of a snapshot.
 const BULK_WITHIN: Duration = Duration::from_secs(30);
-/// How long a message to the controller or an order may take: a transfer of a leadership waits for the new leader.
+/// The timeout of controller requests and orders. A leadership transfer waits for the new leader.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Calls to other brokers, and to this one where a room need not know which it is.
+/// Sends calls to any broker, including this one.
 #[derive(Debug, Clone)]
 pub(in crate::node) struct Links {
     pub transport: Arc<Transport>,
@@ -34,14 +34,14 @@ pub(in crate::node) struct Links {
 }
 
 impl Links {
-    /// Takes in where the metadata says that a broker is.
+    /// Updates a broker's address from its registration.
     pub fn set_peer(&self, broker: &Broker) {
         if let Some(Endpoint { host, port }) = &broker.raft {
             self.transport.set_peer(broker.id, host, *port);
         }
     }
 
-    /// Calls a broker; this one is served on the spot.
+    /// Calls a broker. A call to this broker bypasses the network.
     pub fn call(&self, to: i32, lane: Lane, kind: Kind, body: Bytes) -> BoxFuture<'static, Result<Bytes, CallError>> {
         if to != self.broker_id {
             return self.transport.call(to, lane, kind as u8, vec![body], MESSAGE_WITHIN).boxed();
@@ -117,7 +117,7 @@ mod tests {
         }
     }
 
-    /// What comes takes a second, one behind the other.
+    /// Handles one call per second.
     #[derive(Default)]
     struct Slow(Arc<tokio::sync::Mutex<()>>);
 
@@ -133,7 +133,7 @@ mod tests {
         }
     }
 
-    /// Else they would be sent again behind themselves, for ever.
+    /// With a shorter timeout, retries would queue behind the original appends for ever.
     #[tokio::test(start_paused = true)]
     async fn appends_behind_a_slow_line_have_the_time_that_they_need() {
         let (listener, connector) = in_process();

@@ -1,5 +1,5 @@
-//! This broker's talk with the controller: registers, sends heartbeats, reports what it leads, says goodbye. Not here: what to say
-//! (`controller::Agent`).
+//! Runs this broker's session with the controller: registration, heartbeats, leadership reports and the controlled
+//! shutdown. `controller::Agent` decides which request to send.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,17 +15,17 @@ use crate::{
     transport::Lane,
 };
 
-/// Which replicas are in sync changes without an event.
+/// The in-sync replicas change without an event, so they are polled.
 const LOOK_EVERY_MS: i64 = 1000;
-/// How often somebody who looks at the log is told that no controller answers.
+/// The interval between two warnings about a missing controller.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// What to do then.
+/// The advice in that warning.
 pub(super) const NO_MAJORITY: &str =
     "start more than half of the metadata's voters; if their disks are lost: `tidemark cluster recover`";
-/// How long others get to take over before this broker stops all the same.
+/// The time that other brokers get to take over before this broker stops anyway.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The talk.
+/// The session with the controller.
 #[derive(Debug)]
 pub(in crate::node) struct Member {
     pub links: Links,
@@ -38,7 +38,7 @@ pub(in crate::node) struct Member {
 }
 
 impl Member {
-    /// Talks until the broker may stop.
+    /// Runs until the broker may stop.
     pub async fn run(mut self) {
         let mut agent = Agent::new(self.registration.clone());
         let started = Instant::now();
@@ -53,7 +53,7 @@ impl Member {
             }
             if goodbye.is_some_and(|deadline| agent.may_stop() || Instant::now() >= deadline) {
                 if !agent.may_stop() {
-                    // as where the others have stopped before
+                    // This is normal if the other brokers have already stopped.
                     tracing::info!("no other broker took over this broker's partitions; stopping anyway");
                 }
                 self.stopped.send_replace(true);
@@ -131,7 +131,7 @@ impl Member {
         }
     }
 
-    /// Members here in whose places others shall come.
+    /// Returns the local replicas that must be replaced.
     async fn damaged(&self) -> Vec<Damaged> {
         let damaged = self.partitions.to_be_replaced(&self.controller.image()).await.into_iter();
         damaged

@@ -1,5 +1,4 @@
-//! Following the metadata's log: its committed records become the image, in their order, and its leader is the controller. Not
-//! here: what the records mean.
+//! Applies committed metadata records to the image in order, and makes the log's leader the active controller.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,11 +11,11 @@ use crate::{
     raft::Role,
 };
 
-/// How often the active controller looks who fell silent.
+/// The interval at which the active controller checks for expired broker sessions.
 const TICK_EVERY: Duration = Duration::from_millis(500);
-/// A look at the log even if nothing was heard: only against a lost wake-up.
+/// The log is also polled, only as a safeguard against a lost wake-up.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// After a log that cannot be read.
+/// The pause after a failed read.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// The metadata's log and the controller that follows it.
@@ -27,7 +26,7 @@ pub(in crate::node) struct Metadata {
 }
 
 impl Metadata {
-    /// For ever.
+    /// Never returns.
     pub async fn run(self) {
         tokio::join!(self.follow_records(), self.follow_leader());
     }
@@ -39,7 +38,7 @@ impl Metadata {
     async fn follow_records(&self) {
         loop {
             let seen = self.log().high_watermark();
-            // a log that was given up to a snapshot starts with it
+            // A log that was truncated to a snapshot starts with that snapshot.
             let from = self.controller.image_handle().applied().max(self.log().log_start_offset());
             if from < seen {
                 let mut follows = true;
@@ -48,7 +47,7 @@ impl Metadata {
                 });
                 match read {
                     Ok(()) if follows => {}
-                    // the log may have given up its beginning meanwhile
+                    // The start of the log may have been deleted in the meantime.
                     Ok(()) => tokio::time::sleep(RETRY_EVERY).await,
                     Err(error) => {
                         tracing::error!(%error, from, "cannot apply the metadata log");
@@ -77,7 +76,7 @@ impl Metadata {
             }
             if matches!(role, ControllerRole::Active { .. }) {
                 self.controller.tick().await;
-                // for DescribeQuorum; at other logs' members looks whoever reports their leaders
+                // DescribeQuorum needs this. For other logs, the leadership reports refresh the members.
                 self.log().look_at_members();
                 let _ = tokio::time::timeout(TICK_EVERY, self.partitions.metadata_role_changed()).await;
             } else {

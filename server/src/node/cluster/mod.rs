@@ -1,8 +1,9 @@
-//! This broker among others: which cluster it belongs to, calls between brokers, the metadata's log as a group, and the loops that
-//! make here what the metadata says. Not here: any decision (`controller`), Raft, sockets.
+//! Runs this broker as part of a cluster: discovery, calls between brokers, the metadata's Raft group, and the loops
+//! that apply the metadata locally. `controller` makes the decisions.
 //!
-//! Tasks: `Metadata` (follows the log and its leader), `Membership` (talks to the controller), `RaftGroups` (starts and stops groups),
-//! `Reconcile` (changes the members of groups that are led here), `Succession` (elects where a leader's broker is gone).
+//! The tasks are `Metadata` (follows the log and its leader), `Membership` (the session with the controller),
+//! `RaftGroups` (starts and stops groups), `Reconcile` (changes the members of groups that this broker leads) and
+//! `Succession` (starts elections when a leader's broker is down).
 
 mod alone;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]

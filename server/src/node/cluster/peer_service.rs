@@ -1,4 +1,4 @@
-//! What other brokers are answered, by the kind of their call. Not here: what the rooms do about it.
+//! Routes calls from other brokers to the module that handles their kind.
 
 use std::{
     io,
@@ -21,7 +21,7 @@ use crate::{
     transport::{Caller, Refusal, Service},
 };
 
-/// The rooms that answer, once there are any.
+/// The modules that handle calls.
 #[derive(Debug, Clone)]
 pub(in crate::node) struct Modules {
     pub groups: RaftGroups,
@@ -30,7 +30,7 @@ pub(in crate::node) struct Modules {
     pub links: Links,
 }
 
-/// Answers calls. It says hello from the start; the rest once the rooms are built.
+/// Handles `Hello` from the start, and all other calls once the modules exist.
 #[derive(Debug)]
 pub(in crate::node) struct PeerService {
     storage: Arc<Storage>,
@@ -47,9 +47,8 @@ impl PeerService {
         Arc::new(Self { storage, config, modules: OnceLock::new(), tunnels: OnceLock::new(), broker: OnceLock::new() })
     }
 
-    /// From now on requests of clients that come to others are answered, too.
+    /// Starts to serve forwarded client requests.
     pub fn take_forwarded(&self, broker: Arc<BrokerServices>) {
-        // once, at start
         let _first_wins = self.broker.set(broker);
     }
 
@@ -58,9 +57,8 @@ impl PeerService {
         let _first_wins = self.tunnels.set(connector);
     }
 
-    /// From now on calls of other brokers are answered.
+    /// Starts to serve the calls that need the modules.
     pub fn open(&self, modules: Modules) {
-        // once, at start
         let _first_wins = self.modules.set(modules);
     }
 }
@@ -90,7 +88,7 @@ impl Service for PeerService {
             Kind::Raft => raft(modules, from, body),
             Kind::Controller => {
                 let controller = modules.controller.clone();
-                // what was begun is carried to its end, though the caller's connection is gone
+                // A separate task completes the request even if the caller disconnects.
                 let served =
                     tasks::spawn(TaskKind::Decision, async move { controller.serve(from.broker_id, &body).await });
                 async move {
@@ -119,7 +117,7 @@ fn refused(refusal: Refusal) -> ResponseFuture {
     std::future::ready(Err(refusal)).boxed()
 }
 
-/// The request has reached its group when this returns: a group takes them in the order of the calls.
+/// Delivers the request before it returns, so that a Raft group receives requests in call order.
 fn raft(modules: &Modules, from: Caller, body: Bytes) -> ResponseFuture {
     let serving = modules.groups.serve(NodeId::new(from.broker_id, 0), body);
     async move {

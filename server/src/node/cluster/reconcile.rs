@@ -1,5 +1,5 @@
-//! Making the members of the groups led here those that the metadata wants. Not here: who wants it (`controller`), how it is done
-//! (`raft`).
+//! Changes the members of the Raft groups that this broker leads to match the metadata. `controller` sets the target,
+//! and `raft` performs the change.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -18,18 +18,18 @@ use crate::{
     raft::NodeId,
 };
 
-/// Groups changed at once: each fills a new replica.
+/// The maximum number of concurrent changes. Each copies a log to a new replica.
 const CHANGES_MAX: usize = 4;
-/// A change that failed is tried again after so long.
+/// The pause before a failed change is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// A change may find its group without a leader, or with another change under way: only one that has failed for so long is worth a warning.
+/// Short failures are normal during an election or another change, so a warning is logged only after this time.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A partition.
 type Key = (Uuid, i32);
 
-/// Since when changes have failed.
+/// The time of the first failure, by partition.
 #[derive(Debug, Default)]
 struct Failing(Mutex<HashMap<Key, Instant>>);
 
@@ -38,14 +38,14 @@ impl Failing {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
-    /// Notes another failure; whether somebody should hear of it.
+    /// Records a failure and returns whether it deserves a warning.
     fn is_lasting(&self, key: Key) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(Instant::now).elapsed()
             > PATIENCE
     }
 }
 
-/// For ever.
+/// Never returns.
 pub(in crate::node) async fn reconcile(partitions: Arc<Partitions>, image: ImageHandle) {
     let look = || wanted(&image.load(), &partitions);
     let failing = Failing::default();
@@ -56,8 +56,8 @@ pub(in crate::node) async fn reconcile(partitions: Arc<Partitions>, image: Image
     take_turns(look, carry_out, image.follow()).await;
 }
 
-/// Carries out what is wanted, a few at a time. What failed is tried again once all others had their turn: some may never come about,
-/// as where a disk is full.
+/// Runs the wanted changes, a few at a time. A failed change is retried after all others, because some may never
+/// succeed, for example on a full disk.
 async fn take_turns<C, F: Future<Output = bool>>(
     wanted: impl Fn() -> Vec<(Key, C)>,
     carry_out: impl Fn(Key, C) -> F,
@@ -65,7 +65,7 @@ async fn take_turns<C, F: Future<Output = bool>>(
 ) {
     let mut running = FuturesUnordered::new();
     let mut under_way = HashSet::new();
-    // how many had failed when it did
+    // `failed` holds the sequence number of each partition's last failure.
     let (mut failed, mut failures) = (HashMap::new(), 0_u64);
     loop {
         let mut wanted = wanted();
@@ -99,17 +99,17 @@ async fn take_turns<C, F: Future<Output = bool>>(
     }
 }
 
-/// What becomes of a group with a member here.
+/// A change of a Raft group that has a member on this broker.
 #[derive(Debug)]
 enum Change {
-    /// These are its members. This one leads.
+    /// The local member leads and changes the group to these members.
     Members(Vec<NodeId>),
-    /// This member is all that is left.
+    /// The local member is the only one that is left.
     Alone(PartitionInfo),
 }
 
-/// Moves that the metadata has in mind for partitions led here, and that can be made: who comes must be up to be filled. And groups
-/// that nobody can lead as they are.
+/// Returns the pending reassignments of locally led partitions whose new brokers are available, and the groups that
+/// cannot elect a leader with their current members.
 fn wanted(image: &Image, partitions: &Partitions) -> Vec<(Key, Change)> {
     let mut wanted = Vec::new();
     for topic in image.topics() {
@@ -123,18 +123,18 @@ fn wanted(image: &Image, partitions: &Partitions) -> Vec<(Key, Change)> {
             if !partition.role().leads() {
                 continue;
             }
-            // none yet where the only replica becomes a group: that is tried again
+            // There is no status yet while a solo replica becomes a group. That case is retried.
             let now = partition.group_status();
             let members = nodes(target);
             let votes = |node: &NodeId| now.as_ref().is_some_and(|now| now.voters.contains(node));
             let mut coming = members.iter().filter(|node| !votes(node));
-            // what is done already waits for the controller to hear of it
+            // A completed change only waits for its report to reach the controller.
             if !partition.has_reached_target() && coming.all(|node| image.is_available(node.broker())) {
                 wanted.push(((topic.id, index), Change::Members(members)));
             }
         }
     }
-    // nobody can write there until that is done
+    // These come first, because their partitions accept no writes until then.
     wanted.sort_by_key(|(_, change)| !matches!(change, Change::Alone(_)));
     wanted
 }
@@ -144,7 +144,7 @@ fn nodes(replicas: &[Replica]) -> Vec<NodeId> {
 }
 
 impl Change {
-    /// False if it did not come about.
+    /// Returns whether the change succeeded.
     async fn carry_out(&self, partitions: &Partitions, key: Key, image: &ImageHandle, failing: &Failing) -> bool {
         let (topic_id, index) = key;
         let changed = match (self, partitions.get(topic_id, index)) {
@@ -168,7 +168,7 @@ impl Change {
     }
 }
 
-/// Resolves when the metadata wants others than these: one that is waited for may never come then.
+/// Resolves when the target in the metadata changes, after which an awaited member may never appear.
 async fn others_wanted(image: &ImageHandle, topic_id: Uuid, index: i32, members: &[NodeId]) {
     let mut changed = image.follow();
     let is_wanted = |image: &Image| {

@@ -1,5 +1,4 @@
-//! Brokers whose connections break: the groups that they led find new leaders at once. Not here: how (`raft`), connections
-//! (`transport`).
+//! Starts elections at once for the Raft groups whose leader's connections have broken.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,10 +6,10 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 
 use crate::{raft::RaftGroups, transport::Transport};
 
-/// For ever.
+/// Never returns.
 pub(in crate::node) async fn succeed(transport: Arc<Transport>, groups: RaftGroups) {
     let mut losses = transport.losses();
-    // by broker, what was answered with a succession
+    // The losses that have already been handled, by broker.
     let mut heeded = losses.borrow_and_update().clone();
     let mut running = FuturesUnordered::new();
     let mut under_way = BTreeSet::new();

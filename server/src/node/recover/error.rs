@@ -1,22 +1,22 @@
-//! Why a cluster was not recovered.
+//! The errors of a cluster recovery.
 
 use std::path::PathBuf;
 
 use crate::{node::StartError, raft::StorageError};
 
-/// Nothing was changed, unless the disk failed in the middle: then it is to be done again.
+/// Nothing was changed, unless the disk failed during the recovery. In that case it must be repeated.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     /// A data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// It is no data directory.
+    /// The path is not a data directory.
     #[error("{0} holds no data of a broker")]
     NoData(PathBuf),
-    /// It has no cluster that could be recovered.
+    /// The directory belongs to a single broker.
     #[error("{0} belongs to a broker that is alone, so there is nothing to recover")]
     Alone(PathBuf),
-    /// Two directories that do not belong together.
+    /// Two directories belong to different clusters.
     #[error("{one} belongs to cluster {cluster_id}, but {other} belongs to {other_id}")]
     OtherCluster {
         /// A directory.
@@ -38,15 +38,15 @@ pub enum RecoverError {
         /// Another one.
         other: PathBuf,
     },
-    /// The cluster was recovered without it.
+    /// An earlier recovery excluded the directory.
     #[error(
         "{0} was left out when its cluster was recovered: its broker starts with an empty directory, and is filled"
     )]
     LeftOut(PathBuf),
-    /// Without it nobody knows which partitions there are.
+    /// No metadata log is left, so the partitions are unknown.
     #[error("none of these directories has a metadata log that can be read")]
     NoMetadata,
-    /// The metadata's log holds what this program cannot read.
+    /// The metadata log is damaged or has a newer format.
     #[error("{0}")]
     Metadata(#[from] StartError),
 }

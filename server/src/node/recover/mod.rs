@@ -1,11 +1,11 @@
-//! A cluster that has lost a majority, put on what survives because an operator says so: `tidemark cluster recover`. Offline, over all
-//! data directories that are left; never by a broker itself.
+//! Implements `tidemark cluster recover`, which rebuilds a cluster that has lost a majority. An operator runs it
+//! offline over all remaining data directories; a broker never starts it.
 //!
-//! Of each group that can elect nobody any more the longest log becomes the only voter, and the metadata's log tells which new
-//! replicas are to be filled from it. The directories are of another cluster then, as far as brokers are concerned: a copy of one
-//! from before is turned away. Each step leaves what can be done again; no broker starts in between.
+//! In each Raft group that cannot elect a leader, the longest log becomes the only voter, and the metadata assigns new
+//! replicas that copy it. Brokers then treat the directories as a different cluster and reject older copies. An
+//! interrupted recovery can be repeated, and no broker starts until it is complete.
 //!
-//! Not here: the bytes (`raft`), how it is shown (the command line).
+//! `raft` changes the files, and the command line prints the report.
 
 mod error;
 mod group;

@@ -1,14 +1,15 @@
-//! What the metadata's log is told of groups that live on in one log: who is left, and which new replicas are to be filled. Pure.
+//! Builds the metadata records that name the survivor and the new replicas of each recovered Raft group.
 
 use super::group::{Fate, RaftGroupReport};
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, Replica};
 
-/// Records for every group that survives in one log. What other brokers hold of it will never be asked again: they get new ones.
+/// Returns the records for all groups that survive in one log. Other brokers get new replicas in place of their old
+/// ones.
 pub(super) fn records(image: &Image, groups: &[RaftGroupReport]) -> Vec<MetadataRecord> {
     groups.iter().flat_map(|group| of_group(image, group).unwrap_or_default()).collect()
 }
 
-/// What the log that survives is called: as before, unless it lost that name, or had none.
+/// Returns the replica id of the surviving log. It is new only if the log gave up its id or had none.
 pub(super) fn survivor(image: &Image, group: &RaftGroupReport) -> Option<Replica> {
     let found = group.survivor()?;
     let info = image.topic_by_id(group.key.0)?.partition(group.key.1)?;
@@ -34,7 +35,7 @@ fn of_group(image: &Image, group: &RaftGroupReport) -> Option<Vec<MetadataRecord
     let replicas = vec![survivor];
     let isr = vec![broker_id];
     Some(vec![
-        // whoever led before may not report any more
+        // The new epoch makes the controller reject reports from the previous leader.
         MetadataRecord::PartitionState { topic_id, partition, leader: NO_BROKER, leader_epoch: epoch, isr },
         MetadataRecord::PartitionTarget { topic_id, partition, target: None },
         MetadataRecord::PartitionReplicas { topic_id, partition, replicas: replicas.clone(), last_incarnation },

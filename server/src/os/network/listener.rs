@@ -1,4 +1,4 @@
-//! Where connections come from.
+//! Listeners for TCP and for connections inside the process.
 
 use std::{
     io,
@@ -25,7 +25,7 @@ const IN_PROCESS_BUFFER_BYTES: usize = 256 * 1024;
 pub enum Listener {
     /// A TCP port.
     Tcp(TcpListener),
-    /// A TCP port that is ours and refuses connections until [`Listener::listen`].
+    /// A bound TCP port that refuses connections until [`Listener::listen`] is called.
     Reserved(TcpSocket),
     /// Connections made inside this process.
     InProcess(mpsc::Receiver<DuplexStream>),
@@ -35,7 +35,7 @@ pub enum Listener {
 #[derive(Debug, Clone)]
 pub struct InProcessConnector(mpsc::Sender<DuplexStream>);
 
-/// A listener without a port, and what connects to it.
+/// Returns a listener without a port and its connector.
 pub fn in_process() -> (Listener, InProcessConnector) {
     let (sender, receiver) = mpsc::channel(IN_PROCESS_BACKLOG);
     (Listener::InProcess(receiver), InProcessConnector(sender))
@@ -47,10 +47,10 @@ pub fn in_process_pair() -> (DuplexStream, DuplexStream) {
 }
 
 impl InProcessConnector {
-    /// A new connection.
+    /// Opens a connection.
     ///
     /// # Errors
-    /// `ConnectionRefused` once the listener is gone.
+    /// `ConnectionRefused` if the listener has been dropped.
     pub async fn connect(&self) -> io::Result<DuplexStream> {
         let (ours, theirs) = in_process_pair();
         self.0.send(theirs).await.map_err(|_| io::Error::from(io::ErrorKind::ConnectionRefused))?;
@@ -59,33 +59,33 @@ impl InProcessConnector {
 }
 
 impl Listener {
-    /// Opens a TCP port; port 0 picks a free one.
+    /// Opens a TCP port. Port 0 picks a free one.
     ///
     /// # Errors
-    /// The machine's: the port is in use, or the address is none of this machine's.
+    /// The port is in use, or the address does not belong to this machine.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         Self::reserve(address)?.listen()
     }
 
-    /// Takes a TCP port, and refuses whoever connects until [`Self::listen`]: who waits in the kernel's queue instead cannot know
-    /// that nobody is there yet, and does not look elsewhere.
+    /// Binds a TCP port but refuses connections until [`Self::listen`] is called. A refused client tries another
+    /// broker, whereas one in the kernel's backlog would keep waiting.
     ///
     /// # Errors
-    /// Those of [`Self::bind`].
+    /// The same as for [`Self::bind`].
     pub fn reserve(address: SocketAddr) -> io::Result<Self> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // of two sockets that have it and do not listen yet, both could be given one free port
+        // With SO_REUSEADDR, two sockets that are not listening yet could get the same free port.
         socket.set_reuseaddr(address.port() != 0)?;
         socket.bind(address)?;
-        // its connections take it over: once they have ended, another process may have the port at once
+        // Connections inherit the option, so another process can bind the port as soon as they have closed.
         socket.set_reuseaddr(true)?;
         Ok(Self::Reserved(socket))
     }
 
-    /// From now on connections are taken.
+    /// Starts to accept connections.
     ///
     /// # Errors
-    /// The machine's: another process has taken the port meanwhile.
+    /// Another process has taken the port in the meantime.
     pub fn listen(self) -> io::Result<Self> {
         match self {
             Self::Reserved(socket) => Ok(Self::Tcp(socket.listen(BACKLOG)?)),
@@ -93,7 +93,7 @@ impl Listener {
         }
     }
 
-    /// The address it listens on; none inside the process.
+    /// Returns the bound address, or `None` for an in-process listener.
     pub fn local_addr(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(listener) => listener.local_addr().ok(),
@@ -102,11 +102,11 @@ impl Listener {
         }
     }
 
-    /// The next connection; `None` once `shutdown` is true, its sender is gone, or no more can come.
+    /// Accepts a connection. Returns `None` if `shutdown` is true, its sender is dropped, or the listener is closed.
     pub async fn accept_until(&mut self, shutdown: &mut watch::Receiver<bool>) -> Option<io::Result<(Stream, IpAddr)>> {
         tokio::select! {
             biased;
-            // an error means that the sender is gone, which says the same
+            // A dropped sender also means shutdown.
             _ = shutdown.wait_for(|shutdown| *shutdown) => None,
             accepted = self.accept() => match accepted {
                 Err(error) if error.kind() == io::ErrorKind::NotConnected => None,
@@ -115,10 +115,10 @@ impl Listener {
         }
     }
 
-    /// The next connection and who made it.
+    /// Accepts a connection and returns it with the peer's address.
     ///
     /// # Errors
-    /// Of one connection (try again), or `NotConnected` when no more can come.
+    /// `NotConnected` if the listener is closed. After any other error the caller can try again.
     pub async fn accept(&mut self) -> io::Result<(Stream, IpAddr)> {
         match self {
             Self::Tcp(listener) => {
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(Listener::reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
         let ours = Stream::connect("127.0.0.1", address.port()).await.unwrap();
         let (theirs, _) = listening.accept().await.unwrap();
-        // with connections of the one before not wholly gone, the next one gets the port
+        // The port can be bound again while old connections are still closing.
         drop((listening, theirs));
         let again = Listener::bind(address).unwrap();
         assert_eq!(again.local_addr(), Some(address));

@@ -1,4 +1,4 @@
-//! One connection: bytes both ways, and file ranges straight from the page cache to the socket.
+//! A byte stream that can also send file ranges directly from the page cache.
 
 use std::{
     io::{self, IoSlice},
@@ -18,15 +18,15 @@ use tokio::{
 use super::tls::TlsStream;
 use crate::os::disk::File;
 
-/// Bytes of one copy where there is no sendfile.
+/// The size of the copy buffer for streams that cannot use sendfile.
 const COPY_BYTES: usize = 64 * 1024;
 /// The most that one sendfile call may move: larger slices cost more CPU per byte (measured: 0.25 against 0.5 s/GB).
 const SENDFILE_BYTES: usize = 64 * 1024;
 
-/// All addresses of a host, which may be one itself.
+/// Resolves a host name or an IP address.
 ///
 /// # Errors
-/// The machine's.
+/// The lookup failed.
 pub async fn addresses_of(host: &str) -> io::Result<Vec<IpAddr>> {
     let found = lookup_host((host.trim_matches(['[', ']']), 0)).await?;
     Ok(found.map(|address| address.ip()).collect())
@@ -51,10 +51,10 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// A new TCP connection; tries every address of the host.
+    /// Opens a TCP connection, trying every address of the host.
     ///
     /// # Errors
-    /// The machine's.
+    /// The lookup failed, or no address accepted the connection.
     pub async fn connect(host: &str, port: u16) -> io::Result<Self> {
         connect_tcp(host, port).await.map(Self::Tcp)
     }
@@ -71,11 +71,10 @@ impl Stream {
         }
     }
 
-    /// Waits until bytes (or the end) can be read, without holding a buffer meanwhile. An in-process stream cannot tell
-    /// and answers at once.
+    /// Waits until a plain TCP stream is readable, without holding a buffer. Other streams return at once.
     ///
     /// # Errors
-    /// The machine's.
+    /// The socket failed.
     pub async fn readable(&self) -> io::Result<()> {
         match self {
             Self::Tcp(stream) => stream.readable().await,
@@ -83,20 +82,20 @@ impl Stream {
         }
     }
 
-    /// Reads what is there into `buf`'s spare room, up to `max` bytes; 0 at the end.
+    /// Reads up to `max` bytes into the spare capacity of `buf`. Returns 0 at the end of the stream.
     ///
     /// # Errors
-    /// The machine's.
+    /// The socket failed.
     pub async fn read_some(&mut self, buf: &mut BytesMut, max: usize) -> io::Result<usize> {
         let mut limited = bytes::BufMut::limit(buf, max);
         self.read_buf(&mut limited).await
     }
 
-    /// Waits for bytes and reads up to `max` of them; 0 at the end. Over TCP an empty `buf` gets its memory only when there
-    /// are some. Can be dropped between polls without losing a byte.
+    /// Reads up to `max` bytes and returns 0 at the end of the stream. Over TCP and TLS, an empty `buf` is allocated
+    /// only when data is available. The method is cancellation safe.
     ///
     /// # Errors
-    /// The machine's.
+    /// The socket failed.
     pub async fn read_fresh(&mut self, buf: &mut BytesMut, max: usize) -> io::Result<usize> {
         if let Self::Tls(stream) = self {
             return stream.read_fresh(buf, max).await;
@@ -117,11 +116,11 @@ impl Stream {
         }
     }
 
-    /// Keeps packets back that are not full, from `true` until `false`: an answer of memory and file ranges then leaves as one
-    /// row of full packets, and its last bytes wake the peer once. Only over TCP.
+    /// Sets TCP_CORK. While it is on, buffers and file ranges are combined into full packets, so the end of a response
+    /// wakes the peer only once.
     ///
     /// # Errors
-    /// The machine's.
+    /// The socket failed.
     pub fn hold(&self, on: bool) -> io::Result<()> {
         match self {
             Self::Tcp(stream) => Ok(rustix::net::sockopt::set_tcp_cork(stream, on)?),
@@ -130,10 +129,10 @@ impl Stream {
         }
     }
 
-    /// Writes all parts. `more` says that a file range follows at once, so that the kernel may wait with a packet.
+    /// Writes all parts. `more` tells the kernel that a file range follows, so it may delay a partial packet.
     ///
     /// # Errors
-    /// The machine's.
+    /// The socket failed.
     pub async fn write_parts(&mut self, parts: &mut [IoSlice<'_>], more: bool) -> io::Result<()> {
         let mut rest = parts;
         IoSlice::advance_slices(&mut rest, 0);
@@ -154,10 +153,10 @@ impl Stream {
         self.flush().await
     }
 
-    /// Sends `len` bytes of a file: sendfile on TCP, copies elsewhere.
+    /// Sends `len` bytes of a file, with sendfile on plain TCP and by copying otherwise.
     ///
     /// # Errors
-    /// The machine's, or `UnexpectedEof` if the file is shorter: the peer then misses bytes, and the connection must close.
+    /// The socket or the file failed, or the file is too short (`UnexpectedEof`). The connection must then be closed.
     pub async fn send_file(&mut self, file: &dyn File, mut offset: u64, mut len: usize) -> io::Result<()> {
         if let (Self::Tcp(stream), Some(fd)) = (&*self, file.as_fd()) {
             while len > 0 {

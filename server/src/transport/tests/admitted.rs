@@ -1,8 +1,8 @@
-//! Who may call: two processes with one id, restarts, directories that were replaced.
+//! Admission of callers: two processes with one id, restarts, and replaced directories.
 
 use super::*;
 
-/// Another process that says it is broker 1, over links of its own to broker 2 at the same port.
+/// Starts a second process with id 1 that reaches broker 2 over its own links.
 fn second(config: &TransportConfig, callee: &mut Node) -> (Node, Arc<Links>) {
     let links = Arc::new(Links::default());
     let second = Node::new(1, config.clone(), links.clone());
@@ -17,13 +17,13 @@ const DUPLICATE: Result<Bytes, CallError> = Err(CallError::NotAdmitted { broker_
 async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
     let (first, mut callee, links) = linked(&config());
     first.call(2, ECHO, b"").await.unwrap();
-    // idle for long: that is no reason to think that it is dead
+    // A long idle time does not make a connection count as dead.
     tokio::time::sleep(Duration::from_secs(3600)).await;
     let (second, _) = second(&config(), &mut callee);
     let mut taken = second.transport.id_taken();
     assert_eq!(second.call(2, ECHO, b"").await, DUPLICATE);
     assert_eq!(*taken.borrow_and_update(), Some(IdTaken { reported_by: 2 }));
-    // on the other lane just the same
+    // The other lane is rejected, too.
     let bulk = second.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
     assert_eq!(bulk.await, DUPLICATE);
     first.call(2, ECHO, b"").await.unwrap();
@@ -36,14 +36,14 @@ async fn a_dead_processs_connection_makes_room_for_the_next() {
     let (first, mut callee, links) = linked(&config());
     first.call(2, ECHO, b"").await.unwrap();
     first.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE).await.unwrap();
-    // its machine lost power: nothing says that the connection is dead
+    // Simulate a power cut, after which nothing closes the connection.
     links.hold(true);
     let (second, _) = second(&config(), &mut callee);
     let since = tokio::time::Instant::now();
     second.call(2, ECHO, b"").await.unwrap();
     assert_eq!(since.elapsed().as_secs(), 2);
     assert_eq!(callee.closed("replaced"), 2);
-    // it was only asleep: now it hears that its id is taken
+    // The first process resumes and learns that its id is taken.
     links.hold(false);
     let heard = async {
         loop {
@@ -76,7 +76,7 @@ async fn a_new_connection_of_the_same_process_takes_the_place_of_the_old() {
     first.call(2, ECHO, b"").await.unwrap();
     let silent = first.transport.call(2, Lane::Append, SILENCE, vec![], PATIENCE);
     until(|| callee.script.held.load(Ordering::SeqCst) == 1).await;
-    // the callee does not hear of the cut before the new connection comes
+    // The new connection arrives before the callee notices the cut.
     links.cut();
     assert!(silent.await.is_err());
     while first.call(2, ECHO, b"").await.is_err() {
@@ -91,7 +91,7 @@ async fn a_second_process_that_finds_the_first_itself_is_refused() {
     let links = Arc::new(Links::default());
     let mut first = Node::new(1, config(), Arc::new(TcpDialer));
     first.serve(links.listen(2));
-    // it was told that broker 2 is there
+    // The second process has the address of broker 1 under the id 2.
     let second = Node::new(1, config(), links);
     second.transport.set_peer(2, "one", 2);
     assert_eq!(second.call(2, ECHO, b"").await, DUPLICATE);

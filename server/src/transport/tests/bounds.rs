@@ -1,4 +1,4 @@
-//! What a caller can make a broker hold: bytes on their way in, calls under way, answers that are not read.
+//! Limits on the memory that a caller can tie up with partial frames, running calls and unread responses.
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -17,7 +17,7 @@ pub(super) fn framed(form: Form, kind: u8, id: u64, body: &[u8]) -> Vec<u8> {
     [&Header::of(form, kind, id, std::slice::from_ref(&body)).encode()[..], &body].concat()
 }
 
-/// What broker `from` says first to broker 2.
+/// Builds the handshake of broker `from` for broker 2.
 pub(super) fn hello(from: i32) -> Hello {
     Hello {
         lane: Lane::Append,
@@ -29,7 +29,7 @@ pub(super) fn hello(from: i32) -> Hello {
     }
 }
 
-/// A caller that is admitted and then does what it likes.
+/// Completes the handshake on a raw stream.
 pub(super) async fn admitted(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), from: i32) {
     stream.write_all(&hello(from).encode()).await.unwrap();
     let envelope = Envelope::read(stream).await.unwrap();
@@ -65,19 +65,19 @@ async fn long_bodies_wait_for_room_in_one_budget() {
         let (frame, budget) = (framed(Form::Call, SILENCE, 0, &body), &node.transport.shared.budget);
         tokio::select! {
             written = stream.write_all(&frame) => written.unwrap(),
-            // the second does not get through: what is sent of it lies in the pipe
+            // The second frame is not read, so its bytes stay in the pipe.
             () = tokio::time::sleep(Duration::from_secs(60)) => assert_eq!(from, 11),
         }
         until(|| budget.free_bytes() < 600 << 10).await;
         streams.push(stream);
     }
     assert_eq!(node.script.held.load(Ordering::SeqCst), 1);
-    // small frames need no room
+    // Small frames are not charged to the budget.
     let mut third = connector.connect().await.unwrap();
     admitted(&mut third, 12).await;
     third.write_all(&framed(Form::Call, ECHO, 5, b"small")).await.unwrap();
     assert_eq!(next(&mut third).await.unwrap().1, b"small");
-    // a minute of waiting for our memory was not the peer's fault: once the first is gone it goes on
+    // Waiting for memory does not time out, so the second frame continues when the first is gone.
     drop(streams.remove(0));
     streams[0].write_all(&[]).await.unwrap();
     until(|| node.transport.shared.budget.free_bytes() < 600 << 10).await;
@@ -98,7 +98,7 @@ async fn a_caller_that_reads_no_answers_is_read_no_further_and_then_closed() {
     let write = async { while writing.write_all(&frame).await.is_ok() {} };
     write.await;
     assert_eq!(since.elapsed().as_secs(), 30);
-    // a megabyte of answers, the pipe's quarter, and what was read ahead
+    // The calls fill 1 MiB of responses, the pipe's 256 KiB, and the read buffer.
     let seen = node.script.seen().len();
     assert!((10..20).contains(&seen), "{seen} calls of 100 KiB were served");
     until(|| node.closed("slow_reader") == 1).await;
@@ -124,7 +124,7 @@ async fn calls_under_way_are_bounded_and_reading_goes_on_when_one_ends() {
     };
     let (written, ()) = tokio::join!(writing.write_all(&frames), read);
     written.unwrap();
-    // ten that end in one moment, with nothing else to wake the connection
+    // Ten calls complete at once, and nothing else wakes the connection.
     writing.write_all(&(0..30).flat_map(|id| framed(Form::Call, GATED, id, &[])).collect::<Vec<u8>>()).await.unwrap();
     for ten in 1..=3 {
         let all_here = until(|| node.script.seen().len() == 10_000 + 10 * ten);
@@ -140,7 +140,7 @@ async fn calls_under_way_are_bounded_and_reading_goes_on_when_one_ends() {
 #[tokio::test(start_paused = true)]
 async fn what_takes_too_long_is_closed() {
     let (node, connector) = broker_2(config()).await;
-    // nothing, or half a hello
+    // Send nothing, or half a handshake.
     for said in [&[][..], &hello(10).encode()[..20]] {
         let mut stream = connector.connect().await.unwrap();
         stream.write_all(said).await.unwrap();
@@ -148,7 +148,7 @@ async fn what_takes_too_long_is_closed() {
         assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 0);
         assert_eq!(since.elapsed().as_secs(), 5);
     }
-    // frames that begin and do not end, within the first chunk and beyond
+    // Send incomplete frames that end within the first chunk and after it.
     for sent in [1, 30, 500_000] {
         let mut stream = connector.connect().await.unwrap();
         admitted(&mut stream, 10).await;
@@ -158,7 +158,7 @@ async fn what_takes_too_long_is_closed() {
         assert_eq!(since.elapsed().as_secs(), 30, "{sent} bytes");
     }
     until(|| node.closed("slow_hello") == 2 && node.closed("slow_frame") == 3).await;
-    // a silent connection between frames may stay
+    // A connection may be idle between frames.
     let mut stream = connector.connect().await.unwrap();
     admitted(&mut stream, 10).await;
     tokio::time::sleep(Duration::from_secs(86_400)).await;

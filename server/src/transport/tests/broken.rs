@@ -1,4 +1,4 @@
-//! Links that are cut, brokers that stand still or are not there: which calls fail, how, and that all goes on afterwards.
+//! Cut links and stalled or absent brokers: the errors of the affected calls, and the recovery afterwards.
 
 use futures_util::future::join_all;
 use tokio::io::AsyncWriteExt;
@@ -42,7 +42,7 @@ async fn a_cut_fails_exactly_the_calls_in_flight() {
         assert!(matches!(result, Err(CallError::Cut { broker_id: 2, .. })));
     }
     assert!(matches!(other_lane.await, Err(CallError::Cut { .. })));
-    // what the callee was doing for them is dropped
+    // The callee drops the running calls.
     until(|| callee.script.held.load(Ordering::SeqCst) == 0).await;
     reached_again(&caller).await;
     for result in join_all((0..100).map(|_| echo(&caller, Lane::Append))).await {
@@ -51,7 +51,7 @@ async fn a_cut_fails_exactly_the_calls_in_flight() {
     assert_eq!(caller.failed("cut"), 101);
 }
 
-/// Both sides hear that a connection broke, whoever made it; not that one was closed on purpose.
+/// Both sides report a broken connection, but not one that was closed on purpose.
 #[tokio::test(start_paused = true)]
 async fn a_broken_connection_is_told_to_who_wants_to_know() {
     let (caller, callee, links) = linked(&config());
@@ -66,7 +66,7 @@ async fn a_broken_connection_is_told_to_who_wants_to_know() {
     assert_eq!(lost(&at_caller, 2), 1);
 }
 
-/// A broker that comes back makes itself known by its first call: it is called from then on, however long it was away.
+/// The first call from a restarted broker ends the backoff for calls to it.
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_calls_is_called_again_at_once() {
     let day = Duration::from_secs(86_400);
@@ -94,7 +94,7 @@ async fn a_call_without_an_answer_is_a_stall_however_alive_the_rest_is() {
         tokio::pin!(stuck);
         let beats = async {
             loop {
-                // a later one is in flight when it ends
+                // A later call is in flight when the connection closes.
                 echo(&caller, lane).await?;
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -129,7 +129,7 @@ async fn a_broker_that_takes_no_bytes_is_a_stall_and_its_queue_is_bounded() {
     assert_eq!((caller.closed("slow_reader"), caller.failed("queue_full"), caller.failed("stalled")), (1, 1, 9));
     links.hold(false);
     reached_again(&caller).await;
-    // many calls of nothing are bounded as well
+    // The number of empty calls is bounded, too.
     links.hold(true);
     let none = || caller.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
     let tiny: Vec<_> = (0..config.calls_max).map(|_| none()).collect();
@@ -145,7 +145,7 @@ async fn what_is_sent_and_answered_makes_room_exactly() {
     for _ in 0..50 {
         call(Lane::Append).await.unwrap();
     }
-    // sent and not answered: they take a place each, and no bytes
+    // Pending calls that were sent count against the call limit but not the byte limit.
     let silent: Vec<_> = (0..8).map(|_| silent(&caller, Lane::Append)).collect();
     assert_eq!(call(Lane::Append).await, Err(CallError::QueueFull(2)));
     drop(silent);
@@ -178,7 +178,7 @@ async fn a_long_answer_on_a_slow_line_is_no_stall() {
     assert!(since.elapsed() > Duration::from_secs(3));
 }
 
-/// Its last bytes may lie in the kernel for longer than a silent broker has.
+/// The end of a long call may stay in the kernel's buffer for longer than the stall timeout.
 #[tokio::test(start_paused = true)]
 async fn a_long_call_on_a_slow_line_is_no_stall() {
     let links = Arc::new(Links::default());
@@ -196,7 +196,7 @@ async fn a_long_call_on_a_slow_line_is_no_stall() {
     assert_eq!(result.unwrap(), &b"late"[..]);
 }
 
-/// A broker of the test's own has been called.
+/// Accepts a connection as a fake broker.
 async fn accepted(listener: &mut Listener) -> Stream {
     let (mut stream, _) = listener.accept().await.unwrap();
     Envelope::read(&mut stream).await.unwrap();
@@ -229,7 +229,7 @@ async fn a_broker_that_is_not_there_is_left_alone_for_longer_and_longer() {
         assert!(matches!(&result, Err(CallError::Unreachable { broker_id: 2, .. })), "{result:?}");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    // 50 ms to 1 s, each between its half and its whole
+    // The backoff grows from 50 ms to 1 s, and jitter shortens each by up to half.
     let dialled = links.dialled();
     assert!((12..=26).contains(&dialled), "{dialled} attempts in 10 s");
     let mut callee = Node::new(2, config(), Arc::new(TcpDialer));
@@ -237,7 +237,7 @@ async fn a_broker_that_is_not_there_is_left_alone_for_longer_and_longer() {
     let since = tokio::time::Instant::now();
     reached_again(&caller).await;
     assert!(since.elapsed() <= Duration::from_millis(1100));
-    // over TCP, nobody listens
+    // Connect to a closed TCP port.
     let caller = Node::new(1, config(), Arc::new(TcpDialer));
     let free = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap().local_addr().unwrap().port();
     caller.transport.set_peer(2, "127.0.0.1", free);

@@ -1,4 +1,4 @@
-//! Hostile bytes into the readers: no panic, no memory for what is only claimed, and whole frames come out as they went in.
+//! Feeds malformed bytes to the readers. They must not panic or over-allocate, and valid frames must be unchanged.
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
@@ -16,13 +16,13 @@ use crate::{
     transport::hello::{Answer, Envelope, Hello},
 };
 
-/// What went in, or came out.
+/// The content of a frame.
 type Sent = (Form, u8, u64, Bytes);
 
 const BODY_BYTES_MAX: usize = 200_000;
 const BUDGET_BYTES: usize = 1 << 20;
 
-/// A stream that gives what it has in pieces of these lengths.
+/// A stream that returns its bytes in pieces of the given lengths.
 struct Pieces<'a> {
     bytes: &'a [u8],
     lens: std::iter::Cycle<std::slice::Iter<'a, usize>>,
@@ -104,7 +104,7 @@ proptest! {
         prop_assert!(if cuts && whole == at { end.is_ok() } else { end.is_err() }, "{:?}", end);
     }
 
-    /// Headers with a true checksum, so that what they say is believed.
+    /// The headers have a valid checksum, so the reader trusts their lengths.
     #[test]
     fn what_a_header_claims_costs_nothing(
         len in any::<u32>(), rest in any::<[u8; 12]>(), body_crc in any::<u32>(), more in prop::collection::vec(any::<u8>(), 0..100),

@@ -1,8 +1,8 @@
-//! Calls arrive in the order in which they were made, answers find their call, and frames that wait leave together.
+//! Calls arrive in order, responses match their calls, and queued frames are written together.
 
 use super::*;
 
-/// A body that says which call it is, of a length that depends on it.
+/// Builds a body whose content and length depend on the number of the call.
 fn numbered(n: u32) -> Vec<Bytes> {
     let len = match n % 50 {
         0 => 100_000,
@@ -24,7 +24,7 @@ async fn thousands_of_calls_arrive_in_order_and_answers_find_theirs() {
             let calls: Vec<_> = (0..2_500)
                 .map(|n| {
                     let body = numbered(maker * 10_000 + n);
-                    // the order is that of the calls: nothing is polled yet
+                    // The order is fixed here, before any future is polled.
                     (body.concat(), caller.transport.call(2, Lane::Append, LATE, body, PATIENCE))
                 })
                 .collect();
@@ -59,7 +59,7 @@ async fn an_answer_does_not_wait_for_those_before_it() {
         let echoed = caller.transport.call(2, Lane::Append, ECHO, vec![vec![n].into()], PATIENCE);
         assert_eq!(echoed.await.unwrap(), vec![n]);
     }
-    // and lanes do not wait for each other
+    // Lanes do not block each other.
     let bulk = caller.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
     assert_eq!(bulk.await.unwrap(), "");
     assert_eq!(callee.metric("tidemark_peer_connections{made_by=\"peer\"}"), 2);
@@ -77,7 +77,7 @@ async fn calls_that_wait_leave_in_one_write() {
     for call in calls {
         assert_eq!(call.await.unwrap(), "beat");
     }
-    // 2,000 parts, and the kernel takes 1,024 at once
+    // There are 2,000 parts, and one write takes 1,024.
     let writes = links.control.writes.load(Ordering::SeqCst) - before;
     assert!(writes <= 3, "{writes} writes for 1,000 calls");
     drop(callee);
@@ -111,7 +111,7 @@ async fn a_refusal_is_heard_and_calls_go_on() {
     assert!(text.contains("3145728 bytes is above the limit of 2097152"), "{text}");
     caller.call(2, ECHO, b"").await.unwrap();
     assert_eq!(links.dialled(), 1);
-    // bytes that are no call: heard as well, then it closes
+    // A malformed call also gets its message before the connection closes.
     let Err(CallError::Refused(text)) = caller.call(2, HOSTILE, b"").await else { panic!("not refused") };
     assert_eq!(text, "no kind 3");
     until(|| callee.closed("hostile") == 1 && caller.closed("peer") == 1).await;

@@ -1,5 +1,5 @@
-//! Rows R2–R4, R8 and R11 of docs/bad-input.md, over TCP: each has its outcome, each is counted, and another broker's calls
-//! go on. Rows about what is called (R5–R7, R9, R10) are the service's; R1 waits for TLS.
+//! Rows R2–R4, R8 and R11 of docs/bad-input.md over TCP. Each has its outcome, is counted, and does not disturb another
+//! broker's calls. The services cover R5–R7, R9 and R10, and `tests/security` covers R1.
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -20,13 +20,13 @@ use crate::{
     },
 };
 
-/// What must come of it, besides the metric.
+/// The expected result, besides the metric.
 enum Outcome {
-    /// Closed without a word.
+    /// The connection closes without a response.
     Closed,
-    /// The answer to the hello says so, then it closes.
+    /// The handshake is rejected with this reason.
     Heard(NotAdmitted),
-    /// Served all the same.
+    /// This many calls are served.
     Answered(usize),
 }
 
@@ -34,7 +34,7 @@ use Outcome::{Answered, Closed, Heard};
 
 struct Row {
     name: &'static str,
-    /// Whether a good hello goes before.
+    /// Whether a valid handshake precedes the bytes.
     greeted: bool,
     bytes: Vec<u8>,
     outcome: Outcome,
@@ -45,7 +45,7 @@ fn row(name: &'static str, greeted: bool, bytes: impl Into<Vec<u8>>, outcome: Ou
     Row { name, greeted, bytes: bytes.into(), outcome, reason }
 }
 
-/// Bytes changed, and the checksum behind them made true again.
+/// Edits bytes and recomputes the checksum that follows them.
 fn forged(mut bytes: Vec<u8>, edits: &[(usize, &[u8])], end: usize) -> Vec<u8> {
     for (at, new) in edits {
         bytes[*at..*at + new.len()].copy_from_slice(new);
@@ -156,7 +156,7 @@ async fn attack(row: &Row, port: u16) {
     if row.greeted {
         admitted(&mut stream, 10).await;
     }
-    // it may close before all is sent
+    // The broker may close before all bytes are sent.
     let _ = stream.write_all(&row.bytes).await;
     match &row.outcome {
         Answered(answers) => {
@@ -178,7 +178,7 @@ async fn attack(row: &Row, port: u16) {
     }
     let _ = stream.shutdown().await;
     let mut rest = Vec::new();
-    // a reset is a close as well
+    // A reset counts as a close.
     let _ = stream.read_to_end(&mut rest).await;
     let refusals = if row.reason == "hostile" { vec![Form::Refusal] } else { vec![] };
     let mut rest = &rest[..];
@@ -188,7 +188,7 @@ async fn attack(row: &Row, port: u16) {
     assert!(rest.is_empty(), "{} bytes more were said", rest.len());
 }
 
-/// Whose answer it is held against: a caller of another cluster knows its own.
+/// Returns the cluster id of the row's caller.
 fn us(row: &Row) -> String {
     if row.reason == "cluster" { "other".to_owned() } else { CLUSTER.to_owned() }
 }
@@ -269,7 +269,7 @@ async fn who_answers_must_be_who_was_meant() {
     assert_eq!(result, Err(CallError::NotAdmitted { broker_id: 2, why: NotAdmitted::Target { actual: 3 } }));
 }
 
-/// What the caller says of each, typed.
+/// Each rejection reaches the caller as a typed error.
 #[tokio::test(start_paused = true)]
 async fn a_caller_hears_why_it_is_not_admitted() {
     let links = Arc::new(Links::default());
@@ -288,7 +288,7 @@ async fn a_caller_hears_why_it_is_not_admitted() {
     assert!(node.script.seen().is_empty());
 }
 
-/// Of a cluster that is being formed, some brokers know it a moment earlier than others: nobody need do anything about that.
+/// While a cluster forms, some brokers learn its id before others. This needs no operator action.
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_does_not_know_its_cluster_yet_is_none_of_another() {
     let links = Arc::new(Links::default());
@@ -301,7 +301,7 @@ async fn a_broker_that_does_not_know_its_cluster_yet_is_none_of_another() {
     assert!(!Close::NotAdmitted { broker_id: 1, why }.is_notable());
 }
 
-/// Who belongs to no cluster yet may ask, and is told apart; once it has joined it is one of them.
+/// A broker without a cluster may call and is marked as such until it joins.
 #[tokio::test(start_paused = true)]
 async fn a_stranger_is_heard_as_one_until_it_joins() {
     let links = Arc::new(Links::default());
