@@ -24,6 +24,9 @@ use crate::{
     txn::TxnConfig,
 };
 
+/// Stands for a default that `in_force` derives from the machine or from other settings.
+const COMPUTED: &str = "";
+
 /// Tidemark's own settings with their defaults. A default that depends on other values is `COMPUTED`.
 pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.http.listener", "127.0.0.1:8080"),
@@ -43,13 +46,13 @@ pub const OWN_KEYS: &[(&str, &str)] = &[
     ("tidemark.disk.reserve.bytes", "67108864"),
     ("tidemark.checkpoint.bytes", "67108864"),
     ("tidemark.scrub.interval.ms", "302400000"),
-    ("tidemark.request.memory.bytes", "a quarter of the memory"),
+    ("tidemark.request.memory.bytes", COMPUTED),
     ("tidemark.connections.per.ip.per.second", "100"),
     ("tidemark.allow.plaintext", "false"),
     ("tidemark.login.timeout.ms", "10000"),
-    ("tidemark.raft.tls", "required if the port has a keystore, else off"),
-    ("tidemark.raft.listener", "the voter's own entry in controller.quorum.voters"),
-    ("tidemark.raft.advertised", "the same"),
+    ("tidemark.raft.tls", COMPUTED),
+    ("tidemark.raft.listener", COMPUTED),
+    ("tidemark.raft.advertised", COMPUTED),
     ("tidemark.mirror.to", ""),
     ("tidemark.mirror.topics", ".*"),
     ("tidemark.mirror.prefix", ""),

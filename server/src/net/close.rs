@@ -31,7 +31,7 @@ pub(super) enum Close {
     ConnectionRate,
     #[error("a frame of {0} bytes is too long for a client that has not authenticated")]
     LoginFrameTooLong(usize),
-    /// The token or the certificate has expired, or `connections.max.reauth.ms` has passed.
+    /// The client did not re-authenticate in time, or its certificate is no longer valid.
     #[error("the session has expired")]
     SessionExpired,
     /// `connections.max.idle.ms`.

@@ -178,6 +178,11 @@ impl Connection {
     fn handle(&mut self, frame: Frame) -> Result<(), Close> {
         self.net.metrics.bytes_in.add(frame.bytes.len() as u64);
         let since = Instant::now();
+        if self.session.certificate_deadline.is_some_and(|deadline| since >= deadline)
+            && !self.endpoint.reverify_certificate(&self.stream, &self.info, &mut self.session)
+        {
+            return self.end(Close::SessionExpired);
+        }
         match self.session.check(&frame.bytes, since) {
             SessionCheck::Serve => {}
             SessionCheck::Expired => return self.end(Close::SessionExpired),

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{BrokerServices, ConnectionInfo},
-    auth::{Principal, sasl::Mechanism},
+    auth::{Principal, audit, sasl::Mechanism},
     metadata::ListenerEndpoint,
     os::{clock::Clock, network::Stream, random::Random},
 };
@@ -27,7 +27,7 @@ pub struct ListenerSecurity {
     pub tls: Option<TlsAcceptor>,
     /// The enabled SASL mechanisms, each with its `connections.max.reauth.ms`. Empty if the listener has no SASL.
     pub mechanisms: Vec<(Mechanism, Option<Duration>)>,
-    /// `connections.max.reauth.ms` for connections that a certificate alone authenticates.
+    /// `connections.max.reauth.ms` as the time between two verifications of a client certificate.
     pub certificate_session_max: Option<Duration>,
     /// The sources of users.
     pub logins: LoginConfig,
@@ -104,8 +104,8 @@ impl ClientEndpoint {
         let mut channel = Channel::new(self.connection_info(peer), stream);
         let mut principal = Principal::anonymous();
         if let Some(login) = certificate {
-            let lifetime = self.session_lifetime(login.expires_ms, None);
-            channel.session.certificate_deadline = lifetime.map(|lifetime| Instant::now() + lifetime);
+            channel.session.certificate_expires_ms = login.expires_ms;
+            self.schedule_certificate_check(&mut channel.session);
             principal = login.principal;
         }
         if !self.security.mechanisms.is_empty() {
@@ -114,6 +114,23 @@ impl ClientEndpoint {
             principal = exchange.authenticate(&mut channel.session).await?;
         }
         Ok(Channel { info: channel.info.with_principal(principal), ..channel })
+    }
+
+    /// Verifies the client's certificate again and returns whether the connection may continue. Forcing a reconnect
+    /// instead would lose a request, which some clients do not retry.
+    pub(super) fn reverify_certificate(&self, stream: &Stream, info: &ConnectionInfo, session: &mut Session) -> bool {
+        let (Some(tls), Some(stream)) = (&self.security.tls, stream.tls()) else { return false };
+        if let Err(error) = tls.context.verify_client(stream, self.clock.wall_ms()) {
+            audit::login_failed(Some(info.principal.name()), info.peer, "TLS", &error);
+            return false;
+        }
+        self.schedule_certificate_check(session);
+        true
+    }
+
+    fn schedule_certificate_check(&self, session: &mut Session) {
+        let lifetime = self.session_lifetime(session.certificate_expires_ms, None);
+        session.certificate_deadline = lifetime.map(|lifetime| Instant::now() + lifetime);
     }
 
     /// Returns how long a login by a SASL mechanism, or else by a certificate, stays valid. `None` means for ever.

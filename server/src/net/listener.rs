@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The pause after a failed accept, for example when file descriptors are exhausted.
-const REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A connection from the HTTP bridge or the mirror of a broker, which has already authenticated the client.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct TrustedConnection {
 }
 
 /// A connection that is within the limits.
-struct Accepted {
+struct NewConnection {
     stream: Stream,
     peer: IpAddr,
     admission: Option<Admission>,
@@ -62,7 +62,7 @@ pub(super) async fn accept_loop(
                 }
                 match admitted(&net, &stream, peer).await {
                     Ok(admission) => {
-                        let accepted = Accepted { stream, peer, admission, principal: None };
+                        let accepted = NewConnection { stream, peer, admission, principal: None };
                         start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
                     }
                     Err(why) => not_admitted(&net, peer, why),
@@ -72,7 +72,7 @@ pub(super) async fn accept_loop(
                 if let Some(unsaid) = net.log_limit.allow() {
                     tracing::warn!(%error, unsaid, "connection not accepted");
                 }
-                sleep(REST).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -99,7 +99,7 @@ pub(super) async fn accept_trusted(
             not_admitted(&net, client, NotAdmitted::Total);
             continue;
         }
-        let accepted = Accepted { stream, peer: client, admission: None, principal: Some(principal) };
+        let accepted = NewConnection { stream, peer: client, admission: None, principal: Some(principal) };
         start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
     }
     drop((alive, connections));
@@ -120,16 +120,16 @@ async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Adm
 fn start(
     net: &Arc<Net>,
     endpoint: &Arc<ClientEndpoint>,
-    accepted: Accepted,
+    accepted: NewConnection,
     mut shutdown: watch::Receiver<bool>,
     alive: mpsc::Sender<()>,
 ) {
-    let Accepted { stream, peer, admission, principal } = accepted;
+    let NewConnection { stream, peer, admission, principal } = accepted;
     let budget = admission.as_ref().map_or(&net.budget, |admission| &admission.budget).clone();
     let (net, endpoint) = (net.clone(), endpoint.clone());
     net.metrics.connections.add(1);
     net.metrics.accepted.increment();
-    let open = Open { net: net.clone() };
+    let open = ConnectionGuard { net: net.clone() };
     tasks::spawn(TaskKind::Connection, async move {
         // The future is boxed, so that the task does not keep its memory for the lifetime of the connection.
         let channel = Box::pin(establish(&net, &endpoint, stream, peer, principal, &mut shutdown)).await;
@@ -170,11 +170,11 @@ async fn establish(
 }
 
 /// Counts a connection as open until it is dropped, also by a panic.
-struct Open {
+struct ConnectionGuard {
     net: Arc<Net>,
 }
 
-impl Drop for Open {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.net.metrics.connections.add(-1);
     }

@@ -144,10 +144,12 @@ fn plain_text_gets_no_alert_and_slow_handshakes_time_out() {
 #[test]
 fn a_certificate_is_verified_again_after_the_session_limit() {
     let dir = Directory::new();
-    let server = dir.start(&[SSL, "ssl.client.auth=required", "connections.max.reauth.ms=1000"]);
+    let server = dir.start(&[SSL, "ssl.client.auth=required", "connections.max.reauth.ms=1"]);
     let mut client = Client::tls(server.address("SSL"), &dir.authority, Some(&dir.authority.issue("alice")));
+    assert!((0..100).all(|_| client.metadata().is_some()), "a valid certificate keeps its connection");
+    dir.write("ca.pem", Authority::new("next").pem);
     eventually("the connection closes", PATIENCE, || client.metadata().is_none().then_some(()));
-    server.await_log(&["the session has expired"]);
+    server.await_log(&["login failed", "User:CN=alice"]);
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn listener(
     }
     if has_tls {
         security.tls = Some(tls::acceptor(&scope, has_sasl)?);
-        security.certificate_session_max = scope.session_max()?.filter(|_| !has_sasl);
+        security.certificate_session_max = scope.session_max()?;
     }
     if has_sasl {
         let mechanisms = sasl::mechanisms(&scope, has_tls || address.ip().is_loopback())?;

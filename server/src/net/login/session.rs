@@ -12,8 +12,10 @@ const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The deadlines of an authenticated connection.
 #[derive(Debug, Default)]
 pub(in crate::net) struct Session {
-    /// The time at which the client must reconnect, so that its certificate is verified again.
+    /// The time at which the client's certificate must be verified again.
     pub certificate_deadline: Option<Instant>,
+    /// The end of the certificate's validity, in milliseconds since the epoch.
+    pub certificate_expires_ms: Option<i64>,
     /// The mechanism of a SASL login that expires, and the time by which it must be repeated.
     pub sasl: Option<(Mechanism, Instant)>,
     last_reauthentication: Option<Instant>,
@@ -27,11 +29,8 @@ pub(in crate::net) enum SessionCheck {
 }
 
 impl Session {
-    /// Decides about a request that arrived at `now`.
+    /// Checks the SASL login for a request that arrived at `now`.
     pub fn check(&mut self, frame: &[u8], now: Instant) -> SessionCheck {
-        if self.certificate_deadline.is_some_and(|deadline| now >= deadline) {
-            return SessionCheck::Expired;
-        }
         let Some((_, deadline)) = self.sasl else { return SessionCheck::Serve };
         if is_sasl_handshake(frame)
             && frame.len() <= LOGIN_FRAME_BYTES_MAX

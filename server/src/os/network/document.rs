@@ -102,9 +102,14 @@ async fn get(url: &Uri, truststore: Option<&PemSource>) -> io::Result<Vec<u8>> {
         let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
         Ok(body.map_err(io::Error::other)?.to_bytes().to_vec())
     };
+    // The download reports any error that affects it. A server may close abruptly after a complete response.
+    let drive = async {
+        let _ = connection.await;
+        std::future::pending().await
+    };
     tokio::select! {
         biased;
         body = download => body,
-        Err(error) = connection => Err(io::Error::other(error)),
+        never = drive => never,
     }
 }

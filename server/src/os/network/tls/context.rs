@@ -1,13 +1,13 @@
 //! The certificates of one port, which can be replaced while it serves, and the handshakes that use them.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::Resumption,
-    pki_types::CertificateDer,
-    server::{NoServerSessionStorage, WebPkiClientVerifier},
+    pki_types::{CertificateDer, UnixTime},
+    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
 };
 use tidemark_wire::Secret;
@@ -41,6 +41,7 @@ struct Stores {
 struct Configuration {
     stores: Stores,
     certificate: CertificateDer<'static>,
+    verifier: Arc<dyn ClientCertVerifier>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
 }
@@ -80,6 +81,16 @@ impl TlsContext {
     /// Returns the certificate that this port presents, in DER.
     pub fn certificate(&self) -> Vec<u8> {
         self.current.load().certificate.to_vec()
+    }
+
+    /// Verifies the client certificate of an open connection again, with the current truststore.
+    ///
+    /// # Errors
+    /// A new handshake with this certificate would fail.
+    pub fn verify_client(&self, stream: &TlsStream, now_ms: i64) -> io::Result<()> {
+        let (certificate, chain) = stream.peer_chain().split_first().ok_or(io::ErrorKind::InvalidData)?;
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms.max(0).unsigned_abs()));
+        self.current.load().verifier.verify_client_cert(certificate, chain, now).map(drop).map_err(io::Error::other)
     }
 
     /// Performs the server's side of the handshake. The caller limits its duration.
@@ -159,11 +170,12 @@ impl Configuration {
             ClientAuth::Requested => verifier.allow_unauthenticated().build(),
             ClientAuth::Required => verifier.build(),
         };
+        let verifier = verifier.map_err(|cause| keystore.error(cause))?;
         let versions = settings.protocol_versions();
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
             .map_err(|cause| keystore.error(cause))?
-            .with_client_cert_verifier(verifier.map_err(|cause| keystore.error(cause))?)
+            .with_client_cert_verifier(verifier.clone())
             .with_cert_resolver(identity.clone());
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
@@ -176,6 +188,6 @@ impl Configuration {
             server.send_tls13_tickets = 0;
             server.session_storage = Arc::new(NoServerSessionStorage {});
         }
-        Ok(Self { stores, certificate, server: Arc::new(server), client: Arc::new(client) })
+        Ok(Self { stores, certificate, verifier, server: Arc::new(server), client: Arc::new(client) })
     }
 }

@@ -46,7 +46,11 @@ impl TlsStream {
 
     /// Returns the peer's verified certificate in DER, if it presented one.
     pub fn peer_certificate(&self) -> Option<&[u8]> {
-        self.0.get_ref().1.peer_certificates()?.first().map(AsRef::as_ref)
+        self.peer_chain().first().map(AsRef::as_ref)
+    }
+
+    pub(super) fn peer_chain(&self) -> &[CertificateDer<'static>] {
+        self.0.get_ref().1.peer_certificates().unwrap_or_default()
     }
 
     /// Returns whether the peer's certificate is valid for a DNS name.
