@@ -1,11 +1,11 @@
 //! Failover with consumer groups, and the way back with `mirror reverse`.
 
-use harness::{Broker, Process, eventually, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, Process, eventually, wait::PATIENCE};
 use serde_json::json;
 
 use crate::{
-    brokers::command,
-    pair::{Pair, cli, json, numbers, values, write},
+    brokers::{BINARY, Three, command},
+    pair::{Pair, await_equal, cli, json, mirror, numbers, values, write},
 };
 
 fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
@@ -108,4 +108,28 @@ fn a_failback_moves_the_records_that_only_the_edge_has_to_another_topic() {
     fail_back(&pair);
     assert!(values(&pair.edge, "a").into_iter().eq(0..200));
     assert!(cli(&pair.edge, "topic config get a").fine().contains("retention.ms=90000000"));
+}
+
+#[test]
+fn a_replicated_edge_releases_held_records_and_is_rebuilt_for_a_failback() {
+    let cluster = Three::start_with(|_, options| options.set("log.retention.check.interval.ms", "100"));
+    let (edge, core) = (cluster.all_running().next().unwrap(), BrokerOptions::new(BINARY).start());
+    let (from, to) = (edge.kafka().to_string(), core.kafka().to_string());
+    let held = "--config tidemark.hold.until.mirrored=true --config retention.ms=1";
+    cli(edge, &format!("topic create a.b -p 1 --replication-factor 3 {held}")).fine();
+    write(edge, &["a.b"], numbers(0..10)).fine();
+    let forward = mirror(&from, &to, "a.b");
+    let partition = || json(edge, "topic describe a.b")["partitions"][0].take();
+    eventually("the records are released", PATIENCE, || (partition()["earliest"] == 10).then_some(()));
+    cli(edge, "topic config set a.b retention.ms=-1").fine();
+    write(edge, &["a.b"], numbers(10..20)).fine();
+    await_equal(&from, &to, "a.b");
+    drop(forward);
+    assert!(values(&core, "copy.a.b").into_iter().eq(0..20));
+    write(edge, &["a.b"], numbers(20..30)).fine();
+    cli(&core, &format!("mirror promote copy.a.b --now --to {to}")).fine();
+    let prepared = json(edge, &format!("mirror reverse copy.a.b --from {to} --to {from} --prepare-only"));
+    assert!(values(edge, "a.b").into_iter().eq(10..20));
+    assert!(values(edge, prepared["unmirrored"].as_str().unwrap()).into_iter().eq(20..30));
+    assert_eq!(partition()["replicas"].as_array().unwrap().len(), 3);
 }

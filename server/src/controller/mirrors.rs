@@ -301,6 +301,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_delayed_claim_does_not_fence_a_newer_process() {
+        let (controller, _) = controller().await;
+        let MirrorStep::Claim(source) = claim("edge", 1) else { unreachable!() };
+        let after = |epoch| MirrorStep::Claim(MirrorClaim { known_epoch: Some(epoch), ..source.clone() });
+        for epoch in 0..2 {
+            assert_eq!(change(&controller, after(epoch)).await.unwrap().mirror.epoch, epoch + 1);
+            assert!(matches!(change(&controller, after(epoch)).await, Err(MirrorFenced(_))));
+        }
+    }
+
+    #[tokio::test]
     async fn a_copy_is_made_with_the_partitions_and_settings_of_its_source() {
         let (controller, _) = controller().await;
         let made = change(&controller, claim("edge", 1)).await.unwrap();

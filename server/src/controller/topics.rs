@@ -135,7 +135,7 @@ impl Controller {
             return Err(ControllerError::TopicExists(name.clone()));
         }
         // Kafka checks for collisions only with the topics that existed before the request.
-        if let Some(other) = self.image.load().topic_colliding(name) {
+        if let Some(other) = self.image.load().topic_colliding(name).filter(|other| other.name != *name) {
             return Err(InvalidTopic(format!("Topic '{name}' collides with existing topic: {}", other.name)));
         }
         let assignments = self.assignments(image, topic)?;

@@ -1,10 +1,10 @@
-//! Batches that come from another cluster's log and keep their offsets (compare-and-append), and what a broker checks in them. Their sender
-//! is another process, so nothing that it says is taken on trust: what passes here is in the log as it came, for consumers and for this
-//! cluster's own replicas. Not here: which topics are copies, and who may feed them (`api::mirror_append`).
+//! Validates and appends batches from another cluster's log, which keep their offsets. The sender is not trusted,
+//! because an accepted batch reaches consumers and followers unchanged. The MirrorAppend handler checks that the topic
+//! is a copy and that the sender is not fenced.
 //!
-//! Checked are size and checksum, magic 2, a range of offsets behind the batch before, and records that lie in it, one behind the other.
-//! Offsets may be missing: the source's retention and compaction leave none. Rules for producers do not hold: a batch keeps its
-//! timestamps, codec, producer and sequence, whatever the topic's settings are.
+//! The checks cover size, checksum, magic 2, an offset range after the previous batch, and ascending record offsets
+//! within that range. Offsets may be missing because of the source's retention and compaction. The rules for producers
+//! do not apply: a batch keeps its timestamps, codec, producer id and sequence regardless of the topic's settings.
 
 use bytes::Bytes;
 use tidemark_record::{
@@ -21,19 +21,19 @@ use super::{
 use crate::raft::Condition;
 
 impl Partition {
-    /// Appends whole batches at the offsets that they carry, if the log ends at `expected_end` and the first lies there or behind.
-    /// Either all of them pass the checks, or none is written. Each is answered for itself, once it is committed.
+    /// Appends whole batches at their own offsets, if the log ends at `expected_end` and the first batch starts there
+    /// or later. Nothing is written unless all batches are valid. Each one is acknowledged when it is committed.
     ///
     /// # Errors
-    /// [`AppendError::UnexpectedEnd`], a batch that breaks a rule, or those of an append. Where several brokers hold the partition,
-    /// another end may be noticed only by [`Append::done`]: then none of the batches behind is in the log either.
+    /// [`AppendError::UnexpectedEnd`], an invalid batch, or the errors of any append. On a replicated partition, a
+    /// different end may be reported only by [`Append::done`]; none of the following batches is in the log then.
     pub fn append_mirrored(&self, expected_end: i64, records: &Bytes) -> Result<Vec<Append>, AppendError> {
         let settings = self.settings.load();
         let batches = checked(records, &settings)?;
         if !self.role().leads() {
             return Err(AppendError::NotLeader);
         }
-        let needed = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
+        let needed = self.needed_in_sync(settings.min_insync_replicas);
         if needed > 1 {
             self.check_in_sync(needed)?;
         }
@@ -52,16 +52,18 @@ impl Partition {
     /// # Errors
     /// This broker is not the leader or loses the leadership, or the disk failed.
     pub async fn committed_log_end(&self) -> Result<i64, AppendError> {
-        if !self.role().leads() {
+        let role = self.role();
+        if !role.leads() {
             return Err(AppendError::NotLeader);
         }
         let end = self.replica.look(crate::log::Log::log_end_offset)?;
         self.waiters.committed(end).await?;
-        Ok(end)
+        // Another leader may have committed other records at these offsets.
+        if self.role().epoch() == role.epoch() { Ok(end) } else { Err(AppendError::NotLeader) }
     }
 }
 
-/// Cuts bytes into batches and judges each.
+/// Splits the bytes into batches and validates each one.
 fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<Validated>, AppendError> {
     let (mut rest, mut end, mut batches) = (records.clone(), 0, Vec::new());
     while !rest.is_empty() {
@@ -80,10 +82,10 @@ fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<Validate
     Ok(batches)
 }
 
-/// `end`: where the batch before ends.
+/// Validates a header. `end` is the offset after the previous batch.
 fn check_header(header: &BatchHeader, end: i64) -> Result<(), AppendError> {
     let BatchHeader { base_offset, last_offset_delta, records_count, .. } = *header;
-    // a batch without any offset is one of this cluster's own frames, and never comes from outside
+    // A batch without offsets would pass as an internal Raft frame.
     if last_offset_delta < 0 {
         return Err(invalid(format!(
             "the batch at offset {base_offset} has an invalid offset range: [0, {last_offset_delta}]"
@@ -103,7 +105,7 @@ fn check_header(header: &BatchHeader, end: i64) -> Result<(), AppendError> {
         return Err(AppendError::UnsupportedCompression(format!("compression codec {codec} is not known")));
     }
     if header.attributes.is_transactional() && !header.has_producer_id() {
-        return Err(invalid(format!("the batch at offset {base_offset} is part of a transaction of nobody")));
+        return Err(invalid(format!("the batch at offset {base_offset} is transactional but has no producer id")));
     }
     Ok(())
 }
@@ -120,7 +122,7 @@ fn check_records(header: &BatchHeader, batch: &[u8], settings: &PartitionSetting
     let broken =
         |error: &dyn std::fmt::Display| invalid(format!("the batch at offset {}: {error}", header.base_offset));
     match header.compression().unwrap_or_default() {
-        // what compaction leaves of a producer's last batch
+        // Compaction keeps a producer's last batch as an empty header.
         _ if header.records_count == 0 && payload.is_empty() => Ok(()),
         Compression::None => {
             let mut records = Records::new(payload, header.records_count);
@@ -128,7 +130,7 @@ fn check_records(header: &BatchHeader, batch: &[u8], settings: &PartitionSetting
             check_offsets(header, next).map_err(|error| broken(&error))?;
             records.finish().map_err(|error| broken(&error))
         }
-        // as for producers: inflated only where compaction will read it
+        // As for producers, a batch is decompressed only if compaction will have to read it.
         codec if settings.compacted => {
             let records = RecordStream::new(codec, payload, header.records_count, INFLATED_BYTES_MAX);
             let mut records = records.map_err(|error| broken(&error))?;
@@ -143,7 +145,7 @@ fn check_records(header: &BatchHeader, batch: &[u8], settings: &PartitionSetting
     }
 }
 
-/// Whether records lie in the batch's offsets, each behind the one before. `next` gives the next one's place.
+/// Checks that the records' offsets ascend within the batch's range. `next` returns the next offset delta.
 fn check_offsets<E: std::fmt::Display>(
     header: &BatchHeader,
     mut next: impl FnMut() -> Result<Option<i32>, E>,
@@ -160,7 +162,7 @@ fn check_offsets<E: std::fmt::Display>(
     Ok(())
 }
 
-/// A control batch is the end of a transaction, or what compaction has left of one.
+/// A control batch must be a transaction marker, or the empty batch that compaction leaves of one.
 fn check_marker(header: &BatchHeader, batch: &[u8]) -> Result<(), AppendError> {
     let is_marker = match header.records_count {
         0 => batch.len() == HEADER_LEN && header.has_producer_id(),
