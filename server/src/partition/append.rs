@@ -1,8 +1,7 @@
-//! What an append takes and gives: acks, origin, and the errors a produce answer is made of. Not here: the checks
-//! themselves (`validate`) and the write (`raft::replica`).
+//! The options, results and errors of an append. `validate` checks the batch, and the replica in `raft` writes it.
 
 use super::{
-    min_insync::Spread,
+    min_insync::ReplicationWait,
     validate::RecordErrors,
     waiters::{CommitError, Committed},
 };
@@ -11,21 +10,21 @@ use crate::{
     raft::{BatchPosition, Proposal},
 };
 
-/// When an append counts as done for the one who asked.
+/// When an append is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AckLevel {
-    /// acks=0: nobody waits, and nobody hears of an error.
+    /// acks=0: the producer gets no response, not even for an error.
     None,
-    /// acks=1: the leader has it in its log, not synced; where the leader is lost before others have it, so is the record. Readers see
-    /// it once it is committed. With one replica it is [`Self::All`].
+    /// acks=1: the batch is in the leader's log, but not synced. It is lost if the leader fails before followers have
+    /// it. Consumers see it once it is committed. With one replica, this is the same as [`Self::All`].
     Leader,
-    /// acks=-1: committed. A majority of the replicas, and `min.insync.replicas` of them, have it; it is visible to readers, and survives
-    /// what the topic promises to survive.
+    /// acks=-1: the batch is committed. A majority of the replicas, and at least `min.insync.replicas`, have it. It is
+    /// visible to consumers and as durable as the topic's settings promise.
     All,
 }
 
 impl AckLevel {
-    /// From the wire's number; `None` for anything but -1, 0 and 1.
+    /// Converts the `acks` field of a request. Returns `None` for anything but -1, 0 and 1.
     pub fn from_acks(acks: i16) -> Option<Self> {
         match acks {
             0 => Some(Self::None),
@@ -36,16 +35,17 @@ impl AckLevel {
     }
 }
 
-/// Who sends the batch: it decides which checks apply (Kafka `AppendOrigin`).
+/// The sender of a batch, which decides the checks that apply (Kafka's `AppendOrigin`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendOrigin {
-    /// A producer: all checks.
+    /// A producer. All checks apply.
     Client,
-    /// A coordinator or the controller of this broker: control batches and any size that a log takes are allowed, nothing is rewritten.
+    /// A coordinator or the controller of this broker. Control batches and any size that a log accepts are allowed, and
+    /// nothing is rewritten.
     Coordinator,
 }
 
-/// How to append.
+/// The options of an append.
 #[derive(Debug, Clone, Copy)]
 pub struct AppendOptions {
     /// See [`AckLevel`].
@@ -56,12 +56,12 @@ pub struct AppendOptions {
     pub zstd_allowed: bool,
     /// Whether the request carries a transactional id.
     pub transactional: bool,
-    /// How a producer's batches and the markers of its transactions are judged.
+    /// The rules for checking a producer's batches and transaction markers.
     pub terms: ProducerTerms,
 }
 
 impl AppendOptions {
-    /// A producer's append over a current version.
+    /// Returns the options for a producer that uses a current request version.
     pub fn client(acks: AckLevel) -> Self {
         Self {
             acks,
@@ -72,12 +72,12 @@ impl AppendOptions {
         }
     }
 
-    /// An append of this broker's own, answered when it is committed.
+    /// Returns the options for the broker's own appends, which are acknowledged after the commit.
     pub fn coordinator() -> Self {
         Self { origin: AppendOrigin::Coordinator, ..Self::client(AckLevel::All) }
     }
 
-    /// A coordinator's word was asked for at this moment, and was yes: see [`super::Partition::verify_transaction`].
+    /// Records that the transaction coordinator confirmed the partition; see [`super::Partition::verify_transaction`].
     #[must_use]
     pub fn verified(mut self, at: VerifiedAt) -> Self {
         self.terms.verified = Some(at);
@@ -92,39 +92,39 @@ impl AppendOptions {
     }
 }
 
-/// Where a batch lies (a duplicate gives the first one's place).
+/// The position of an appended batch. For a duplicate, this is the position of the original.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
     /// Offset of the batch's first record.
     pub base_offset: i64,
-    /// Offset of its last.
+    /// Offset of the batch's last record.
     pub last_offset: i64,
-    /// Milliseconds since 1970 under `message.timestamp.type=LogAppendTime`, and of a duplicate; else -1.
+    /// Milliseconds since 1970 with `message.timestamp.type=LogAppendTime` or for a duplicate; otherwise -1.
     pub log_append_time_ms: i64,
-    /// The log's start at that moment.
+    /// The log start offset at the time of the append.
     pub log_start_offset: i64,
-    /// The epoch in which it was (first) written.
+    /// The leader epoch in which the batch was first written.
     pub leader_epoch: i32,
 }
 
-/// An append that was taken. Dropping it costs nothing, and takes nothing back.
+/// An accepted append. Dropping this value does not cancel it.
 #[derive(Debug)]
 pub enum Append {
-    /// It is in the log of a partition with one replica, and waits for the commit with [`AckLevel::All`].
+    /// The batch is in the log of a partition with one replica. With [`AckLevel::All`], it waits for the commit.
     Placed(Appended, Option<Committed>),
-    /// A group has committed it before; the answer waits until enough replicas have what the log has, up to this Raft index.
-    Repeated(Appended, Box<Spread>, u64),
-    /// It is on its way through the partition's group.
-    ProposalOutcome(Box<Proposing>),
+    /// The batch is a duplicate of a committed one. The response waits until enough replicas have this Raft index.
+    Repeated(Appended, Box<ReplicationWait>, u64),
+    /// The batch was proposed to the partition's Raft group.
+    ProposalOutcome(Box<ProposedAppend>),
 }
 
-/// A batch on its way through a group.
+/// A batch that was proposed to a Raft group.
 #[derive(Debug)]
-pub struct Proposing {
+pub struct ProposedAppend {
     pub(super) proposal: Proposal,
     pub(super) acks: AckLevel,
-    /// What acks=all waits for behind the commit.
-    pub(super) spread: Option<Spread>,
+    /// The additional replicas that acks=all waits for after the commit.
+    pub(super) spread: Option<ReplicationWait>,
     /// Milliseconds since 1970 under `message.timestamp.type=LogAppendTime`, else -1.
     pub(super) log_append_time_ms: i64,
     /// The epoch in which it was proposed.
@@ -132,7 +132,7 @@ pub struct Proposing {
 }
 
 impl Append {
-    /// Where the batch lies, if that is known already.
+    /// Returns the position of the batch if it is already known.
     pub fn placed(&self) -> Option<&Appended> {
         match self {
             Self::Placed(placed, _) | Self::Repeated(placed, ..) => Some(placed),
@@ -145,11 +145,11 @@ impl Append {
         !matches!(self, Self::Placed(_, None))
     }
 
-    /// Waits for what the [`AckLevel`] asks for.
+    /// Waits until the [`AckLevel`] is satisfied.
     ///
     /// # Errors
-    /// The disk failed, or the leadership was lost meanwhile: then it is unknown whether the batch stays. A batch that loses a
-    /// check against one before it is not in the log.
+    /// The disk failed or the leadership was lost; it is then unknown whether the batch stays in the log. A batch that
+    /// fails a check against an earlier batch is not in the log.
     pub async fn done(self) -> Result<Appended, AppendError> {
         match self {
             Self::Placed(placed, None) => Ok(placed),
@@ -166,7 +166,7 @@ impl Append {
     }
 }
 
-impl Proposing {
+impl ProposedAppend {
     async fn done(mut self: Box<Self>) -> Result<Appended, AppendError> {
         let appending = match self.acks {
             AckLevel::All => {
@@ -182,7 +182,8 @@ impl Proposing {
     }
 }
 
-/// A place as it is answered. A duplicate has the largest timestamp of the batch that is there, whoever's clock the topic goes by.
+/// Builds the position for the response. A duplicate gets the largest timestamp of the original batch, regardless of
+/// the topic's timestamp type.
 pub(super) fn appended(appending: &BatchPosition, log_append_time_ms: i64, leader_epoch: i32) -> Appended {
     Appended {
         base_offset: appending.base_offset,
@@ -202,7 +203,7 @@ impl From<CommitError> for AppendError {
     }
 }
 
-/// Why a batch is not acknowledged. Nothing of it is in the log, unless a variant says so.
+/// Why a batch is not acknowledged. The batch is not in the log unless the variant states otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     /// Checksum or length wrong: Kafka's CORRUPT_MESSAGE (2).
@@ -228,24 +229,24 @@ pub enum AppendError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER (45).
     #[error("{0}")]
     OutOfOrderSequence(String),
-    /// Taken if it comes again: NOT_ENOUGH_REPLICAS (19), which every client answers with another try.
+    /// The batch will be accepted when it is resent: NOT_ENOUGH_REPLICAS (19), which every client retries.
     #[error("{0}")]
     UnknownProducer(String),
     /// INVALID_PRODUCER_EPOCH (47).
     #[error("{0}")]
     InvalidProducerEpoch(String),
-    /// A marker of a coordinator that another has replaced: TRANSACTION_COORDINATOR_FENCED (52).
+    /// The marker comes from a coordinator that was replaced: TRANSACTION_COORDINATOR_FENCED (52).
     #[error("{0}")]
     TransactionCoordinatorFenced(String),
-    /// A batch on the wrong side of a transaction: INVALID_TXN_STATE (48).
+    /// The batch does not match the producer's transaction state: INVALID_TXN_STATE (48).
     #[error("{0}")]
     InvalidTxnState(String),
-    /// The compare-and-append's expected end is not the log's end. Only [`super::Partition::append_mirrored`].
+    /// The log does not end at the offset that a conditional append expects.
     #[error("the log ends at {log_end_offset}, not at {expected_end}")]
     UnexpectedEnd {
-        /// Where it was expected.
+        /// The expected log end offset.
         expected_end: i64,
-        /// Where it is.
+        /// The actual log end offset.
         log_end_offset: i64,
     },
     /// NOT_ENOUGH_REPLICAS (19).
@@ -256,7 +257,7 @@ pub enum AppendError {
         /// `min.insync.replicas`.
         needed: usize,
     },
-    /// The log has it, and too few replicas are in sync to take it: NOT_ENOUGH_REPLICAS_AFTER_APPEND (20).
+    /// The batch is in the log, but too few replicas are in sync: NOT_ENOUGH_REPLICAS_AFTER_APPEND (20).
     #[error("{in_sync} replicas in sync, {needed} needed; the batch may stay")]
     NotEnoughReplicasAfterAppend {
         /// Replicas in sync.
@@ -264,10 +265,10 @@ pub enum AppendError {
         /// `min.insync.replicas`.
         needed: usize,
     },
-    /// Deleted, or led elsewhere: NOT_LEADER_OR_FOLLOWER (6).
+    /// The partition was deleted, or another broker leads it: NOT_LEADER_OR_FOLLOWER (6).
     #[error("this broker does not lead the partition")]
     NotLeader,
-    /// The disk is full, damaged or failed: KAFKA_STORAGE_ERROR (56).
+    /// The disk is full, damaged or has failed, or `tidemark.hold.bytes` is reached: KAFKA_STORAGE_ERROR (56).
     #[error("storage: {0}")]
     Storage(String),
 }

@@ -1,5 +1,5 @@
-//! Compaction: every so often the logs of compacted topics are looked at, and those that wait for it are compacted, one at a time,
-//! the dirtiest first. Each replica by itself, leader or not. Not here: how (`raft`, `log`).
+//! Schedules compaction. The logs that are due are compacted one at a time, the dirtiest first. Every replica compacts
+//! on its own, whether it leads or not. `raft` and `log` do the compaction itself.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     raft::{CompactionOrder, ReplicaError, ReplicaKey},
 };
 
-/// A log that could not be compacted is not tried again for so long: what lacks does not come by itself.
+/// The delay before a failed compaction is retried. It is long, because the cause rarely goes away by itself.
 const RETRY: Duration = Duration::from_secs(600);
 
 /// `log.cleaner.*` of the broker.
@@ -20,7 +20,7 @@ const RETRY: Duration = Duration::from_secs(600);
 pub struct CleanerConfig {
     /// `log.cleaner.enable`.
     pub enabled: bool,
-    /// Milliseconds between two looks (`log.cleaner.backoff.ms`).
+    /// Milliseconds between two checks (`log.cleaner.backoff.ms`).
     pub backoff_ms: u64,
     /// Memory for the keys of one log (`log.cleaner.dedupe.buffer.size`).
     pub map_bytes: usize,
@@ -35,7 +35,7 @@ impl Default for CleanerConfig {
 }
 
 impl CleanerConfig {
-    /// With what was set while the broker runs.
+    /// Applies the dynamic broker settings.
     pub(super) fn changed_by(self, image: &Image, broker_id: i32) -> Self {
         let set = |key| image.broker_config(broker_id, key).map(str::trim);
         let backoff_ms = set("log.cleaner.backoff.ms").and_then(|text| text.parse().ok());
@@ -50,11 +50,11 @@ impl CleanerConfig {
     }
 }
 
-/// Logs that are left alone until then.
+/// The logs whose compaction failed, with the time of the next attempt.
 type Failed = HashMap<ReplicaKey, Instant>;
 
 impl Partitions {
-    /// Compacts what is due, every `log.cleaner.backoff.ms`, for ever.
+    /// Compacts the logs that are due, every `log.cleaner.backoff.ms`. Never returns while the cleaner is enabled.
     pub async fn run_compaction(self: Arc<Self>) {
         if !self.config.cleaner.enabled {
             return;
@@ -64,7 +64,7 @@ impl Partitions {
         loop {
             let every = Duration::from_millis(cleaner.borrow_and_update().backoff_ms.max(1));
             if tokio::time::timeout(every, cleaner.changed()).await.is_ok() {
-                // another time to wait, from now on
+                // The settings have changed, so the wait starts again with the new interval.
                 continue;
             }
             self.compact_due(&mut failed).await;
@@ -80,7 +80,7 @@ impl Partitions {
         if partitions.is_empty() {
             return;
         }
-        // a clock that runs years ahead would take every tombstone for expired; and without a time none can be told when to go
+        // Tombstones need a trusted clock: one that is years ahead would expire all of them.
         let Some(now_ms) = self.expiry_ms() else { return };
         let due = |partition: Arc<Partition>| Some((partition.dirty_ratio_if_due(now_ms).ok().flatten()?, partition));
         let mut due: Vec<(f64, Arc<Partition>)> = partitions.into_iter().filter_map(due).collect();
@@ -94,7 +94,7 @@ impl Partitions {
                 Ok(()) | Err(CompactionError::Abandoned) => {}
                 Err(error) => {
                     let (topic_id, partition) = key;
-                    tracing::warn!(%topic_id, partition, %error, "log is not compacted; tried again in ten minutes");
+                    tracing::warn!(%topic_id, partition, %error, "compaction failed and will be retried in ten minutes");
                     failed.insert(key, Instant::now() + RETRY);
                 }
             }
@@ -112,14 +112,14 @@ impl Partitions {
             map_bytes: cleaner.map_bytes,
             bytes_per_second: cleaner.bytes_per_second,
         };
-        // without a thread, or at the end of the broker, it is for another time
+        // If no thread is available or the broker is stopping, the log is compacted later.
         let Ok(done) = self.storage.begin_compaction(&partition.replica, order) else { return Ok(()) };
         done.await.map_or(Ok(()), |done| done.map(drop))
     }
 }
 
 impl Partition {
-    /// How dirty its log is, if a pass has something to do.
+    /// Returns the log's dirty ratio if a compaction is due.
     fn dirty_ratio_if_due(&self, now_ms: i64) -> Result<Option<f64>, ReplicaError> {
         let Some(config) = self.settings.load().compaction else { return Ok(None) };
         let Some(first_kept) = self.first_kept_index() else { return Ok(None) };
@@ -132,7 +132,7 @@ impl Partition {
         Some(self.first_held_index()?.min(self.needed_from().unwrap_or(u64::MAX)))
     }
 
-    /// Of a leader: frames from this Raft index on have not reached every replica that is in sync. Others get a snapshot.
+    /// On a leader, returns the first Raft index that an in-sync replica still lacks. Other replicas get a snapshot.
     fn needed_from(&self) -> Option<u64> {
         let groups = self.groups.get()?;
         let (status, in_sync) = groups.status_and_in_sync(&self.replica, self.lag_ms_max).ok()?;

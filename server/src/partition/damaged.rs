@@ -1,5 +1,6 @@
-//! Members here that cannot be trusted any more: damaged, or their promises may be lost. Others take their places, once there is
-//! somebody to fill them. Not here: finding the damage (`raft`), who decides on the replacement (`controller`).
+//! Local replicas that can no longer be trusted, because they are damaged or may have lost votes or acknowledged
+//! entries. They are replaced once a leader can fill the replacement. `raft` detects the damage, and `controller`
+//! decides on the replacement.
 
 use std::{
     collections::HashMap,
@@ -21,18 +22,18 @@ use crate::{
     raft::{NodeId, ReplicaKey, Role, Storage, StorageError, random_incarnation},
 };
 
-/// A group that elects has done so by then.
-const NOBODY_FOR: Duration = Duration::from_secs(30);
+/// A Raft group that can elect a leader has done so within this time.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Since when nobody leads who could fill another, and whether that was said.
+/// For each damaged replica without a leader: since when that is so, and whether it was logged.
 #[derive(Debug, Default)]
 pub(super) struct Orphans(Mutex<HashMap<ReplicaKey, (Instant, bool)>>);
 
-/// Lets another replica of the metadata take the place of one that cannot be trusted: of the same broker, under another name, and
-/// empty, until the quorum lets it in and fills it. The old one is set aside.
+/// Sets an untrusted metadata replica aside. Its replacement on this broker has a new incarnation, and stays empty
+/// until the quorum admits and fills it.
 ///
 /// # Errors
-/// The disk's.
+/// A disk operation failed.
 pub fn renew_metadata(storage: &Storage, random: &Random) -> Result<(), StorageError> {
     let (properties, found) = (storage.properties(), storage.replicas());
     let damaged = found.into_iter().find(|(key, replica)| *key == METADATA_LOG && replica.has_failed());
@@ -43,15 +44,15 @@ pub fn renew_metadata(storage: &Storage, random: &Random) -> Result<(), StorageE
         "this broker's copy of the cluster's metadata cannot be trusted: it is set aside, and filled anew \
         by the others; if most of the voters say so, `tidemark cluster recover` shows what survives"
     );
-    // before the old one is gone: no start may take an empty one for it
+    // The new incarnation is stored first, so that a restart cannot mistake an empty log for the old replica.
     storage.join_cluster(&properties.cluster_id, &properties.quorum, incarnation)?;
     storage.abandon_replica(&replica)
 }
 
 impl Partitions {
-    /// Members here whose places others must take. One whose group nobody leads is left as it is: it may hold the only copy of
-    /// something, and that is for an operator to judge. Of two, nobody can lead without the other: there it is enough that the
-    /// other is whole, as all that was committed is on both.
+    /// Returns the local replicas that must be replaced. A replica whose Raft group has no leader is left to the
+    /// operator, because it may hold the only copy of some records. A group of two cannot elect a leader without both
+    /// members, so there it is enough that the other one is intact: it has every committed record.
     pub async fn to_be_replaced(&self, image: &Image) -> Vec<(Uuid, i32, NodeId)> {
         let damaged = self.all().into_iter().filter_map(|partition| {
             let node = partition.replica.node().filter(|_| partition.replica.is_damaged())?;
@@ -60,7 +61,7 @@ impl Partitions {
         let judged = join_all(damaged.map(|(partition, node)| async move {
             let goes_on = match companion(image, partition.key(), node) {
                 Some(other) => partition.is_whole_on(other).await,
-                None => partition.somebody_leads(node),
+                None => partition.has_leader(node),
             };
             (partition.key(), node, goes_on)
         }));
@@ -74,7 +75,7 @@ impl Partitions {
                 continue;
             }
             let (since, mut told) = before.get(&key).copied().unwrap_or_else(|| (Instant::now(), false));
-            if !told && since.elapsed() > NOBODY_FOR {
+            if !told && since.elapsed() > LEADERLESS_TIMEOUT {
                 told = true;
                 tracing::error!(topic_id = %key.0, partition = key.1, %node, "this replica cannot be trusted, and nobody leads \
                     its partition who could fill another: start the other brokers that hold it; if they cannot be trusted \
@@ -104,8 +105,8 @@ impl Partition {
         }
     }
 
-    /// Whether its group is known to have a leader.
-    fn somebody_leads(&self, node: NodeId) -> bool {
+    /// Returns whether the Raft group is known to have a leader.
+    fn has_leader(&self, node: NodeId) -> bool {
         let known = match self.role() {
             Role::Leader { .. } => true,
             Role::Follower { leader, .. } => leader.is_some() && self.replica.has_group(),

@@ -1,5 +1,5 @@
-//! DeleteRecords: moves the log start, and deletes the segments below once the move is durable. Not here: retention by
-//! time and size.
+//! DeleteRecords: advances the log start offset, and deletes the segments below it once that is durable. `retention`
+//! deletes by time and size.
 
 use std::sync::Arc;
 
@@ -14,15 +14,15 @@ pub enum DeleteRecordsError {
     /// Negative, or above the high watermark: OFFSET_OUT_OF_RANGE (1).
     #[error("offset {offset} is outside 0..={high_watermark}")]
     OffsetOutOfRange {
-        /// Asked for.
+        /// The requested offset.
         offset: i64,
-        /// The most that can be.
+        /// The largest allowed offset.
         high_watermark: i64,
     },
     /// `cleanup.policy` has no `delete`: POLICY_VIOLATION (44).
     #[error("cleanup.policy is not delete")]
     PolicyViolation,
-    /// Deleted, or led elsewhere: NOT_LEADER_OR_FOLLOWER (6).
+    /// The partition was deleted, or another broker leads it: NOT_LEADER_OR_FOLLOWER (6).
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// KAFKA_STORAGE_ERROR (56).
@@ -30,7 +30,7 @@ pub enum DeleteRecordsError {
     Storage(String),
 }
 
-/// A log start that was moved and is on its way to the disk.
+/// A new log start offset that is not durable yet.
 #[derive(Debug)]
 pub struct DeletedRecords {
     low_watermark: i64,
@@ -39,10 +39,10 @@ pub struct DeletedRecords {
 }
 
 impl DeletedRecords {
-    /// Waits until the move survives a crash, and deletes the segments below; gives the low watermark, the new log start.
+    /// Waits until the new log start offset is durable, deletes the segments below it, and returns it.
     ///
     /// # Errors
-    /// The partition failed or went away meanwhile.
+    /// The partition failed or was removed in the meantime.
     pub async fn low_watermark(self) -> Result<i64, CommitError> {
         self.durable.await.map_err(|_| CommitError::Storage)?;
         match self.replica.delete_old_segments() {
@@ -70,7 +70,7 @@ impl Partition {
         Ok(self.move_log_start(offset)?)
     }
 
-    /// Lets records below an offset go, whatever the settings say; waits until the move survives a crash.
+    /// Deletes the records below an offset regardless of the topic's settings, and waits until that is durable.
     ///
     /// # Errors
     /// See [`DeleteRecordsError`].
@@ -79,10 +79,10 @@ impl Partition {
         moved.map(drop).map_err(|error| DeleteRecordsError::Storage(error.to_string()))
     }
 
-    /// Moves the log start; long polls below it look again.
+    /// Advances the log start offset and wakes waiting fetches.
     pub(super) fn move_log_start(&self, offset: i64) -> Result<DeletedRecords, ReplicaError> {
         let (low_watermark, durable) = self.replica.move_log_start(offset)?;
-        self.waiters.disturb();
+        self.waiters.wake_fetches();
         Ok(DeletedRecords { low_watermark, durable, replica: Arc::clone(&self.replica) })
     }
 }

@@ -1,7 +1,8 @@
-//! The wall clock, as far as it may let anything expire: records, tombstones, offsets, producers, transactional ids.
+//! Decides whether the wall clock can be trusted to expire records, tombstones, offsets, producers and transactional
+//! ids.
 //!
-//! An edge clock without a battery starts in 1970 and jumps to the present; one with a bad server can jump years ahead, and would
-//! take everything for old, on every replica. Not here: what expires.
+//! An edge clock without a battery starts in 1970 and jumps to the present. A clock with a bad time server can jump
+//! years ahead, which would expire everything on every replica.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,21 +12,21 @@ use super::{partition::Partition, partitions::Partitions};
 use crate::{log::Log, os::clock::Clock};
 
 const HOUR_MS: i64 = 3_600_000;
-/// The wall clock may run ahead of the monotonic one by this much between two looks.
+/// The wall clock may gain this much on the monotonic clock between two checks.
 const JUMP_MS_MAX: i64 = HOUR_MS;
-/// The clock may be this far ahead of the newest record at a start, or when it jumps after it was behind its own records: a broker
-/// that was switched off for so long.
+/// How far the clock may be ahead of the newest record at startup, or after a jump from a time before its own records.
+/// This allows for a broker that was switched off for that long.
 const GAP_MS_MAX: i64 = 30 * 24 * HOUR_MS;
-/// After so long without a further jump the clock is believed. Nothing else speaks for it: what was written meanwhile may have its
-/// time from the same clock.
+/// The clock is trusted again after this time without another jump. New records prove nothing, because their timestamps
+/// may come from the same clock.
 const HOLD_MS: i64 = 24 * HOUR_MS;
-/// Between two looks at the newest record.
+/// The interval between two lookups of the newest record.
 const LOOK_MS: i64 = 60_000;
 
-/// What is known of a wall clock. Pure: it is told the times.
+/// The observed history of a wall clock. The caller supplies all times.
 #[derive(Debug, Default)]
 struct Trust {
-    /// Wall and monotonic milliseconds at the last look.
+    /// Wall and monotonic milliseconds at the last check.
     last: Option<(i64, i64)>,
     /// The newest record that was written while the clock was trusted, and when that was looked up.
     newest: (i64, i64),
@@ -61,7 +62,7 @@ impl Trust {
     }
 }
 
-/// Judges a wall clock at each look.
+/// A wall clock that is checked each time it is read.
 #[derive(Debug)]
 pub(super) struct ExpiryClock {
     clock: Clock,
@@ -76,8 +77,8 @@ impl ExpiryClock {
 }
 
 impl Partitions {
-    /// Milliseconds since 1970, for what may expire by them; `None` while the clock cannot be trusted. It is first looked at before
-    /// anything is written.
+    /// Returns the time for expiry in milliseconds since 1970, or `None` while the clock cannot be trusted. The first
+    /// call happens before anything is written.
     pub fn expiry_ms(&self) -> Option<i64> {
         let ExpiryClock { clock, began, trust } = &self.expiry;
         let wall_ms = clock.wall_ms();

@@ -1,4 +1,5 @@
-//! Reading committed records as file ranges. Not here: waiting (`waiters`), request-wide limits (the fetch API).
+//! Reads committed records as file ranges. `waiters` handles long polls, and the Fetch handler applies request-wide
+//! limits.
 
 use std::{io, sync::Arc};
 
@@ -11,12 +12,12 @@ use crate::{
     raft::ReplicaError,
 };
 
-/// What one partition of a fetch asks for.
+/// The parameters of a fetch for one partition.
 #[derive(Debug, Clone, Copy)]
 pub struct FetchParams {
-    /// First offset wanted; the answer begins with the batch that holds it.
+    /// The fetch offset. The response starts with the batch that contains it.
     pub offset: i64,
-    /// Bytes at most; the last batch may be cut there.
+    /// The size limit. The last batch may be truncated there.
     pub max_bytes: usize,
     /// Give the first batch whole even when it is larger than `max_bytes`.
     pub min_one: bool,
@@ -24,11 +25,11 @@ pub struct FetchParams {
     pub read_committed: bool,
     /// The leader epoch the client knows; -1: no check.
     pub current_leader_epoch: i32,
-    /// A replica that follows may answer, too (KIP-392): it gives what it knows to be committed.
+    /// Whether a follower may serve the fetch (KIP-392), up to its own high watermark.
     pub follower_may_serve: bool,
 }
 
-/// A piece of an answer's records.
+/// A part of the records in a response.
 #[derive(Debug, Clone)]
 pub enum RecordSlice {
     /// A range of a segment file, to be sent from the page cache. Immutable while it is held.
@@ -37,7 +38,7 @@ pub enum RecordSlice {
         file: SharedFile,
         /// First byte.
         position: u64,
-        /// Bytes.
+        /// The length in bytes.
         len: usize,
     },
     /// Bytes of a volatile log.
@@ -45,7 +46,7 @@ pub enum RecordSlice {
 }
 
 impl RecordSlice {
-    /// Bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Self::File { len, .. } => *len,
@@ -53,26 +54,26 @@ impl RecordSlice {
         }
     }
 
-    /// Whether it holds nothing.
+    /// Returns whether the slice is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// Record batches of an answer, in offset order.
+/// The record batches of a response, in offset order.
 #[derive(Debug, Clone, Default)]
 pub struct FetchedRecords {
-    /// One behind the other on the wire.
+    /// The slices, in the order in which they are sent.
     pub slices: Vec<RecordSlice>,
     /// Bytes of all slices.
     pub bytes: usize,
 }
 
 impl FetchedRecords {
-    /// All bytes in memory: for readers inside the broker; a network answer sends the slices.
+    /// Reads all slices into memory, for readers inside the broker. Network responses send the slices directly.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk read failed.
     pub fn read_all(&self) -> io::Result<Bytes> {
         if let [RecordSlice::Memory(bytes)] = self.slices.as_slice() {
             return Ok(bytes.clone());
@@ -91,18 +92,19 @@ impl FetchedRecords {
     }
 }
 
-/// One partition's part of a fetch answer.
+/// One partition's part of a fetch response.
 #[derive(Debug, Clone)]
 pub struct Fetched {
-    /// Records below it are committed. Hand it to [`super::Partition::watch`] when there is too little yet.
+    /// The high watermark. Pass it to [`super::Partition::watch`] to wait for more records.
     pub high_watermark: i64,
-    /// Below it no transaction is open.
+    /// No transaction is open below this offset.
     pub last_stable_offset: i64,
-    /// First offset there is.
+    /// The first offset in the log.
     pub log_start_offset: i64,
-    /// Aborted transactions in the range, as (producer id, first offset), by their markers: `Some` for read_committed.
+    /// For `read_committed`: the aborted transactions in the range as (producer id, first offset), ordered by their
+    /// markers.
     pub aborted: Option<Vec<(i64, i64)>>,
-    /// May be empty.
+    /// The batches, which may be empty.
     pub records: FetchedRecords,
 }
 
@@ -112,40 +114,40 @@ pub enum FetchError {
     /// Below the log start or above the log end: OFFSET_OUT_OF_RANGE (1).
     #[error("offset is outside {log_start_offset}..={log_end_offset}")]
     OffsetOutOfRange {
-        /// First offset there is.
+        /// The first offset in the log.
         log_start_offset: i64,
-        /// Offset after the last.
+        /// The offset after the last record.
         log_end_offset: i64,
-        /// Records below it are committed.
+        /// The offset after the last committed record.
         high_watermark: i64,
     },
-    /// Above the end of a follower's log, which says nothing of the leader's: OFFSET_NOT_AVAILABLE (78).
-    #[error("this follower has come to {log_end_offset} only")]
+    /// The offset is beyond this follower's log end, but the leader may have it: OFFSET_NOT_AVAILABLE (78).
+    #[error("this follower's log ends at offset {log_end_offset}")]
     OffsetNotAvailable {
-        /// Offset after its last.
+        /// The follower's log end offset.
         log_end_offset: i64,
     },
     /// The client's epoch is older than ours: FENCED_LEADER_EPOCH (74).
     #[error("leader epoch is older than {leader_epoch}")]
     FencedLeaderEpoch {
-        /// Ours.
+        /// This broker's leader epoch.
         leader_epoch: i32,
     },
     /// The client's epoch is newer than ours: UNKNOWN_LEADER_EPOCH (75).
     #[error("leader epoch is newer than {leader_epoch}")]
     UnknownLeaderEpoch {
-        /// Ours.
+        /// This broker's leader epoch.
         leader_epoch: i32,
     },
-    /// Deleted, or led elsewhere: NOT_LEADER_OR_FOLLOWER (6).
+    /// The partition was deleted, or another broker leads it: NOT_LEADER_OR_FOLLOWER (6).
     #[error("this broker does not lead the partition")]
     NotLeader,
-    /// Damaged here, or the disk failed: KAFKA_STORAGE_ERROR (56).
+    /// The local log is damaged, or the disk failed: KAFKA_STORAGE_ERROR (56).
     #[error("storage: {0}")]
     Storage(Arc<str>),
 }
 
-/// A client's epoch against ours (Kafka `Partition.checkCurrentLeaderEpoch`); -1 is no claim.
+/// Compares a client's leader epoch with ours (Kafka's `Partition.checkCurrentLeaderEpoch`). -1 skips the check.
 pub(super) fn check_epoch<E>(
     claimed: i32,
     ours: i32,
@@ -170,7 +172,7 @@ fn check_fetch_epoch(claimed: i32, leader_epoch: i32) -> Result<(), FetchError> 
 }
 
 impl Partition {
-    /// What a fetch finds, but for the records: they are read elsewhere.
+    /// Returns a fetch result without records, for a client that will read them from another replica.
     ///
     /// # Errors
     /// See [`FetchError`].
@@ -182,7 +184,7 @@ impl Partition {
         Ok(Fetched { high_watermark, last_stable_offset, log_start_offset, aborted: None, records })
     }
 
-    /// The first good offset behind damage that an offset lies in; `None`: it does not.
+    /// If `offset` lies in a damaged range, returns the first offset after that range.
     pub fn damaged_until(&self, offset: i64) -> Option<i64> {
         let upper = self.high_watermark();
         match self.replica.look(|log| log.read(offset, 1, true, upper)) {
@@ -202,11 +204,11 @@ impl Partition {
         }
         check_fetch_epoch(params.current_leader_epoch, role.epoch())?;
         if let Some(why) = self.waiters.ended() {
-            // its replica may be there until its group has stopped; a fetch that found it whole would wait, and not be let wait
+            // The replica may exist until its Raft group has stopped, but a fetch can no longer wait on it.
             return Err(why.into());
         }
         let high_watermark = self.high_watermark();
-        // under one lock: an offset that is stable must have its aborted transactions in the same look
+        // One lock keeps the last stable offset consistent with the aborted transactions.
         let (last_stable_offset, read, log_start_offset) = self.replica.look(|log| {
             let last_stable_offset = log.last_stable_offset(high_watermark);
             #[cfg(test)]
@@ -218,7 +220,8 @@ impl Partition {
         })?;
         let (slices, aborted) = match read {
             Ok(found) => found,
-            // a client that takes this broker for the leader, as it was, would begin anew at "out of range" (KIP-392)
+            // A client that still takes this broker for the leader would reset its position on OFFSET_OUT_OF_RANGE
+            // (KIP-392).
             Err(ReadError::OutOfRange { log_end_offset, .. }) if !role.leads() && params.offset > log_end_offset => {
                 return Err(FetchError::OffsetNotAvailable { log_end_offset });
             }
@@ -237,7 +240,7 @@ impl Partition {
     }
 }
 
-/// Records, and which of them were aborted: as (producer id, first offset) for a reader who must know.
+/// The records and, for `read_committed`, the aborted transactions as (producer id, first offset).
 type Read = (ReadSlices, Option<Vec<(i64, i64)>>);
 
 fn read(log: &Log, params: &FetchParams, (last_stable, high_watermark): (i64, i64)) -> Result<Read, ReadError> {
@@ -251,7 +254,7 @@ fn read(log: &Log, params: &FetchParams, (last_stable, high_watermark): (i64, i6
     Ok((slices, Some(aborted)))
 }
 
-/// A file without a descriptor cannot be sent from the page cache: its bytes are taken along.
+/// Converts a slice. A file without a descriptor cannot be sent from the page cache, so its bytes are copied.
 fn record_slice(slice: FileSlice) -> io::Result<RecordSlice> {
     let FileSlice { file, position, len } = slice;
     if file.as_fd().is_some() {

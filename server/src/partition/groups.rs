@@ -1,5 +1,5 @@
-//! Starting the groups of this broker's members, and stopping them before their logs go. One task, woken when the metadata
-//! changed what should be here. Not here: which replicas there should be (`partitions`).
+//! Starts the Raft groups of the local replicas, and stops them before their logs are deleted. One task does this
+//! whenever the metadata changes the local replicas. `partitions` decides which replicas there should be.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -9,17 +9,17 @@ use std::{
 use super::{partition::Partition, partitions::Partitions, presence::Presence};
 use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
 
-/// A group that could not be started is tried again after so long.
+/// The delay before the start of a Raft group is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 impl Partitions {
-    /// Lets members talk to those on other brokers. Without it every partition has one replica.
+    /// Connects the local replicas to those on other brokers. Without this call, every partition has one replica.
     pub fn join_groups(&self, groups: RaftGroups) {
-        // once, at start
+        // This is called once, at startup.
         let _first_wins = self.groups.set(groups);
     }
 
-    /// Starts and stops groups as the metadata goes on, for ever.
+    /// Keeps starting and stopping Raft groups as the metadata changes.
     pub async fn run_groups(self: Arc<Self>) {
         let Some(groups) = self.groups.get() else { return };
         loop {
@@ -32,12 +32,12 @@ impl Partitions {
                 self.remove(groups, partition).await;
             }
             if !to_delete.is_empty() {
-                // what takes their places
+                // Create the replicas that replace the deleted ones.
                 self.make_missing();
             }
             let changed = self.presence_changed.notified();
             if failed {
-                // a timer only while something is amiss
+                // The timer runs only while something has to be retried.
                 let _ = tokio::time::timeout(RETRY_EVERY, changed).await;
             } else {
                 changed.await;
@@ -45,10 +45,10 @@ impl Partitions {
         }
     }
 
-    /// Starts the group of the metadata's log. That of a lone broker becomes a group of one, called `node`.
+    /// Starts the Raft group of the metadata log. A single broker's log becomes a group whose only member is `node`.
     ///
     /// # Errors
-    /// Its log cannot be read, or written.
+    /// The log cannot be read or written.
     pub async fn start_metadata_group(&self, node: NodeId) -> Result<(), RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         let replica = &self.metadata_log().replica;
@@ -59,67 +59,67 @@ impl Partitions {
         if replica.members().0 == [node]
             && let Err(error) = groups.elect(replica).await
         {
-            // there is nobody whose leadership could be waited for; it elects itself once its log is confirmed
-            tracing::warn!(%error, "no election of the metadata's leader yet");
+            // There is no other leader to wait for. This member elects itself once its log is confirmed.
+            tracing::warn!(%error, "the metadata leader cannot be elected yet");
         }
         Ok(())
     }
 
-    /// Whether any partition here is a member of a group.
+    /// Returns whether any local replica is a member of a Raft group.
     pub fn has_members(&self) -> bool {
         self.all().iter().any(|partition| partition.replica.node().is_some())
     }
 
-    /// Makes the metadata's log, of whose group this broker is the only member, one of a lone broker.
+    /// Converts the metadata log from a Raft group with one member to the log of a single broker.
     ///
     /// # Errors
-    /// It is not the only member, or does not lead; or the disk's.
+    /// This broker is not the only member or not the leader, or a disk operation failed.
     pub async fn end_metadata_group(&self) -> Result<(), RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         groups.into_solo(&self.metadata_log().replica).await
     }
 
-    /// Stops all groups: nothing is written any more.
+    /// Stops all Raft groups. Nothing is written afterwards.
     pub async fn stop_groups(&self) {
         let Some(groups) = self.groups.get() else { return };
         for partition in self.all().iter().chain([self.metadata_log()]) {
             if let Err(error) = groups.stop(&partition.replica).await {
-                tracing::warn!(topic_id = %partition.topic_id(), %error, "group does not stop");
+                tracing::warn!(topic_id = %partition.topic_id(), %error, "cannot stop the Raft group");
             }
         }
     }
 
     async fn remove(&self, groups: &RaftGroups, partition: &Arc<Partition>) {
         if let Err(error) = groups.stop(&partition.replica).await {
-            tracing::error!(topic_id = %partition.topic_id(), partition = partition.partition_index(), %error, "group does not stop");
+            tracing::error!(topic_id = %partition.topic_id(), partition = partition.partition_index(), %error, "cannot stop the Raft group");
         }
         self.finish_deletion(partition);
     }
 }
 
 impl Partition {
-    /// Makes it what it shall be. False if that did not come about.
+    /// Starts or converts the replica as the metadata requires. Returns false if that must be retried.
     async fn start_group(&self, groups: &RaftGroups) -> bool {
         let presence = self.presence();
         let done = match (&*presence, self.role()) {
             (Presence::Solo, Role::Leader { .. }) => groups.into_solo(&self.replica).await,
-            // whoever leads it comes first
+            // The replica must become the leader before it can be converted.
             (Presence::Solo, Role::Follower { .. }) if self.replica.has_group() => return false,
             (Presence::Member { node, .. }, Role::Solo { .. }) => groups.into_group(&self.replica, *node).await,
             (_, Role::Solo { .. }) => return true,
-            // one whose log cannot be read is replaced
+            // A replica whose log cannot be read will be replaced.
             _ if self.replica.has_group() || self.replica.has_failed() => return true,
             _ => groups.start(&self.replica).await,
         };
         let (topic_id, partition) = (self.topic_id(), self.partition_index());
         if let Err(error) = done {
-            tracing::error!(%topic_id, partition, %error, "group could not be started, or ended");
+            tracing::error!(%topic_id, partition, %error, "cannot start or convert the Raft group");
             return false;
         }
         if let Some(leads_first) = presence.leads_first() {
             groups.elect_first(&self.replica, leads_first);
         }
-        // a group of one is started first, and ended once it leads
+        // A Raft group of one is started first, and converted once it has elected its member.
         *presence != Presence::Solo || matches!(self.role(), Role::Solo { .. })
     }
 }

@@ -1,4 +1,5 @@
-//! What this broker leads, as the controller is told it, and which replicas are in sync. Not here: who leads (the group).
+//! The partitions that this broker leads and their in-sync replicas, as reported to the controller, and changes of a
+//! Raft group's members. The Raft group itself elects the leader.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -14,8 +15,8 @@ use crate::{
     raft::{NodeId, RaftGroupError, RaftGroupStatus, Role, Standing},
 };
 
-/// Who is in sync changes without an event.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(900);
+/// The in-sync replicas change without an event, so cached values expire after this time.
+const CACHE_LIFETIME: Duration = Duration::from_millis(900);
 
 /// The epoch of a group's first leader.
 const FIRST_EPOCH: i32 = 1;
@@ -23,23 +24,23 @@ const FIRST_EPOCH: i32 = 1;
 /// A partition that this broker leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leadership {
-    /// Its topic.
+    /// The topic's id.
     pub topic_id: Uuid,
-    /// Its number.
+    /// The partition's index.
     pub partition: i32,
-    /// Since which epoch.
+    /// The epoch in which this broker became the leader.
     pub leader_epoch: i32,
     /// Brokers in sync.
     pub in_sync: Vec<i32>,
-    /// The members that the metadata wants instead of others, once it has them; otherwise none.
+    /// The target replicas of a reassignment once the Raft group consists of them; otherwise empty.
     pub members: Vec<Replica>,
 }
 
 impl Partitions {
-    /// Everything that this broker leads. Asked at each change of a role: only what that is about is looked at anew, and the rest
-    /// once it was not for a while.
+    /// Returns all partitions that this broker leads. This is called after every role change, so it uses cached values
+    /// for partitions whose role is unchanged.
     pub fn leaderships(&self) -> Vec<Leadership> {
-        self.all().iter().filter_map(|partition| partition.leadership_of_late()).collect()
+        self.all().iter().filter_map(|partition| partition.cached_leadership()).collect()
     }
 
     /// Resolves when the role of any replica here has changed since the last call.
@@ -56,55 +57,54 @@ impl Partitions {
 /// Another replica, as the leader knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Follower {
-    /// Its broker.
+    /// The follower's broker.
     pub broker_id: i32,
     /// Whether it counts as in sync.
     pub in_sync: bool,
-    /// Offset behind the last record that it is known to have; `None`: not known.
+    /// The follower's log end offset, if it is known.
     pub log_end_offset: Option<i64>,
-    /// Milliseconds since it last had all that was committed; `None`: never.
+    /// Milliseconds since the follower last had all committed records, or `None` if it never had.
     pub caught_up_ms: Option<u64>,
 }
 
-/// What a partition's last look at its group found.
+/// Caches a partition's [`Leadership`].
 #[derive(Debug, Default)]
-pub(super) struct Looked(Mutex<Look>);
+pub(super) struct LeadershipCache(Mutex<CachedLeadership>);
 
 #[derive(Debug, Default)]
-struct Look {
-    /// The leadership that it is about, and when it was first looked at.
+struct CachedLeadership {
+    /// The leader epoch of the cached value, and when that epoch was first seen.
     of: Option<(i32, Instant)>,
     found: Option<(Instant, Leadership)>,
 }
 
-impl Looked {
+impl LeadershipCache {
     fn forget(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).found = None;
     }
 }
 
 impl Partition {
-    fn leadership_of_late(&self) -> Option<Leadership> {
+    fn cached_leadership(&self) -> Option<Leadership> {
         let role = self.role();
         if !role.leads() {
             return None;
         }
-        let mut looked = self.looked.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let fresh = |(at, found): &&(Instant, Leadership)| {
-            found.leader_epoch == role.epoch() && at.elapsed() < LOOK_AGAIN_AFTER
-        };
-        if let Some((_, found)) = looked.found.as_ref().filter(fresh) {
+        let mut leadership_cache = self.leadership_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let fresh =
+            |(at, found): &&(Instant, Leadership)| found.leader_epoch == role.epoch() && at.elapsed() < CACHE_LIFETIME;
+        if let Some((_, found)) = leadership_cache.found.as_ref().filter(fresh) {
             return Some(Leadership { members: self.reassignment.reached(role.epoch()), ..found.clone() });
         }
-        let known = looked.of.filter(|(epoch, _)| *epoch == role.epoch());
+        let known = leadership_cache.of.filter(|(epoch, _)| *epoch == role.epoch());
         let of = known.unwrap_or_else(|| (role.epoch(), Instant::now()));
-        looked.of = Some(of);
-        let found = self.leadership(of.1.elapsed() < LOOK_AGAIN_AFTER);
-        looked.found = found.clone().map(|found| (Instant::now(), found));
+        leadership_cache.of = Some(of);
+        let found = self.leadership(of.1.elapsed() < CACHE_LIFETIME);
+        leadership_cache.found = found.clone().map(|found| (Instant::now(), found));
         found
     }
 
-    /// A group that was just made has no records that anybody could lack: until they were heard, its members count as in sync.
+    /// A new Raft group has no records that a member could lack, so its members count as in sync until they respond.
     fn leadership(&self, is_new: bool) -> Option<Leadership> {
         let (topic_id, partition) = (self.topic_id(), self.partition_index());
         let (leader_epoch, in_sync) = match self.role() {
@@ -120,7 +120,7 @@ impl Partition {
         Some(Leadership { topic_id, partition, leader_epoch, in_sync, members })
     }
 
-    /// The broker that leads its group, as this member knows it, and since which epoch: the metadata hears of it later.
+    /// Returns the leader's broker and epoch as this replica knows them. The metadata learns of them later.
     pub fn known_leader(&self) -> Option<(i32, i32)> {
         match self.role() {
             Role::Leader { epoch } => Some((self.broker_id, epoch)),
@@ -130,74 +130,75 @@ impl Partition {
     }
 }
 
-/// What the group is asked to do, where this broker leads it.
+/// Operations on a Raft group that this broker leads.
 impl Partition {
-    /// Lets another member lead; resolves when it does.
+    /// Transfers the leadership, and resolves when the other member leads.
     ///
     /// # Errors
-    /// Why it does not.
+    /// Returns the reason why the transfer failed.
     pub async fn transfer(&self, to: NodeId) -> Result<(), String> {
         let groups = self.groups.get().ok_or("the partition has one replica")?;
         groups.transfer(&self.replica, to).await.map_err(|error| error.to_string())
     }
 
-    /// Makes these its members, all of which vote.
+    /// Makes these nodes the members of the Raft group, all of them voters.
     ///
     /// # Errors
-    /// It is not so yet; it may still come about.
+    /// The change is not complete, but may still take effect.
     pub async fn change_members(&self, members: &[NodeId]) -> Result<(), RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         let RaftGroupStatus { role, learners: mut strays, .. } = groups.status(&self.replica)?;
         strays.retain(|learner| !members.contains(learner));
         if !strays.is_empty() {
-            // left by a change that was given up
+            // These learners are left over from an abandoned change.
             groups.forget(&self.replica, &strays).await?;
         }
         groups.change(&self.replica, members).await?;
         if !groups.status(&self.replica)?.consists_of(members) {
-            return Err(RaftGroupError::Refused("a change that was given up let another member follow".to_owned()));
+            return Err(RaftGroupError::Refused("an abandoned membership change added another learner".to_owned()));
         }
         self.reassignment.reach(role.epoch(), members);
-        // so that it is reported at once, and with who is in sync now
-        self.looked.forget();
+        // Report the change at once, with the current in-sync replicas.
+        self.leadership_cache.forget();
         self.waiters.wake_reporter();
         Ok(())
     }
 
-    /// Whether it has the members that the metadata wants instead of others.
+    /// Returns whether the Raft group consists of the target replicas of its reassignment.
     pub fn has_reached_target(&self) -> bool {
         !self.reassignment.reached(self.role().epoch()).is_empty()
     }
 
-    /// Whether the others of its group are gone for good, and this member has all that was committed.
+    /// Returns whether all other members are permanently gone and this one has all committed records.
     pub fn remains(&self, info: &PartitionInfo) -> bool {
         self.replica.remains(|node| info.is_gone(node.into()))
     }
 
-    /// Lets it go on as the only member then.
+    /// Makes this replica the only member if [`Self::remains`] is true.
     ///
     /// # Errors
-    /// It is not so yet; it may still come about.
+    /// The change is not complete, but may still take effect.
     pub async fn go_on_alone(&self, info: &PartitionInfo) -> Result<bool, RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         groups.go_on_alone(&self.replica, |node| info.is_gone(node.into())).await
     }
 
-    /// How the members of its group stand, as this broker knows if it leads them; nobody else.
+    /// Returns the replication state of all members. It is empty unless this broker is the leader.
     pub fn standings(&self) -> Vec<Standing> {
         let standings = self.groups.get().map(|groups| groups.standings(&self.replica, self.lag_ms_max));
         standings.and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Notes which members have all that is committed: when one last had it, only who looked knows.
+    /// Records which members have all committed records. The time at which a member last caught up comes from these
+    /// calls.
     pub fn look_at_members(&self) {
         if let Some(groups) = self.groups.get() {
-            // who does not lead has nothing to note
+            // This fails on a follower, which has nothing to record.
             let _ = groups.in_sync(&self.replica, self.lag_ms_max);
         }
     }
 
-    /// How the others stand, as this broker knows if it leads them; nobody else.
+    /// Returns the state of the other replicas. It is empty unless this broker is the leader.
     pub fn followers(&self) -> Vec<Follower> {
         let others = self.standings().into_iter().filter(|standing| standing.node.broker() != self.broker_id);
         let follower = |Standing { node, in_sync, log_end_offset, caught_up_ms, .. }| Follower {
@@ -209,27 +210,27 @@ impl Partition {
         others.map(follower).collect()
     }
 
-    /// Members of its group that vote, and those that do not, by what its log holds; none of one with one replica.
+    /// Returns the voters and the learners according to the log. Both are empty for a partition with one replica.
     pub fn members(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         self.replica.members()
     }
 
-    /// How its group is; none for a partition with one replica.
+    /// Returns the status of the Raft group, or `None` for a partition with one replica.
     pub fn group_status(&self) -> Option<RaftGroupStatus> {
         self.groups.get()?.status(&self.replica).ok()
     }
 
-    /// Whether its group has another member of the same broker, and not this one.
+    /// Returns whether the Raft group has another member on the same broker instead of `node`.
     pub fn is_replaced(&self, node: NodeId) -> bool {
         let (voters, learners) = self.members();
         let mut all = voters.iter().chain(&learners);
         !all.clone().any(|known| *known == node) && all.any(|known| known.broker() == node.broker())
     }
 
-    /// Lets a member in: in the place of the one that its broker had before, or to follow.
+    /// Adds a member, either to replace its broker's previous member or as a learner.
     ///
     /// # Errors
-    /// This broker does not lead, or it did not come about in time.
+    /// This broker is not the leader, or the change timed out.
     pub async fn admit(&self, node: NodeId) -> Result<(), RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
         let RaftGroupStatus { voters, learners, .. } = groups.status(&self.replica)?;
@@ -245,33 +246,33 @@ impl Partition {
         if former.is_empty() { Ok(()) } else { groups.forget(&self.replica, &former).await }
     }
 
-    /// Gives a vote to a member that follows.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
-    /// This broker does not lead, or it did not come about in time.
+    /// This broker is not the leader, or the change timed out.
     pub async fn give_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
         self.groups.get().ok_or(RaftGroupError::NotRunning)?.give_vote(&self.replica, node).await
     }
 
-    /// Takes a member's vote; it goes on following.
+    /// Demotes a voter to a learner.
     ///
     /// # Errors
-    /// This broker does not lead, or it did not come about in time.
+    /// This broker is not the leader, or the change timed out.
     pub async fn take_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
         self.groups.get().ok_or(RaftGroupError::NotRunning)?.take_vote(&self.replica, node).await
     }
 
-    /// Lets members go that have no vote.
+    /// Removes learners.
     ///
     /// # Errors
-    /// This broker does not lead, or it did not come about in time.
+    /// This broker is not the leader, or the change timed out.
     pub async fn forget(&self, nodes: &[NodeId]) -> Result<(), RaftGroupError> {
         self.groups.get().ok_or(RaftGroupError::NotRunning)?.forget(&self.replica, nodes).await
     }
 }
 
-/// Brokers all of whose voters are in sync. One that lost its log has two while the new one takes the old one's place: until that is
-/// done the old one's vote is missing, and no other broker can be spared.
+/// Returns the brokers whose voters are all in sync. A broker that lost its log has two voters while the new one
+/// replaces the old one. The old one's vote is missing until then, so no other broker can be spared.
 fn brokers(voters: &[NodeId], in_sync: &[NodeId]) -> Vec<i32> {
     let mut brokers: Vec<i32> = in_sync.iter().map(|node| node.broker()).collect();
     let lags = |id: i32| voters.iter().any(|voter| voter.broker() == id && !in_sync.contains(voter));

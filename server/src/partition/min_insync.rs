@@ -1,6 +1,7 @@
-//! What acks asks of a partition's replicas: `min.insync.replicas` for acks=all, and acks=1 where there is one replica. A batch is
-//! refused up front where too few replicas are in sync. Up to a majority the commit itself sees to the rest; above it the answer waits
-//! for the others. Not here: who is in sync (`raft`).
+//! Enforces `min.insync.replicas` for acks=all, and treats acks=1 as acks=all on a partition with one replica.
+//!
+//! A batch is refused up front if too few replicas are in sync. The commit guarantees a majority; if more replicas are
+//! required, the response waits for them. `raft` tracks which replicas are in sync.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -10,12 +11,12 @@ use super::{
 };
 use crate::raft::{RaftGroups, Replica, Role, SpreadError};
 
-/// A group of two or more commits with two at least.
+/// A Raft group of two or more members commits on at least two.
 const ALWAYS_MET: usize = 2;
 
-/// What an answer waits for behind the commit.
+/// The wait for additional replicas after the commit.
 #[derive(Debug)]
-pub struct Spread {
+pub struct ReplicationWait {
     replica: Arc<Replica>,
     groups: RaftGroups,
     /// `replica.lag.time.max.ms`.
@@ -23,7 +24,7 @@ pub struct Spread {
     needed: usize,
 }
 
-impl Spread {
+impl ReplicationWait {
     /// Waits until enough replicas have the entry at this index.
     pub(super) async fn reach(self, index: u64) -> Result<(), AppendError> {
         let spread = self.groups.spread(&self.replica, index, (self.lag_ms_max, self.needed)).await;
@@ -35,22 +36,22 @@ impl Spread {
 }
 
 impl Partition {
-    /// With one replica there is nobody who could have a record later than its leader: acks=1 is acks=all then, and what was
-    /// acknowledged is visible and synced.
+    /// Returns the effective level. With one replica, acks=1 means acks=all: an acknowledged record is visible and
+    /// synced.
     pub(super) fn promised(&self, acks: AckLevel) -> AckLevel {
         let is_alone =
             || self.replication_factor.load(Ordering::Relaxed) == 1 || matches!(self.role(), Role::Solo { .. });
         if acks == AckLevel::Leader && is_alone() { AckLevel::All } else { acks }
     }
 
-    /// How many replicas must be in sync for acks=all: `min.insync.replicas`, or all that there are where that is fewer (Kafka
-    /// `Partition.effectiveMinIsr`).
+    /// Returns how many replicas must be in sync for acks=all: `min.insync.replicas`, limited to the replication factor
+    /// (Kafka's `Partition.effectiveMinIsr`).
     pub(super) fn needed_in_sync(&self, min_insync_replicas: i32) -> usize {
         let needed = usize::try_from(min_insync_replicas).unwrap_or(1);
         needed.min(self.replication_factor.load(Ordering::Relaxed))
     }
 
-    /// Whether so many replicas are in sync.
+    /// Checks that `needed` replicas are in sync.
     ///
     /// # Errors
     /// [`AppendError::NotEnoughReplicas`].
@@ -63,9 +64,9 @@ impl Partition {
         if in_sync < needed { Err(AppendError::NotEnoughReplicas { in_sync, needed }) } else { Ok(()) }
     }
 
-    /// What a batch of this group has to wait for, if the commit is not enough.
-    pub(super) fn spread(&self, needed: usize) -> Option<Spread> {
+    /// Returns the wait for additional replicas if the commit does not guarantee `needed` of them.
+    pub(super) fn spread(&self, needed: usize) -> Option<ReplicationWait> {
         let groups = self.groups.get().filter(|_| needed > ALWAYS_MET)?.clone();
-        Some(Spread { replica: self.replica.clone(), groups, lag_ms_max: self.lag_ms_max, needed })
+        Some(ReplicationWait { replica: self.replica.clone(), groups, lag_ms_max: self.lag_ms_max, needed })
     }
 }

@@ -1,18 +1,19 @@
-//! Partitions as the APIs see them: append, fetch, waits, lookups, and the registry that follows the metadata image.
+//! Partitions as the request handlers see them: append, fetch, waiting, offset lookups, and the registry that follows
+//! the metadata image. `api` handles the wire format, `metadata` the topics, and `log` the segments.
 //!
-//! No task per partition: an append runs on the connection's own task, in a short synchronous section under the
-//! replica's lock (`raft::replica`); commits arrive from the journal's sync thread and wake whoever waits. An idle partition
-//! is one allocation, without a timer. (One owner task per partition was the alternative: it costs a wake-up and a
-//! channel hop on each append; a bench decides again when there is reason to.)
+//! There is no task per partition, which would cost a wake-up and a channel hop for each append. An append runs on the
+//! connection's task, in a short synchronous section under the replica's lock. Commits arrive from the journal's sync
+//! thread and wake the waiting requests. An idle partition is one allocation and has no timer.
 //!
 //! ```text
 //! log start offset <= last stable offset <= high watermark <= log end offset
 //! ```
-//! Consumers see what lies below the high watermark. `acks=all` is answered when it passes the batch, and so is `acks=1` where
-//! there is one replica. With more of them `acks=1` is answered when the batch is in the leader's log and in its journal's page cache.
+//! Consumers see the records below the high watermark. `acks=all` is acknowledged when the high watermark passes the
+//! batch, and so is `acks=1` with one replica. With more replicas, `acks=1` is acknowledged when the batch is in the
+//! leader's log and in the page cache of its journal.
 //!
-//! Locks: the replica's (append, read), the waiters' (never held together with a call out). None is held over an await.
-//! Not here: the wire, topics' metadata, segments' bytes.
+//! The replica's lock guards appends and reads. The waiters' lock is never held while other code is called. Neither is
+//! held across an await.
 
 mod append;
 mod compaction;
@@ -28,7 +29,7 @@ mod leadership;
 mod min_insync;
 mod mirrored;
 mod offsets;
-#[allow(clippy::module_inception, reason = "the room's main type, named as the room")]
+#[allow(clippy::module_inception, reason = "the module's main type has the module's name")]
 mod partition;
 mod partitions;
 mod presence;
@@ -42,7 +43,7 @@ mod waiters;
 #[cfg(test)]
 mod tests;
 
-pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Appended, Proposing};
+pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Appended, ProposedAppend};
 pub use compaction::CleanerConfig;
 pub use damaged::renew_metadata;
 pub use dedup::Deduplicator;

@@ -1,4 +1,4 @@
-//! ListOffsets and OffsetForLeaderEpoch on one partition. Not here: the lookup inside segments.
+//! ListOffsets and OffsetForLeaderEpoch for one partition. `log` searches the segments.
 
 use super::{fetch::check_epoch, partition::Partition};
 use crate::{
@@ -6,7 +6,7 @@ use crate::{
     raft::{ReplicaError, Role},
 };
 
-/// A position asked for by meaning (ListOffsets' special timestamps, KIP-734, KIP-405, KIP-1005).
+/// The position that a ListOffsets request asks for (see KIP-734, KIP-405 and KIP-1005 for the special timestamps).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// -2: the log start.
@@ -24,7 +24,7 @@ pub enum OffsetSpec {
 }
 
 impl OffsetSpec {
-    /// From the wire's number; `None` below -5.
+    /// Converts the timestamp field of a request. Returns `None` below -5.
     pub fn from_timestamp(timestamp: i64) -> Option<Self> {
         Some(match timestamp {
             -1 => Self::Latest,
@@ -38,19 +38,19 @@ impl OffsetSpec {
     }
 }
 
-/// An answer; -1 in each field that has none.
+/// The result of a lookup. Fields without a value are -1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoundOffset {
     /// The offset.
     pub offset: i64,
     /// The record's timestamp, for lookups by time.
     pub timestamp: i64,
-    /// The epoch that wrote it.
+    /// The leader epoch in which the record was written.
     pub leader_epoch: i32,
 }
 
 impl FoundOffset {
-    /// Nothing there.
+    /// The result if no record matches.
     pub const NONE: Self = Self { offset: -1, timestamp: -1, leader_epoch: -1 };
 }
 
@@ -60,19 +60,19 @@ pub enum OffsetError {
     /// FENCED_LEADER_EPOCH (74).
     #[error("leader epoch is older than {leader_epoch}")]
     FencedLeaderEpoch {
-        /// Ours.
+        /// This broker's leader epoch.
         leader_epoch: i32,
     },
     /// UNKNOWN_LEADER_EPOCH (75).
     #[error("leader epoch is newer than {leader_epoch}")]
     UnknownLeaderEpoch {
-        /// Ours.
+        /// This broker's leader epoch.
         leader_epoch: i32,
     },
     /// The high watermark of a new leader has not reached the beginning of its epoch: OFFSET_NOT_AVAILABLE (78).
-    #[error("a leader has just been elected: what is committed behind its high watermark is not known yet")]
+    #[error("the new leader's high watermark is not up to date yet")]
     OffsetNotAvailable,
-    /// Deleted, or led elsewhere: NOT_LEADER_OR_FOLLOWER (6).
+    /// The partition was deleted, or another broker leads it: NOT_LEADER_OR_FOLLOWER (6).
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// KAFKA_STORAGE_ERROR (56).
@@ -105,13 +105,14 @@ impl Partition {
             })?),
             OffsetSpec::LastTiered => Ok(FoundOffset::NONE),
             OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_) if lags => {
-                // what lies between may be committed: an answer below it is sure, no other is
+                // Records above the high watermark may be committed too, so only a result below it is certain.
                 let found = self.by_time(spec, i64::MAX)?;
                 let sure = (0..upper).contains(&found.offset);
                 if sure { Ok(found) } else { Err(OffsetError::OffsetNotAvailable) }
             }
             OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_) => {
-                // as in Kafka: what lies behind an open transaction is not told, and nothing else takes its place
+                // As in Kafka, a record after the start of an open transaction is not returned, and no other record
+                // replaces it.
                 let found = self.by_time(spec, high_watermark)?;
                 Ok(if found.offset < upper { found } else { FoundOffset::NONE })
             }
@@ -129,13 +130,14 @@ impl Partition {
         found(read)
     }
 
-    /// The high watermark, and whether others may have been told of more than this new leader knows to be committed (KIP-207).
+    /// Returns the high watermark, and whether clients may have seen a higher one from the previous leader (KIP-207).
     fn committed_in_epoch(&self) -> Result<(i64, bool), OffsetError> {
         let start = match self.role() {
             Role::Leader { epoch } => self.replica.look(|log| log.epoch_start(epoch))?,
             _ => 0,
         };
-        // read once, and last: an older one beside the word that this leader knows enough would take offsets back
+        // Read the high watermark once, and last. An older value that is reported as current would make offsets go
+        // backwards.
         let high_watermark = self.high_watermark();
         Ok((high_watermark, start > high_watermark))
     }

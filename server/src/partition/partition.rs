@@ -1,4 +1,4 @@
-//! One partition led here: the handle that the APIs hold. Not here: bytes on disk, who leads what.
+//! The handle through which request handlers use a partition. `raft` stores its records and elects its leader.
 
 use std::sync::{Arc, OnceLock, atomic::AtomicUsize};
 
@@ -9,15 +9,15 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::{
-    append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Proposing, appended},
+    append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, ProposedAppend, appended},
     dedup::DedupSlot,
-    leadership::Looked,
+    leadership::LeadershipCache,
     partitions::PartitionsConfig,
     presence::Presence,
     reassignment::ReassignmentTarget,
     settings::PartitionSettings,
     validate::{Validated, validate},
-    waiters::{Awaited, CommitError, FetchWaiter, Waiters},
+    waiters::{CommitError, FetchWaiter, WaitCondition, Waiters},
 };
 use crate::{
     log::{SequenceError, VerifiedAt},
@@ -36,7 +36,7 @@ pub struct ProducerDescription {
     pub last_sequence: i32,
     /// Timestamp of its last batch, milliseconds since 1970.
     pub last_timestamp: i64,
-    /// Of its last marker; -1 without one.
+    /// The coordinator epoch of its last marker, or -1.
     pub coordinator_epoch: i32,
     /// First offset of its open transaction; -1 if none.
     pub current_txn_start_offset: i64,
@@ -55,16 +55,16 @@ pub struct Partition {
     /// `replica.lag.time.max.ms`.
     pub(super) lag_ms_max: u64,
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
-    /// What the metadata says of it.
+    /// The kind of replica that the metadata requires here.
     presence: ArcSwap<Presence>,
-    pub(super) looked: Looked,
+    pub(super) leadership_cache: LeadershipCache,
     pub(super) dedup: DedupSlot,
     pub(super) reassignment: ReassignmentTarget,
-    /// Replicas that the metadata gives the partition; `usize::MAX` before it is told.
+    /// The replication factor from the metadata, or `usize::MAX` until it is known.
     pub(super) replication_factor: AtomicUsize,
 }
 
-/// What all partitions of a broker share.
+/// The state that all partitions of a broker share.
 pub(super) struct Shared<'a> {
     pub clock: Clock,
     pub roles: Arc<Notify>,
@@ -73,7 +73,7 @@ pub(super) struct Shared<'a> {
 }
 
 impl Partition {
-    /// Over a replica that was recovered or made.
+    /// Wraps a recovered or newly created replica.
     pub(super) fn new(
         (topic_id, index): (Uuid, i32),
         replica: Arc<Replica>,
@@ -96,19 +96,19 @@ impl Partition {
             lag_ms_max,
             groups,
             presence: ArcSwap::from_pointee(Presence::Solo),
-            looked: Looked::default(),
+            leadership_cache: LeadershipCache::default(),
             dedup: DedupSlot::default(),
             reassignment: ReassignmentTarget::default(),
             replication_factor: AtomicUsize::new(usize::MAX),
         }
     }
 
-    /// Whether this is what the metadata says.
+    /// Returns whether the replica is the one that the metadata expects.
     pub(super) fn is(&self, presence: &Presence) -> bool {
         presence.fits(&self.replica)
     }
 
-    /// Takes note of what it shall be. False if it cannot become that.
+    /// Records the kind of replica that is required. Returns false if this replica cannot become that.
     pub(super) fn becomes(&self, presence: &Presence) -> bool {
         let can = presence.fits(&self.replica) || presence.follows(&self.replica);
         if can {
@@ -121,8 +121,8 @@ impl Partition {
         self.presence.load_full()
     }
 
-    /// Checks a batch and writes it to the log, in the caller's own time: a page-cache write, no disk sync. What the
-    /// [`AckLevel`] promises is true after [`Append::done`].
+    /// Validates a batch and writes it to the page cache on the caller's task, without a disk sync. The [`AckLevel`] is
+    /// satisfied after [`Append::done`].
     ///
     /// # Errors
     /// See [`AppendError`]; nothing was written.
@@ -185,7 +185,7 @@ impl Partition {
             }
             ProposalOutcome::Pending(proposal) => {
                 let spread = self.spread(needed);
-                Append::ProposalOutcome(Box::new(Proposing {
+                Append::ProposalOutcome(Box::new(ProposedAppend {
                     proposal,
                     acks,
                     spread,
@@ -199,12 +199,13 @@ impl Partition {
     /// Lets `waiter` count what becomes visible from now on. `seen` is the [`super::Fetched::high_watermark`] of the read
     /// that found too little: if more is visible already, the waiter fires at once.
     pub fn watch(&self, waiter: &Arc<FetchWaiter>, seen: i64) {
-        self.waiters.watch(waiter, seen, Awaited::Bytes);
+        self.waiters.watch(waiter, seen, WaitCondition::Bytes);
     }
 
-    /// The same for a reader of committed records whom an open transaction holds back: the waiter fires once one has ended.
+    /// Like [`Self::watch`], for a `read_committed` fetch that an open transaction blocks. The waiter fires when a
+    /// transaction ends.
     pub fn watch_markers(&self, waiter: &Arc<FetchWaiter>, seen: i64) {
-        self.waiters.watch(waiter, seen, Awaited::Marker);
+        self.waiters.watch(waiter, seen, WaitCondition::Marker);
     }
 
     /// Offset after the last committed record.
@@ -212,35 +213,35 @@ impl Partition {
         self.waiters.high_watermark()
     }
 
-    /// Below it no transaction is open.
+    /// Returns the offset below which no transaction is open.
     pub fn last_stable_offset(&self) -> i64 {
         let high_watermark = self.high_watermark();
         self.replica.look(|log| log.last_stable_offset(high_watermark)).unwrap_or(high_watermark)
     }
 
-    /// What a coordinator must be asked before this producer's transactional batch is appended: whether its transaction has this
-    /// partition. The word holds until the producer's next marker: it goes into [`AppendOptions::verified`]. `None`: its
-    /// transaction is open here already, and nobody need be asked.
+    /// Returns a token if the coordinator must confirm that the producer's transaction includes this partition, or
+    /// `None` if the transaction is already open here. After the confirmation, pass the token to
+    /// [`AppendOptions::verified`]. It is valid until the producer's next marker.
     ///
     /// # Errors
-    /// [`AppendError::InvalidProducerEpoch`]: whatever its coordinator says, the batch will be refused.
+    /// [`AppendError::InvalidProducerEpoch`]: the batch will be refused regardless of the coordinator's response.
     pub fn verify_transaction(&self, producer_id: i64, producer_epoch: i16) -> Result<Option<VerifiedAt>, AppendError> {
-        // where there is no log, the append says so
+        // If the replica has no log, the append reports that.
         let found = self.replica.look(|log| log.verify_transaction(producer_id, producer_epoch)).unwrap_or(Ok(None));
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
-    /// Whether an append would be taken now, as far as its group is concerned; else it should wait for [`Self::wait_for_capacity`].
+    /// Returns whether the Raft group's queue accepts an append now. If not, use [`Self::wait_for_capacity`].
     pub fn has_capacity(&self) -> bool {
         self.replica.has_capacity()
     }
 
-    /// Waits until that is so.
+    /// Waits until the Raft group's queue accepts an append.
     pub async fn wait_for_capacity(&self) {
         self.replica.wait_for_capacity().await;
     }
 
-    /// First offset there is.
+    /// Returns the first offset in the log.
     pub fn log_start_offset(&self) -> i64 {
         self.replica.look(crate::log::Log::log_start_offset).unwrap_or(-1)
     }
@@ -250,7 +251,7 @@ impl Partition {
         self.replica.look(crate::log::Log::log_end_offset).unwrap_or(-1)
     }
 
-    /// What this broker's replica is in the partition.
+    /// Returns the role of this broker's replica.
     pub fn role(&self) -> Role {
         self.replica.role()
     }
@@ -275,7 +276,7 @@ impl Partition {
         self.topic_id
     }
 
-    /// As storage knows it.
+    /// Returns the key of the replica in storage.
     pub(super) fn key(&self) -> ReplicaKey {
         (self.topic_id, self.index)
     }
@@ -299,14 +300,14 @@ impl Partition {
         producers.into_iter().map(describe).collect()
     }
 
-    /// New settings of the topic; long polls look again.
+    /// Applies new topic settings and wakes waiting fetches.
     pub(super) fn configure(&self, settings: Arc<PartitionSettings>) {
         self.replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
         self.settings.store(settings);
-        self.waiters.disturb();
+        self.waiters.wake_fetches();
     }
 
-    /// Ends all waits: the partition is going away.
+    /// Fails all waiting requests, because the partition is being removed.
     pub(super) fn end(&self) {
         self.waiters.end(CommitError::NotLeader);
     }

@@ -1,4 +1,5 @@
-//! All partitions with a replica on this broker, following the metadata image. Not here: what the image says and why.
+//! The registry of all partitions with a replica on this broker. It follows the metadata image, which `controller`
+//! changes.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -23,7 +24,7 @@ use crate::{
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Storage, StorageError},
 };
 
-/// Broker-wide settings of this room.
+/// The broker-wide settings of this module.
 #[derive(Debug, Clone)]
 pub struct PartitionsConfig {
     /// This broker.
@@ -45,7 +46,7 @@ pub struct PartitionsConfig {
 /// The data directory (DescribeLogDirs).
 #[derive(Debug, Clone)]
 pub struct LogDir {
-    /// As it was given at start.
+    /// The path as it was configured.
     pub path: PathBuf,
     /// Bytes of the file system; -1 if unknown.
     pub total_bytes: i64,
@@ -64,21 +65,22 @@ pub struct PartitionSize {
     pub partition: i32,
     /// Bytes of its segments.
     pub size_bytes: u64,
-    /// It takes part in nothing at the moment.
+    /// The replica does not run: its Raft group has stopped here, or its log is damaged.
     pub is_down: bool,
 }
 
 /// Kafka's id of `__cluster_metadata` (`Uuid.METADATA_TOPIC_ID`).
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
-/// The metadata's log, as storage knows it.
+/// The storage key of the metadata log.
 pub const METADATA_LOG: ReplicaKey = (METADATA_TOPIC_ID, 0);
-/// A segment has its files and its place in memory, however small it is.
+/// The lower limit exists because every segment costs files and memory, however small it is.
 const METADATA_SEGMENT_BYTES_MIN: u64 = 16 << 10;
 const METADATA_DIR: &str = "__cluster_metadata-0";
 
 type ByTopic = HashMap<Uuid, BTreeMap<i32, Arc<Partition>>>;
 
-/// A partition whose files could not be made yet: for want of room or of file descriptors, or what was there is on its way out.
+/// A partition that could not be created yet: the disk is full, there are no file descriptors, or the old directory is
+/// still being deleted.
 #[derive(Debug, Clone)]
 struct Missing {
     topic: Arc<Topic>,
@@ -97,36 +99,36 @@ pub struct Partitions {
     pub(super) clock: Clock,
     pub(super) expiry: ExpiryClock,
     pub(super) storage: Arc<Storage>,
-    /// As it was configured, and changed since.
+    /// The cleaner's settings, including dynamic changes.
     pub(super) cleaner: watch::Sender<CleanerConfig>,
     topics: RwLock<ByTopic>,
     metadata_log: Arc<Partition>,
     /// Recovered replicas that no image has claimed yet; empty after [`Self::start`].
     recovered: RwLock<HashMap<ReplicaKey, Arc<Replica>>>,
-    /// Held while partitions are made, configured or deleted, before any other lock of this struct: what should be here and could
-    /// not be made.
+    /// The partitions that could not be created yet. This lock is held while partitions are created, configured or
+    /// deleted, and is taken before any other lock of this struct.
     missing: Mutex<HashMap<ReplicaKey, Missing>>,
-    /// Members that go once their groups have stopped; until then their directories are theirs.
+    /// The replicas whose files are deleted when their Raft group has stopped. They keep their directories until then.
     pub(super) to_delete: Mutex<Vec<Arc<Partition>>>,
-    /// Told when there are members to be started or to go.
+    /// Notified when Raft groups must be started or stopped.
     pub(super) presence_changed: Notify,
     /// Notified when a topic has a hold. Brokers without one never poll for its overflow.
     pub(super) hold_configured: Notify,
-    /// Told of each change of a role.
+    /// Notified when the role of any replica changes.
     pub(super) roles: Arc<Notify>,
-    /// Told of each change of the role in the metadata's log.
+    /// Notified when the role of the metadata replica changes.
     pub(super) metadata_roles: Arc<Notify>,
-    /// Set in a cluster.
+    /// Set only if the broker is part of a cluster.
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
     pub(super) orphans: Orphans,
 }
 
 impl Partitions {
-    /// Over a data directory; nothing but the metadata's log is open until [`Self::start`]. `metadata` says what that log is
-    /// where it is not there yet.
+    /// Creates the registry. Only the metadata log is open until [`Self::start`]. `metadata` is the kind of replica to
+    /// create if that log does not exist yet.
     ///
     /// # Errors
-    /// The metadata's log cannot be made.
+    /// The metadata log cannot be created.
     pub fn new(
         config: PartitionsConfig,
         storage: Arc<Storage>,
@@ -170,17 +172,17 @@ impl Partitions {
         })
     }
 
-    /// Takes in the image that the metadata's log adds up to: goes on deleting partitions of topics that `is_deleted` knows to
-    /// have been deleted, which a crash may have cut short, sets aside what else the image does not want here, and opens the rest.
+    /// Opens the partitions of the first metadata image. Replicas of topics for which `is_deleted` is true are deleted,
+    /// because a crash may have interrupted that. Other replicas that the image does not place here are set aside.
     ///
     /// # Errors
-    /// The disk's.
+    /// A disk operation failed.
     pub fn start(&self, image: &Image, is_deleted: &dyn Fn(Uuid) -> bool) -> Result<(), StorageError> {
         let unclaimed: Vec<_> = {
             let mut recovered = self.recovered.write().unwrap_or_else(PoisonError::into_inner);
             recovered.extract_if(|key, _| !self.has_place(image, *key)).collect()
         };
-        // first: a topic made anew under the same name has the same directories
+        // Delete first, because a topic that was created again under the same name uses the same directories.
         for ((topic_id, _), replica) in unclaimed {
             match is_deleted(topic_id) {
                 true => self.storage.delete_replica(&replica)?,
@@ -189,20 +191,20 @@ impl Partitions {
         }
         self.apply(&Image::default(), image);
         self.storage.clear_leftovers(is_deleted)?;
-        // the first look, before anything is written by this clock
+        // Check the clock before any record is written with its time.
         self.expiry_ms();
         Ok(())
     }
 
-    /// Whether the metadata want a replica of the partition here.
+    /// Returns whether the metadata places a replica of the partition on this broker.
     fn has_place(&self, image: &Image, (topic_id, index): ReplicaKey) -> bool {
         let place = usize::try_from(index).unwrap_or(usize::MAX);
         let info = image.topic_by_id(topic_id).and_then(|topic| topic.partitions.get(place));
         info.is_some_and(|info| Presence::of(info, self.config.node_id) != Presence::Absent)
     }
 
-    /// Follows a change of the metadata: deletes, makes and configures partitions. A disk's refusal is logged; the partition
-    /// then answers as one that is not here, until another try succeeds.
+    /// Deletes, creates and configures partitions after a metadata change. A disk error is logged, and the partition is
+    /// treated as absent until a retry succeeds.
     pub fn apply(&self, old: &Image, new: &Image) {
         let defaults_changed =
             [-1, self.config.node_id].iter().any(|id| old.broker_configs(*id) != new.broker_configs(*id));
@@ -210,7 +212,7 @@ impl Partitions {
             self.cleaner.send_replace(self.config.cleaner.changed_by(new, self.config.node_id));
         }
         let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
-        // first: a topic made anew under the same name has the same directories
+        // Delete first, because a topic that was created again under the same name uses the same directories.
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             missing.retain(|(topic_id, _), _| *topic_id != gone.id);
             self.delete(gone.id);
@@ -236,7 +238,7 @@ impl Partitions {
         }
     }
 
-    /// Tries again to make what could not be made: there may be room by now.
+    /// Retries the partitions that could not be created.
     pub(super) fn make_missing(&self) {
         let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut cached = Vec::new();
@@ -245,7 +247,7 @@ impl Partitions {
             let Some(info) = topic.partitions.get(place) else { return false };
             let made = self.follow(topic, *index, info, settings, &mut cached);
             if made {
-                tracing::info!(topic = topic.name, partition = *index, "partition could be made now");
+                tracing::info!(topic = topic.name, partition = *index, "created the partition after a retry");
             }
             !made
         });
@@ -269,7 +271,7 @@ impl Partitions {
         settings
     }
 
-    /// Makes what is here what the metadata says. False if that has to be tried again.
+    /// Brings the local replica in line with the metadata. Returns false if it must be retried.
     fn follow(
         &self,
         topic: &Topic,
@@ -283,13 +285,13 @@ impl Partitions {
             if known.becomes(&presence) {
                 self.presence_changed.notify_one();
             } else {
-                self.doom(&known);
+                self.schedule_deletion(&known);
             }
         }
         let partition = match self.get(topic.id, index) {
             None if presence == Presence::Absent => return true,
-            // what had its place before is on its way out
-            None if self.has_doomed_in(&dir_name(topic, index)) => return false,
+            // The previous replica in this directory is still being deleted.
+            None if self.is_deleting(&dir_name(topic, index)) => return false,
             Some(known) => {
                 known.configure(settings.clone());
                 known
@@ -301,7 +303,7 @@ impl Partitions {
                 }
                 Ok(None) => return true,
                 Err(error) => {
-                    tracing::error!(topic = topic.name, partition = index, %error, "partition could not be made");
+                    tracing::error!(topic = topic.name, partition = index, %error, "cannot create the partition");
                     return false;
                 }
             },
@@ -318,7 +320,8 @@ impl Partitions {
         true
     }
 
-    /// `None` for a member that leaves and is not here any more.
+    /// Opens or creates a partition. Returns `None` for a replica that is leaving its Raft group and no longer exists
+    /// here.
     fn make(
         &self,
         topic: &Topic,
@@ -368,7 +371,7 @@ impl Partitions {
             }
             Presence::Solo => ReplicaKind::Solo,
             Presence::Member { begin: Begin::Never, .. } => return Ok(None),
-            // a log that was lost before it had company begins anew
+            // A single replica that was lost before others joined it starts with an empty log.
             Presence::Member { begin: Begin::Converted, .. } => ReplicaKind::Solo,
             Presence::Member { node, begin: Begin::Voters(voters) } => ReplicaKind::Voter { node: *node, voters },
             Presence::Member { node, begin: Begin::Filled } => ReplicaKind::Learner { node: *node },
@@ -376,8 +379,8 @@ impl Partitions {
         self.storage.create_replica(key, name, settings.log, kind).map(Some)
     }
 
-    /// Ends a partition here; its files go once its group has stopped.
-    fn doom(&self, partition: &Arc<Partition>) {
+    /// Removes a partition from this broker. Its files are deleted once its Raft group has stopped.
+    fn schedule_deletion(&self, partition: &Arc<Partition>) {
         partition.end();
         if let Some(partitions) = self.write().get_mut(&partition.topic_id()) {
             partitions.remove(&partition.partition_index());
@@ -389,15 +392,15 @@ impl Partitions {
         self.presence_changed.notify_one();
     }
 
-    /// Whether a directory is still one of a member that goes.
-    fn has_doomed_in(&self, dir: &str) -> bool {
+    /// Returns whether a directory still belongs to a replica that is being deleted.
+    fn is_deleting(&self, dir: &str) -> bool {
         let any = !self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
         any && self.storage.has_replica_in(dir)
     }
 
     /// Removes a member whose group has stopped.
     pub(super) fn finish_deletion(&self, to_delete: &Arc<Partition>) {
-        let _nobody_makes = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _creation_lock = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         self.delete_files(to_delete);
         self.to_delete.lock().unwrap_or_else(PoisonError::into_inner).retain(|one| !Arc::ptr_eq(one, to_delete));
     }
@@ -410,7 +413,7 @@ impl Partitions {
     }
 
     fn set_write_caching(&self, replicas: &[Arc<Replica>], on: bool) {
-        // a failed sync ends the broker by itself
+        // A failed sync stops the broker elsewhere.
         if let Err(error) = self.storage.set_write_caching(replicas, on) {
             tracing::error!(%error, on, "write.caching could not be switched");
         }
@@ -418,7 +421,7 @@ impl Partitions {
 
     fn delete(&self, topic_id: Uuid) {
         let partitions = self.read().get(&topic_id).cloned().unwrap_or_default();
-        partitions.values().for_each(|partition| self.doom(partition));
+        partitions.values().for_each(|partition| self.schedule_deletion(partition));
         self.write().remove(&topic_id);
     }
 
@@ -427,22 +430,22 @@ impl Partitions {
         self.config.node_id
     }
 
-    /// The partition, if this broker has a replica of it. A topic made anew under the same name has another id.
+    /// Returns the partition if this broker has a replica of it. A topic that was created again has a new id.
     pub fn get(&self, topic_id: Uuid, partition: i32) -> Option<Arc<Partition>> {
         self.read().get(&topic_id)?.get(&partition).cloned()
     }
 
-    /// How many.
+    /// Returns the number of partitions on this broker.
     pub fn len(&self) -> usize {
         self.read().values().map(BTreeMap::len).sum()
     }
 
-    /// Whether there is none.
+    /// Returns whether this broker has no partitions.
     pub fn is_empty(&self) -> bool {
         self.read().is_empty()
     }
 
-    /// The data directory and what each partition takes of it.
+    /// Returns the data directory and the size of each partition.
     pub fn log_dir(&self) -> LogDir {
         let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (total_bytes, usable_bytes) =
@@ -457,7 +460,7 @@ impl Partitions {
         LogDir { path: self.storage.dir().to_path_buf(), total_bytes, usable_bytes, partitions }
     }
 
-    /// The log of `__cluster_metadata`, made at the first start. It is not in [`Self::get`].
+    /// Returns the log of `__cluster_metadata`, which is created at the first start. [`Self::get`] does not find it.
     pub fn metadata_log(&self) -> &Arc<Partition> {
         &self.metadata_log
     }

@@ -1,64 +1,64 @@
-//! Which replica of a partition this broker has to have, as the metadata says it. Pure. Not here: making it.
+//! Derives from the metadata which replica of a partition this broker must have. `partitions` creates it.
 
 use crate::{
     metadata::PartitionInfo,
     raft::{NodeId, Replica},
 };
 
-/// What has to be here.
+/// The replica that a broker must have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// Nothing.
+    /// No replica.
     Absent,
     /// The only replica.
     Solo,
-    /// A member of the partition's group.
+    /// A member of the partition's Raft group.
     Member {
-        /// What it is called.
+        /// The member's id.
         node: NodeId,
-        /// How its log comes to be, if it is not there.
+        /// How its log is created if it does not exist.
         begin: Begin,
     },
 }
 
-/// How a member's log comes to be.
+/// How a member's log is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Begin {
-    /// With a new group, whose first voters these are, the first leader first.
+    /// As part of a new Raft group with these voters. The first of them is the initial leader.
     Voters(Vec<NodeId>),
-    /// The group's leader fills it.
+    /// Empty; the leader of the Raft group fills it.
     Filled,
-    /// Out of the log of the partition's only replica.
+    /// From the log of the partition's only replica.
     Converted,
-    /// Not at all: it leaves the group.
+    /// The log is not created, because the member is leaving the Raft group.
     Never,
 }
 
 impl Presence {
-    /// On a broker, of a partition.
+    /// Returns the replica that a broker must have of a partition.
     pub fn of(info: &PartitionInfo, broker_id: i32) -> Self {
         let Some(own) = info.replica_on(broker_id) else { return Self::Absent };
         if info.target.is_none() && info.replicas.len() == 1 {
             return Self::Solo;
         }
         let begin = if info.replicas == [own] {
-            // even if it shall leave: nobody else can fill those that come
+            // This applies even if the replica is to leave, because only it can fill the new ones.
             Begin::Converted
         } else if info.wanted_on(broker_id).is_none() {
             Begin::Never
         } else if info.leader_epoch < 0 && info.target.is_none() && info.replicas.contains(&own) {
             let mut voters: Vec<NodeId> = info.replicas.iter().copied().map(NodeId::from).collect();
-            // false comes first
+            // `false` sorts first, which puts the leader at the front.
             voters.sort_by_key(|voter| voter.broker() != info.leader);
             Begin::Voters(voters)
         } else {
-            // once somebody leads, the members that the group began with may be others than those of today
+            // Once there is a leader, the current members may differ from the initial voters.
             Begin::Filled
         };
         Self::Member { node: own.into(), begin }
     }
 
-    /// Whether a replica is that one.
+    /// Returns whether the replica on disk is the one that the metadata expects.
     pub fn fits(&self, replica: &Replica) -> bool {
         match self {
             Self::Absent => false,
@@ -67,7 +67,7 @@ impl Presence {
         }
     }
 
-    /// Of a member of a new group: whether it leads it first.
+    /// For a member of a new Raft group, returns whether it is the initial leader.
     pub fn leads_first(&self) -> Option<bool> {
         match self {
             Self::Member { node, begin: Begin::Voters(voters) } => Some(voters.first() == Some(node)),
@@ -75,7 +75,7 @@ impl Presence {
         }
     }
 
-    /// Whether a replica becomes that one without another log: alone, then with others, or the other way round.
+    /// Returns whether the replica can be converted and keep its log: from a single replica to a member, or back.
     pub fn follows(&self, replica: &Replica) -> bool {
         matches!((self, replica.node()), (Self::Member { begin: Begin::Converted, .. }, None) | (Self::Solo, Some(_)))
     }

@@ -1,26 +1,26 @@
-//! The members that the metadata wants of a group that changes, and whether this broker, which leads it, has made them so. Not here:
-//! making them (`raft`), who wants them (`controller`).
+//! Tracks the target replicas of a reassignment, and whether this broker has reached them as the leader. `controller`
+//! chooses the target, and `raft` changes the members.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::{metadata::Replica, raft::NodeId};
 
-/// What a partition's group is on its way to.
+/// The target of a partition's reassignment.
 ///
-/// That a group consists of the members that are wanted says nothing by itself: they may have been wanted before others were, whom an
-/// older leader is about to let in. A change that was committed after the metadata said so does.
+/// It is not enough that the current members equal the target: an older leader may be about to add the members of an
+/// earlier target. Only a change that was committed after the target was set counts.
 #[derive(Debug, Default)]
 pub(super) struct ReassignmentTarget(Mutex<TargetState>);
 
 #[derive(Debug, Default)]
 struct TargetState {
     target: Option<Vec<Replica>>,
-    /// In which leader epoch it was reached.
+    /// The leader epoch in which the target was reached.
     reached_in: Option<i32>,
 }
 
 impl ReassignmentTarget {
-    /// Follows the metadata: told of each target, in turn.
+    /// Sets the target. This must be called for every target in the metadata, in order.
     pub fn follow(&self, target: Option<&Vec<Replica>>) {
         let mut state = self.lock();
         if state.target.as_ref() != target {
@@ -28,7 +28,7 @@ impl ReassignmentTarget {
         }
     }
 
-    /// The leader of this epoch has made these its members.
+    /// Records that the leader of this epoch has committed these members.
     pub fn reach(&self, leader_epoch: i32, members: &[NodeId]) {
         let mut state = self.lock();
         let is_target = |target: &Vec<Replica>| target.iter().copied().map(NodeId::from).eq(members.iter().copied());
@@ -37,7 +37,7 @@ impl ReassignmentTarget {
         }
     }
 
-    /// The members that are wanted, if the leader of this epoch has made them so; otherwise none.
+    /// Returns the target if it was reached in this leader epoch, and otherwise an empty list.
     pub fn reached(&self, leader_epoch: i32) -> Vec<Replica> {
         let state = self.lock();
         let reached = state.target.as_ref().filter(|_| state.reached_in == Some(leader_epoch));

@@ -1,5 +1,6 @@
-//! Retention: every so often old records go, by time and by size. Not here: which segments are old (`log`), whether the clock can be
-//! trusted (`expiry_clock`), DeleteRecords. A round may free what a partition's making lacked, so it tries that again.
+//! Periodically deletes old records by time and by size. `log` finds the expired segments, `expiry_clock` checks the
+//! clock, and `hold` protects unmirrored records. A round may free disk space, so it also retries partitions that could
+//! not be created.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +11,7 @@ use crate::raft::Role;
 const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Partitions {
-    /// Applies retention to every partition, every `log.retention.check.interval.ms`, for ever.
+    /// Applies retention to every partition, every `log.retention.check.interval.ms`. Never returns.
     pub async fn run_retention(self: Arc<Self>) {
         let every = Duration::from_millis(self.config.retention_check_interval_ms.max(1));
         let retention = async {
@@ -36,7 +37,7 @@ impl Partitions {
         }
     }
 
-    /// One round.
+    /// Runs one round of retention.
     pub async fn apply_retention(&self) {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
@@ -48,17 +49,17 @@ impl Partitions {
 }
 
 impl Partition {
-    /// Drops what its topic's settings let go; without a time, by size only.
+    /// Deletes the expired records. Without a trusted time, only the size limit applies.
     async fn retain(&self, now_ms: Option<i64>) {
         if let Some(now_ms) = now_ms {
             self.replica.expire_producers(now_ms);
         }
-        // members that follow drop what the leader drops
+        // Followers take their log start offset from the leader.
         if !self.role().leads() {
             return;
         }
         let expired = self.replica.look(|log| log.expired_log_start(now_ms.unwrap_or(i64::MIN)));
-        // a replica without a log, or one whose segment cannot be read, keeps what it has
+        // Nothing is deleted if the replica has no log or a segment cannot be read.
         let Ok(Ok(Some(start))) = expired else { return };
         let start = start.min(self.high_watermark()).min(self.first_held_offset());
         if start > self.log_start_offset() {
@@ -68,9 +69,10 @@ impl Partition {
 
     async fn delete_before(&self, start: i64) {
         let Ok(moved) = self.move_log_start(start) else { return };
-        // in a group members drop files by themselves once the move is committed: without a majority the others would wait here, too
+        // Members of a Raft group delete their files after the commit. Waiting for a group without a majority would
+        // block the other partitions.
         if matches!(self.role(), Role::Solo { .. }) {
-            // the journal's failure has ended the broker already
+            // This fails only if the journal has failed, which stops the broker.
             let _ = moved.low_watermark().await;
         }
     }

@@ -1,4 +1,5 @@
-//! A topic's settings as its partitions use them. Not here: names, defaults and parsing (`metadata::topic_config`).
+//! A topic's settings in the form that its partitions use. `metadata::topic_config` has the names, defaults and
+//! parsing.
 
 use tidemark_record::Compression;
 
@@ -8,9 +9,9 @@ use crate::{
     metadata::{TopicSettings, topic_config::BATCH_BYTES_MAX},
 };
 
-/// Bytes that a volatile partition may hold where `retention.bytes` does not say: it is memory.
+/// The memory limit of a volatile partition without `retention.bytes`.
 const VOLATILE_BYTES_MAX: i64 = 64 << 20;
-/// Segments that a volatile partition's bytes are spread over, so that the oldest can go.
+/// A volatile partition is split into this many segments, so that the oldest one can be deleted.
 const VOLATILE_SEGMENTS: i64 = 4;
 /// Held records are spread over at least this many segments, because only whole segments are deleted.
 const HOLD_SEGMENTS: u64 = 4;
@@ -20,7 +21,7 @@ const HOLD_SEGMENTS: u64 = 4;
 pub enum CompressionSetting {
     /// Keep the producer's bytes.
     Producer,
-    /// Recompress what comes in another codec; with the codec's level.
+    /// Recompress batches that use another codec, at the given level.
     Codec(Compression, Option<i32>),
 }
 
@@ -42,14 +43,14 @@ impl CompressionSetting {
     }
 }
 
-/// What append, fetch and retention need to know of a topic.
+/// The topic settings for append, fetch and retention.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PartitionSettings {
     /// `max.message.bytes`: a whole batch, as stored.
     pub max_message_bytes: usize,
     /// `compression.type`.
     pub compression: CompressionSetting,
-    /// `tidemark.validate.compressed`: what producers compressed is unpacked and checked, too.
+    /// `tidemark.validate.compressed`: compressed batches are decompressed and validated.
     pub validates_compressed: bool,
     /// `message.timestamp.type=LogAppendTime`.
     pub log_append_time: bool,
@@ -59,7 +60,7 @@ pub struct PartitionSettings {
     pub timestamp_after_max_ms: i64,
     /// `cleanup.policy` has `compact`.
     pub compacted: bool,
-    /// How; not of a volatile partition, whose oldest records go.
+    /// The compaction settings. A volatile partition has none, because it deletes its oldest records instead.
     pub compaction: Option<CompactionConfig>,
     /// `cleanup.policy` has `delete`.
     pub deletes: bool,
@@ -67,7 +68,7 @@ pub struct PartitionSettings {
     pub min_insync_replicas: i32,
     /// `write.caching`: acks from the page cache, no journal.
     pub write_caching: bool,
-    /// `tidemark.storage=volatile`: in memory only. Looked at when the partition is made.
+    /// `tidemark.storage=volatile`: the log is in memory only. This applies when the partition is created.
     pub volatile: bool,
     /// `flush.messages`: unsynced records at most, under `write.caching`.
     pub flush_messages: i64,
@@ -75,7 +76,7 @@ pub struct PartitionSettings {
     pub flush_ms: i64,
     /// `tidemark.hold.*`, if the topic holds records for a mirror.
     pub hold: Option<Hold>,
-    /// What the log itself is told.
+    /// The settings of the log.
     pub log: LogConfig,
 }
 
@@ -98,7 +99,7 @@ impl PartitionSettings {
             delete_retention_ms: settings.delete_retention_ms,
         };
         if settings.compacts {
-            // what must be compacted in time must be sealed by then (Kafka `LogConfig.maxSegmentMs`)
+            // A segment must be sealed before it can be compacted (Kafka's `LogConfig.maxSegmentMs`).
             log.segment_ms = log.segment_ms.min(settings.max_compaction_lag_ms);
         }
         if settings.volatile {
@@ -118,7 +119,7 @@ impl PartitionSettings {
             log.segment_bytes = log.segment_bytes.min(share.max(1));
         }
         Self {
-            // what was stored before there was a largest batch may say more
+            // A setting that was stored before this limit existed may be larger.
             max_message_bytes: settings.max_message_bytes.min(BATCH_BYTES_MAX),
             compression: CompressionSetting::of(settings),
             validates_compressed: settings.validates_compressed,

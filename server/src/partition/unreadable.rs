@@ -1,6 +1,6 @@
-//! Segments that the disk does not give to a reader, or gives otherwise than they were written. What is bad is refused from then on, and
-//! whoever leads a group lets another member lead, which has the same records. Not here: finding out what is bad (`log`), filling the
-//! replica anew (`damaged`).
+//! Reacts to segments that cannot be read or are corrupt. The damaged range is refused from then on, and a leader
+//! transfers its leadership to a replica that has the same records. `log` locates the damage, and `damaged` has the
+//! replica replaced.
 
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
@@ -10,9 +10,9 @@ use crate::{
 };
 
 impl Partitions {
-    /// A segment's byte could not be read for an answer.
+    /// Reports that a byte of a segment could not be read for a response.
     pub fn cannot_read(&self, file: &SharedFile, position: u64) {
-        // none has it if it was deleted meanwhile
+        // No partition has the file if it was deleted in the meantime.
         if let Some(partition) = self.all().into_iter().find(|partition| partition.replica.reads_from(file)) {
             partition.suspect(Suspect::Byte(file, position));
         }
@@ -20,7 +20,7 @@ impl Partitions {
 }
 
 impl Partition {
-    /// A read from an offset was refused.
+    /// Reports that a read from an offset failed.
     pub(super) fn refused_to_read(&self, offset: i64, error: &ReadError) {
         let is_shortage = matches!(error, ReadError::Log(error) if error.is_shortage());
         if !is_shortage {
@@ -30,12 +30,12 @@ impl Partition {
 
     fn suspect(&self, suspect: Suspect<'_>) {
         if self.replica.suspect(suspect) {
-            self.let_another_lead();
+            self.hand_over_leadership();
         }
     }
 
-    /// If this broker leads a group with another member that has all there is.
-    fn let_another_lead(&self) {
+    /// Transfers the leadership if this broker leads and another member has all records.
+    fn hand_over_leadership(&self) {
         let own = self.replica.node();
         let others = self.standings().into_iter().filter(|standing| Some(standing.node) != own);
         let Some(to) = others.filter(|standing| standing.in_sync).map(|standing| standing.node).next() else { return };
@@ -44,10 +44,10 @@ impl Partition {
         tasks::spawn(TaskKind::Handover, async move {
             match groups.transfer(&replica, to).await {
                 Ok(()) => {
-                    tracing::info!(%topic_id, partition, %to, "another replica leads, as this one cannot be read")
+                    tracing::info!(%topic_id, partition, %to, "transferred the leadership, because this replica is unreadable")
                 }
                 Err(error) => {
-                    tracing::warn!(%topic_id, partition, %to, %error, "no other replica leads yet, and this one cannot be read");
+                    tracing::warn!(%topic_id, partition, %to, %error, "this replica is unreadable, and the leadership transfer failed");
                 }
             }
         });

@@ -1,10 +1,10 @@
-//! What a broker checks in a produced batch before it touches the log, and the two rewrites a topic can ask for. Pure.
-//! Not here: sequences and producer epochs, which need the log's state (`raft::replica`).
+//! Validates a produced batch before it reaches the log, and rewrites it if the topic requires that. This module does
+//! no I/O. The replica in `raft` checks sequences and producer epochs, which need the log's state.
 //!
 //! The order of checks and the messages follow Kafka's `ProduceRequest.validateRecords`, `UnifiedLog` and
-//! `LogValidator`. Uncompressed records are walked once (count, offset deltas, timestamps, keys); compressed ones are
-//! judged by their header, and inflated only where a rule needs it: a compacted topic, a bound on old timestamps,
-//! another `compression.type`, a header whose largest timestamp cannot be true, `tidemark.validate.compressed`.
+//! `LogValidator`. Uncompressed records are read once, for their count, offset deltas, timestamps and keys. A
+//! compressed batch is checked by its header, and decompressed only for a compacted topic, a limit on old timestamps,
+//! another `compression.type`, an impossible maximum timestamp, or `tidemark.validate.compressed`.
 
 use bytes::Bytes;
 use tidemark_record::{
@@ -19,10 +19,10 @@ use super::{
 };
 use crate::metadata::topic_config::BATCH_BYTES_MAX;
 
-/// Why records were refused, as a produce answer (v8 and later) lists it.
+/// Why records were refused, as listed in a Produce response (v8 and later).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecordErrors {
-    /// For the partition.
+    /// The error message for the partition.
     pub message: String,
     /// Index in the batch, and what is wrong there. May be empty.
     pub errors: Vec<(i32, String)>,
@@ -33,27 +33,27 @@ pub struct RecordErrors {
 pub(super) struct Validated {
     /// As sent, unless the topic asked for a rewrite.
     pub(super) batch: Bytes,
-    /// Of `batch`.
+    /// The header of `batch`.
     pub(super) header: BatchHeader,
     /// The broker's time where the topic uses it, else -1.
     pub(super) log_append_time_ms: i64,
 }
 
-/// Records named one by one in an answer; the rest is only counted (Kafka shows as many in its message).
+/// A response lists at most this many records and only counts the rest. Kafka's message shows as many.
 const RECORD_ERRORS_MAX: usize = 1000;
 const NO_TIMESTAMP: i64 = -1;
 /// Attribute bit 3.
 const LOG_APPEND_TIME: i16 = 0x08;
 /// The shortest record: a byte for each of its seven fields.
 const RECORD_BYTES_MIN: usize = 7;
-/// More records than this no batch inflates to. A header that claims more would cost two billion offsets, and readers
-/// that make room for what it claims their memory.
+/// No batch can decompress to more records than this. A header that claims more could use up two billion offsets, and
+/// exhaust the memory of consumers that allocate for the claimed count.
 pub(super) const PACKED_RECORDS_MAX: i64 = (INFLATED_BYTES_MAX / RECORD_BYTES_MIN) as i64;
 
-/// Judges what a producer sent for one partition.
+/// Validates the bytes that a producer sent for one partition.
 ///
 /// # Errors
-/// The first rule that is broken; nothing was written.
+/// Returns the first rule that is violated.
 pub(super) fn validate(
     bytes: &Bytes,
     header: Option<BatchHeader>,
@@ -69,13 +69,13 @@ pub(super) fn validate(
     client_rules(&header, settings, options)?;
     let seen = record_rules(&header, &bytes, settings, now_ms)?;
     let (bytes, header) = match seen {
-        Some(Seen { is_dense: false, .. }) => renumbered(&bytes, header, settings)?,
+        Some(RecordSummary { is_dense: false, .. }) => renumbered(&bytes, header, settings)?,
         _ => (bytes, header),
     };
     rewritten(bytes, header, settings, seen.map(|seen| seen.max_timestamp), now_ms)
 }
 
-/// Cuts the bytes to the one batch they hold. As Kafka does, the beginning of another batch behind it is dropped.
+/// Returns the single batch in the bytes. As in Kafka, an incomplete second batch is dropped.
 fn only_batch(bytes: &Bytes, options: &AppendOptions) -> Result<Bytes, AppendError> {
     let Some(size) = batch_size(bytes)? else {
         return Err(invalid("produce requests must have exactly one whole record batch per partition"));
@@ -94,7 +94,8 @@ fn only_batch(bytes: &Bytes, options: &AppendOptions) -> Result<Bytes, AppendErr
     Ok(bytes.slice(..size))
 }
 
-/// Bytes of the batch at the front; `None` if it is not all there (`ByteBufferLogInputStream.nextBatchSize`).
+/// Returns the size of the first batch, or `None` if it is incomplete (Kafka's
+/// `ByteBufferLogInputStream.nextBatchSize`).
 fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     const MAGIC_END: usize = 17;
     const LEGACY_OVERHEAD: i32 = 14;
@@ -108,7 +109,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     Ok((bytes.len() >= size.max(MAGIC_END)).then_some(size))
 }
 
-/// Base offset, size and checksum.
+/// Checks the base offset, the size and the checksum.
 fn checked(
     bytes: &Bytes,
     header: Option<BatchHeader>,
@@ -124,7 +125,7 @@ fn checked(
             header.base_offset
         )));
     }
-    // a coordinator's own limit may be above the topic's
+    // A coordinator's own limit may be above the topic's.
     too_large(bytes.len(), if client { settings.max_message_bytes } else { BATCH_BYTES_MAX })?;
     // `only_batch` has already cut the bytes to the length in the header.
     let found = batch::checksum(bytes);
@@ -135,7 +136,7 @@ fn too_large(size: usize, max: usize) -> Result<(), AppendError> {
     if size > max { Err(AppendError::MessageTooLarge { size, max }) } else { Ok(()) }
 }
 
-/// What a client's header may say.
+/// Checks the header of a client's batch.
 fn client_rules(
     header: &BatchHeader,
     settings: &PartitionSettings,
@@ -170,7 +171,7 @@ fn client_rules(
         let codec = header.attributes.0 & 7;
         return Err(AppendError::UnsupportedCompression(format!("compression codec {codec} is not known")));
     }
-    // elsewhere Kafka 4.3 takes the bit for a slip and clears it
+    // In all other cases, Kafka 4.3 treats the bit as a mistake and clears it.
     let stamped = header.attributes.timestamp_type() == TimestampType::LogAppend;
     if stamped && (settings.log_append_time || header.max_timestamp == NO_TIMESTAMP) {
         return Err(AppendError::InvalidTimestamp(RecordErrors {
@@ -181,22 +182,22 @@ fn client_rules(
     Ok(())
 }
 
-/// What a walk over records finds.
+/// A summary of a batch's records.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct RecordSummary {
     /// The largest timestamp among them.
     max_timestamp: i64,
     /// Offset deltas are 0, 1, 2, …
     is_dense: bool,
 }
 
-/// Walks records where the batch is open to it or a rule demands it. Gives what was seen.
+/// Checks the records if the batch is uncompressed or a rule requires it, and returns their summary.
 fn record_rules(
     header: &BatchHeader,
     bytes: &[u8],
     settings: &PartitionSettings,
     now_ms: i64,
-) -> Result<Option<Seen>, AppendError> {
+) -> Result<Option<RecordSummary>, AppendError> {
     let bounds = Bounds::of(settings, now_ms);
     let payload = bytes.get(HEADER_LEN..).unwrap_or_default();
     let codec = header.compression().unwrap_or_default();
@@ -211,7 +212,8 @@ fn record_rules(
         })?;
         return records.finish().map(|()| Some(found)).map_err(|error| broken(&error));
     }
-    // an older sarama leaves the maximum at -1: the records know it, and retention and searches by time go by it
+    // Older versions of sarama leave the maximum at -1. Retention and lookups by time need it, so it is taken from the
+    // records.
     let lies =
         header.attributes.timestamp_type() == TimestampType::Create && header.base_timestamp > header.max_timestamp;
     let told_by_records = bounds.as_ref().is_some_and(|bounds| lies || bounds.before_max_ms != i64::MAX);
@@ -226,7 +228,7 @@ fn record_rules(
         return records.finish().map(|()| Some(found)).map_err(|error| broken(&error));
     }
     if let Some(bounds) = bounds {
-        // a base that no delta can bring into the bounds is as wrong as a maximum outside them
+        // A base timestamp that no delta can bring within the bounds is as invalid as a maximum outside them.
         let base = header.base_timestamp;
         let base_fails = now_ms.checked_sub(base).is_none();
         if base_fails || !bounds.hold(header.max_timestamp) {
@@ -237,7 +239,7 @@ fn record_rules(
     Ok(None)
 }
 
-/// `message.timestamp.{before,after}.max.ms` around now; only where the producer's clock counts.
+/// The range that `message.timestamp.{before,after}.max.ms` allow around now. It applies only to CreateTime.
 struct Bounds {
     now_ms: i64,
     before_max_ms: i64,
@@ -265,13 +267,13 @@ impl Bounds {
     }
 }
 
-/// Goes over the records that `next` gives.
+/// Checks the records that `next` returns.
 fn walk(
     header: &BatchHeader,
     settings: &PartitionSettings,
     bounds: Option<&Bounds>,
     mut next: impl FnMut() -> Result<Option<RecordOutline>, AppendError>,
-) -> Result<Seen, AppendError> {
+) -> Result<RecordSummary, AppendError> {
     let (mut keyless, mut untimely) = (Vec::new(), Vec::new());
     let (mut max_timestamp, mut is_dense) = (NO_TIMESTAMP, true);
     for index in 0..header.records_count {
@@ -309,11 +311,11 @@ fn walk(
         );
         return Err(AppendError::InvalidRecord(RecordErrors { message, errors: keyless }));
     }
-    Ok(Seen { max_timestamp, is_dense })
+    Ok(RecordSummary { max_timestamp, is_dense })
 }
 
-/// Gives each record an offset of its own. Kafka does so only where it compresses: elsewhere its consumers pass over records whose
-/// offset is not above the one before.
+/// Gives each record its own offset. Kafka does this only when it compresses; otherwise its consumers skip records
+/// whose offset is not above the previous one.
 fn renumbered(
     bytes: &Bytes,
     header: BatchHeader,
@@ -326,7 +328,7 @@ fn renumbered(
     Ok((batch, header))
 }
 
-/// The rewrites: another codec, the broker's clock, or a maximum timestamp that its records belie.
+/// Rewrites a batch for another codec, for LogAppendTime, or to correct its maximum timestamp.
 fn rewritten(
     bytes: Bytes,
     mut header: BatchHeader,
@@ -366,7 +368,7 @@ fn bad_timestamps(errors: Vec<(i32, String)>) -> AppendError {
     AppendError::InvalidTimestamp(RecordErrors { message, errors })
 }
 
-/// Bytes that are no records.
+/// Returns the error for bytes that cannot be parsed as records.
 fn broken(error: &dyn std::fmt::Display) -> AppendError {
     invalid(error.to_string())
 }

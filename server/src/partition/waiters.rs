@@ -1,5 +1,6 @@
-//! Who waits for the high watermark: produce answers until it passes their batch, long polls until enough bytes became
-//! visible. Called back from the journal's sync thread: everything here works without a runtime. Not here: what moves it.
+//! Requests that wait for the high watermark: a produce until it passes the batch, and a fetch until enough bytes are
+//! visible. `raft` advances the high watermark and calls this module from the journal's sync thread, so nothing here
+//! needs a runtime.
 
 use std::{
     future::Future,
@@ -22,7 +23,7 @@ pub enum CommitError {
     #[error("the disk failed before the batch was committed")]
     Storage,
     /// The partition was deleted or moved away meanwhile: NOT_LEADER_OR_FOLLOWER (6).
-    #[error("the partition went away before the batch was committed")]
+    #[error("the partition was removed before the batch was committed")]
     NotLeader,
 }
 
@@ -30,7 +31,7 @@ pub enum CommitError {
 #[derive(Debug)]
 pub(super) struct Waiters {
     high_watermark: AtomicI64,
-    /// Told of each change of the replica's role; shared by all partitions.
+    /// Notified when the replica's role changes. All partitions share it.
     roles: Arc<Notify>,
     lists: Mutex<Lists>,
 }
@@ -40,33 +41,33 @@ struct Lists {
     commits: Vec<CommitSlot>,
     next_slot: u64,
     watchers: Vec<Watcher>,
-    /// Dead watchers are swept when the list reaches this length, so that sweeping is paid for by registering.
+    /// Dropped watchers are removed when the list reaches this length, which amortizes the cost over registrations.
     sweep_at: usize,
     ended: Option<CommitError>,
 }
 
 /// What a long poll waits for on a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Awaited {
+pub(super) enum WaitCondition {
     /// Bytes that are committed.
     Bytes,
-    /// The end of a transaction: what is committed behind an open one is of no use to it.
+    /// The end of a transaction. A `read_committed` fetch cannot return records after the start of an open one.
     Marker,
 }
 
 #[derive(Debug)]
 struct Watcher {
     waiter: Weak<FetchWaiter>,
-    awaited: Awaited,
+    awaited: WaitCondition,
 }
 
 impl Watcher {
-    /// Takes a commit into account: who is to be fired by it, and whether it is watched on.
+    /// Counts a commit. Returns the waiter to fire, if any, and whether to keep watching.
     fn note(&self, visible: VisibleData) -> (Option<Arc<FetchWaiter>>, bool) {
         let Some(waiter) = self.waiter.upgrade() else { return (None, false) };
         let enough = match self.awaited {
-            Awaited::Bytes => waiter.count(visible.bytes),
-            Awaited::Marker => visible.ends_transaction,
+            WaitCondition::Bytes => waiter.count(visible.bytes),
+            WaitCondition::Marker => visible.ends_transaction,
         };
         let on = !enough && !waiter.fired();
         (enough.then_some(waiter), on)
@@ -87,7 +88,7 @@ impl Waiters {
         Self { high_watermark: AtomicI64::new(high_watermark), roles, lists: Mutex::default() }
     }
 
-    /// There is something new to be said of who leads, or of the members.
+    /// Wakes the task that reports leaders and members to the controller.
     pub(super) fn wake_reporter(&self) {
         self.roles.notify_one();
     }
@@ -97,7 +98,7 @@ impl Waiters {
     }
 
     /// Fires `waiter` at once if the high watermark is not `seen` any more, else when it moves.
-    pub(super) fn watch(&self, waiter: &Arc<FetchWaiter>, seen: i64, awaited: Awaited) {
+    pub(super) fn watch(&self, waiter: &Arc<FetchWaiter>, seen: i64, awaited: WaitCondition) {
         let mut lists = self.lists();
         if lists.ended.is_some() || self.high_watermark() != seen {
             drop(lists);
@@ -111,8 +112,8 @@ impl Waiters {
         lists.watchers.push(Watcher { waiter: Arc::downgrade(waiter), awaited });
     }
 
-    /// Lets every long poll look again: a setting or the log start changed.
-    pub(super) fn disturb(&self) {
+    /// Wakes all waiting fetches, because a setting or the log start offset has changed.
+    pub(super) fn wake_fetches(&self) {
         let watchers = std::mem::take(&mut self.lists().watchers);
         watchers.iter().filter_map(|watcher| watcher.waiter.upgrade()).for_each(|waiter| waiter.fire());
     }
@@ -122,17 +123,17 @@ impl Waiters {
         Committed { waiters: Arc::clone(self), target, slot: None }
     }
 
-    /// Ends all waits, now and later ones.
+    /// Fails all current and future waits.
     pub(super) fn end(&self, error: CommitError) {
         let mut lists = self.lists();
         lists.ended.get_or_insert(error);
         let commits = std::mem::take(&mut lists.commits);
         drop(lists);
         commits.into_iter().for_each(|slot| slot.waker.wake());
-        self.disturb();
+        self.wake_fetches();
     }
 
-    /// Why no wait lasts here any more, if so.
+    /// Returns the error that was passed to [`Self::end`], if any.
     pub(super) fn ended(&self) -> Option<CommitError> {
         self.lists().ended
     }
@@ -176,10 +177,10 @@ impl CommitListener for Waiters {
         self.end(CommitError::Storage);
     }
 
-    /// A replica that is alone leads as long as it is there.
-    /// What waits for a commit in a group hears of it from the group. Long polls look again: the leader may be another.
+    /// Wakes waiting fetches, because the leader may have changed. Appends to a Raft group learn of the change from the
+    /// group, and a single replica never loses its leadership.
     fn on_role_change(&self, _: Role) {
-        self.disturb();
+        self.wake_fetches();
         self.wake_reporter();
     }
 }
@@ -202,7 +203,7 @@ impl Future for Committed {
             return Poll::Ready(Ok(()));
         }
         let mut lists = this.waiters.lists();
-        // looked at again under the lock: a commit between the first look and here has drained the list already
+        // Check again under the lock: a commit since the first check has already drained the list.
         if this.waiters.high_watermark() >= this.target {
             return Poll::Ready(Ok(()));
         }
@@ -232,7 +233,7 @@ impl Drop for Committed {
     }
 }
 
-/// One long poll over any number of partitions. Made for one wait; dropped, it costs the partitions nothing.
+/// One long poll over any number of partitions. It is used for a single wait and needs no cleanup when dropped.
 #[derive(Debug)]
 pub struct FetchWaiter {
     missing: AtomicI64,
@@ -248,10 +249,11 @@ impl FetchWaiter {
         Arc::new(Self { missing, fired: AtomicBool::new(false), notify: Notify::new() })
     }
 
-    /// Waits; false at the deadline. Errors, removals and config changes of a watched partition fire too: read again.
+    /// Waits, and returns false at the deadline. An error, a removal or a changed setting of a watched partition also
+    /// ends the wait, so the caller must read again.
     pub async fn wait(&self, deadline: Instant) -> bool {
         if self.fired() {
-            // whoever is fired each time it looks must let others run, and come to its deadline
+            // A fetch that is fired on every attempt must still yield to other tasks and reach its deadline.
             tokio::task::yield_now().await;
         } else if tokio::time::timeout_at(deadline, self.notify.notified()).await.is_err() {
             return self.fired();
@@ -324,7 +326,7 @@ mod tests {
             let mut wait = waiters.committed(1);
             assert!(poll(&mut wait, &flag).is_pending());
             assert!(poll(&mut wait, &flag).is_pending());
-            waiters.watch(&FetchWaiter::new(1), 0, Awaited::Bytes);
+            waiters.watch(&FetchWaiter::new(1), 0, WaitCondition::Bytes);
         }
         assert_eq!(waiters.lists().commits.len(), 0);
         assert!(waiters.watching() <= SWEEP_MIN);
@@ -334,8 +336,8 @@ mod tests {
     async fn a_long_poll_counts_bytes_over_its_partitions() {
         let (a, b) = (Waiters::new(3, Arc::default()), Waiters::new(0, Arc::default()));
         let waiter = FetchWaiter::new(100);
-        a.watch(&waiter, 3, Awaited::Bytes);
-        b.watch(&waiter, 0, Awaited::Bytes);
+        a.watch(&waiter, 3, WaitCondition::Bytes);
+        b.watch(&waiter, 0, WaitCondition::Bytes);
         a.on_commit(4, bytes(60));
         assert!(!waiter.wait(Instant::now() + Duration::from_millis(5)).await);
         b.on_commit(1, bytes(40));
@@ -348,15 +350,15 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(5);
         let waiters = Waiters::new(3, Arc::default());
         let late = FetchWaiter::new(1000);
-        waiters.watch(&late, 2, Awaited::Bytes);
+        waiters.watch(&late, 2, WaitCondition::Bytes);
         assert!(late.wait(deadline).await);
         let disturbed = FetchWaiter::new(1000);
-        waiters.watch(&disturbed, 3, Awaited::Bytes);
-        waiters.disturb();
+        waiters.watch(&disturbed, 3, WaitCondition::Bytes);
+        waiters.wake_fetches();
         assert!(disturbed.wait(deadline).await);
         let ended = FetchWaiter::new(1000);
         waiters.end(CommitError::NotLeader);
-        waiters.watch(&ended, 3, Awaited::Bytes);
+        waiters.watch(&ended, 3, WaitCondition::Bytes);
         assert!(ended.wait(deadline).await);
     }
 }
