@@ -70,7 +70,7 @@ impl Server {
     }
 
     fn create(kind: Kind, nodes: usize, keystore: Option<&Path>, options: &Options) -> Result<Self, Failure> {
-        let dir = machine::data_dir().join(kind.name().replace([' ', ','], "-"));
+        let dir = machine::data_dir().join(super::fresh_name(&kind.name().replace([' ', ','], "-")));
         fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
             std::io::ErrorKind::NotFound => Ok(()),
             _ => Err(error),
