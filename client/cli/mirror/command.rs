@@ -3,11 +3,12 @@
 use clap::Subcommand;
 
 use super::{
-    limit::SetLimit, promote::Promote, resume::Resume, reverse::Reverse, run::Run, status::Status, verify::Verify,
+    adopt::Adopt, check::Check, limit::SetLimit, plan::Plan, promote::Promote, resume::Resume, reverse::Reverse,
+    run::Run, seek::Seek, status::Status, verify::Verify,
 };
 use crate::{connect, failure::Failure};
 
-/// Copies topics to another cluster, at the same offsets
+/// Copies topics to another cluster
 #[derive(Debug, Subcommand)]
 pub(crate) enum MirrorCommand {
     /// Copies topics as records arrive, until Ctrl-C
@@ -24,6 +25,10 @@ pub(crate) enum MirrorCommand {
     Resume(Resume),
     /// Changes the bandwidth limit of a running mirror
     Limit(SetLimit),
+    Check(Check),
+    Plan(Plan),
+    Adopt(Adopt),
+    Seek(Seek),
 }
 
 impl MirrorCommand {
@@ -31,6 +36,10 @@ impl MirrorCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
             Self::Run(run) => run.run(),
+            Self::Check(check) => check.run(),
+            Self::Plan(plan) => connect::run(plan.run()),
+            Self::Adopt(adopt) => connect::run(adopt.run()),
+            Self::Seek(seek) => connect::run(seek.run()),
             Self::Status(status) => connect::run(status.run()),
             Self::Verify(verify) => connect::run(verify.run()),
             Self::Promote(promote) => connect::run(promote.run()),

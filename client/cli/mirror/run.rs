@@ -1,10 +1,13 @@
 //! `tidemark mirror run`.
 
-use clap::Args;
-use tidemark_mirror::{MirrorConfig, MirrorError};
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use tidemark_mirror::{Bandwidth, Metrics, MirrorConfig, Mode, run_file, run_with_mode};
 
 use super::{
-    ends::Topics,
+    ends::selection,
+    file::{failed, load},
     options::{Security, Tuning},
 };
 use crate::{
@@ -17,25 +20,54 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   tidemark mirror run --from 127.0.0.1:9092 --to core.example:9092 --topics 'sensors.*' --prefix plant-7.
-  tidemark mirror run --from edge.example:9092 --to 127.0.0.1:9092 --topics 'sensors,events'
+  tidemark mirror run mm2.properties
 
-Records keep their offsets, timestamps and transactions. The target must be a Tidemark; the source may be any Kafka-compatible cluster. \
-Start it again whenever you like: it goes on where the copies end. `tidemark server --mirror-to` does the same inside a broker.";
+With --from and --to, a topic is copied in exact mode if the target is a Tidemark and the topic is new there or was created by \
+that mode. All other topics, and all topics of a properties file, are copied in relay mode. After a restart, the mirror \
+continues where the copies end. `tidemark server --mirror-to` runs a mirror inside a broker.";
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum ModeName {
+    /// Exact mode where it is possible, and relay mode otherwise
+    Auto,
+    /// Records keep their offsets, and the copy is read-only; the target must be a Tidemark
+    Exact,
+    /// Records get new offsets and are written in transactions; the target may be any Kafka
+    Relay,
+}
 
 /// Copies topics as records arrive, until Ctrl-C
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Run {
+    /// A properties file of MirrorMaker 2, instead of --from, --to and --topics
+    #[arg(conflicts_with_all = ["from", "to", "topics", "prefix", "mode", "name", "from_config", "to_config"])]
+    file: Option<PathBuf>,
+    /// Only the file's flows into these clusters
+    #[arg(long, value_name = "ALIAS", value_delimiter = ',', num_args = 1.., conflicts_with = "from")]
+    clusters: Vec<String>,
     /// Brokers of the source
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port)]
+    #[arg(required_unless_present = "file")]
     from: Vec<String>,
     /// Brokers of the target
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port, required = true)]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address::with_port)]
+    #[arg(required_unless_present = "file")]
     to: Vec<String>,
     #[command(flatten)]
     security: Security,
-    #[command(flatten)]
-    topics: Topics,
+    /// Regular expressions for whole topic names
+    #[arg(long, short, value_name = "REGEX,…", value_delimiter = ',', required_unless_present = "file")]
+    topics: Vec<String>,
+    /// The prefix of the copies' names
+    #[arg(long, default_value = "")]
+    prefix: String,
+    /// How topics are copied
+    #[arg(long, value_enum, default_value = "auto")]
+    mode: ModeName,
+    /// The name under which relay mode stores its positions [default: the source's cluster id and the prefix]
+    #[arg(long)]
+    name: Option<String>,
     #[command(flatten)]
     tuning: Tuning,
     /// How events are written to stderr
@@ -47,30 +79,32 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Mirrors until a signal.
+    /// Mirrors until a signal arrives.
     pub(super) fn run(self) -> Result<(), Failure> {
-        let config = MirrorConfig::new(self.topics.selection()?);
         logging::for_server(&self.log, self.log_format)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
             .build()
             .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-        runtime.block_on(async {
-            let mut stopped = stop_signal()?;
-            let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
-            let (from, to) = (self.security.source(self.from), self.security.target(self.to));
-            self.tuning.apply(&config.bandwidth, &config.metrics).await?;
-            tidemark_mirror::run(from, to, config, shutdown).await.map_err(|error| failed(&error))
-        })
+        runtime.block_on(self.mirror())
     }
-}
 
-/// Clusters that do not fit together.
-pub(crate) fn failed(error: &MirrorError) -> Failure {
-    let failure = Failure::new(error);
-    match error {
-        MirrorError::SameCluster(_) => failure.next("name two clusters with --from and --to"),
-        MirrorError::TargetUnsupported(_) => failure.next("mirror to a Tidemark of this version or a later one"),
+    async fn mirror(self) -> Result<(), Failure> {
+        let mut stopped = stop_signal()?;
+        let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
+        let (bandwidth, metrics) = (Bandwidth::default(), Metrics::default());
+        self.tuning.apply(&bandwidth, &metrics).await?;
+        if let Some(path) = &self.file {
+            return run_file(load(path, &self.clusters)?, bandwidth.get(), metrics, shutdown).await.map_err(failed);
+        }
+        let config = MirrorConfig { bandwidth, metrics, ..MirrorConfig::new(selection(&self.topics, &self.prefix)?) };
+        let (from, to) = (self.security.source(self.from), self.security.target(self.to));
+        let mode = match self.mode {
+            ModeName::Auto => Mode::Auto,
+            ModeName::Exact => Mode::Exact,
+            ModeName::Relay => Mode::Relay,
+        };
+        run_with_mode(from, to, config, mode, self.name, shutdown).await.map_err(failed)
     }
 }

@@ -5,7 +5,7 @@ use std::{io::Write, time::Duration};
 use clap::Args;
 use serde_json::json;
 use tidemark_client::{Client, admin::MirrorState};
-use tidemark_mirror::{CopyStatus, Report, status};
+use tidemark_mirror::{CopyStatus, Mode, Report, status};
 
 use super::options::Target;
 use crate::{
@@ -23,7 +23,7 @@ Examples:
 The figures are from the mirror's last report, and LAST CONTACT is the time of that report.
 
 With --json, a line per copy; values are null before the first report:
-  {\"topic\":\"plant-7.sensors\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[]}";
+  {\"topic\":\"plant-7.sensors\",\"mode\":\"exact\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[]}";
 
 /// The refresh interval of --watch.
 const WATCH_EVERY: Duration = Duration::from_secs(2);
@@ -135,6 +135,7 @@ fn line(status: &CopyStatus) -> serde_json::Value {
         .collect();
     json!({
         "topic": status.copy.topic,
+        "mode": if status.mode == Mode::Relay { "relay" } else { "exact" },
         "state": state,
         "reason": why,
         "source_cluster": source.cluster_id,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemark_bridge_http::MetricsPage;
 use tidemark_client::{ClientConfig, Connector};
-use tidemark_mirror::MirrorConfig;
+use tidemark_mirror::{MirrorConfig, Mode, run_with_mode};
 use tidemark_server::{
     config::MirrorSettings,
     tasks::{self, TaskKind},
@@ -64,7 +64,8 @@ impl Mirroring {
         source.connector = brokers;
         let Self { target, config } = self;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
-        let mirroring = tasks::spawn(TaskKind::Mirror, tidemark_mirror::run(source, target, config, shutdown));
+        let mirroring =
+            tasks::spawn(TaskKind::Mirror, run_with_mode(source, target, config, Mode::Auto, None, shutdown));
         tasks::spawn(TaskKind::Signals, async move {
             match mirroring.await {
                 Ok(Ok(())) => {}

@@ -1,0 +1,23 @@
+//! Relay mode and `mm2.properties`, with real processes. `scenarios` runs between any two clusters: between two Tidemark
+//! brokers in a plain test run, and with Apache Kafka in `apache`, which needs the feature `differential`.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "tests use the real clock, disk and network"
+)]
+
+mod adoption;
+#[cfg(feature = "differential")]
+mod apache;
+mod cluster;
+mod commands;
+mod failures;
+#[allow(dead_code, reason = "the security suite uses the rest")]
+#[path = "../security/fixture.rs"]
+mod fixture;
+mod formats;
+mod secured;
+mod scenarios;
+mod setup;

@@ -1,0 +1,144 @@
+//! A source, a target and a properties file. All names carry a tag, so that several tests can share two clusters.
+
+use std::process::Command;
+
+use harness::{Broker, BrokerOptions, Process, wait::PATIENCE};
+use rustix::process::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cluster::{Cluster, until};
+
+pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
+
+/// Short intervals, and only the test's own topics and groups. `{a}`, `{b}` and `{t}` stand for aliases and topic.
+const FILE: &str = "clusters = {a}, {b}
+{a}->{b}.enabled = true
+topics = {t}.*
+groups = {t}.*
+emit.heartbeats.enabled = false
+heartbeats.replication.enabled = false
+refresh.topics.interval.seconds = 1
+sync.topic.configs.interval.seconds = 1
+emit.checkpoints.interval.seconds = 1
+";
+
+pub fn broker_options() -> BrokerOptions {
+    BrokerOptions::new(BINARY)
+        .set("group.initial.rebalance.delay.ms", "0")
+        .set("offsets.topic.num.partitions", "1")
+        .set("transaction.state.log.num.partitions", "1")
+}
+
+fn command(arguments: &[&str]) -> Command {
+    let mut command = Command::new(BINARY);
+    command.args(arguments).env_remove("TIDEMARK_LOG");
+    command
+}
+
+pub fn start(arguments: &[&str]) -> Process {
+    Process::start(command(arguments))
+}
+
+/// Stops a mirror as an operator does.
+pub fn stop(mut mirror: Process) {
+    mirror.signal(Signal::TERM);
+    assert!(mirror.wait(PATIENCE).success());
+}
+
+pub fn await_log(process: &Process, text: &str) {
+    process.await_line(PATIENCE, |line| line.contains(text).then_some(())).unwrap();
+}
+
+#[derive(Debug)]
+pub struct Output {
+    pub code: i32,
+    pub out: String,
+    pub err: String,
+}
+
+impl Output {
+    pub fn json(&self) -> Value {
+        serde_json::from_str(&self.out).unwrap_or_default()
+    }
+
+    pub fn succeeded(self) -> Self {
+        assert_eq!(self.code, 0, "{self:?}");
+        self
+    }
+
+    pub fn failed_with(self, text: &str) {
+        assert!(self.code == 1 && self.err.contains(text), "{self:?}");
+    }
+}
+
+pub fn tidemark(arguments: &[&str]) -> Output {
+    let output = command(arguments).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    Output { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
+}
+
+pub struct Setup {
+    pub source: Cluster,
+    pub target: Cluster,
+    /// The test's main topic, which is also its tag, and the name of the copy under the default policy.
+    pub topic: String,
+    pub copy: String,
+    pub dir: TempDir,
+    pub brokers: Vec<Broker>,
+}
+
+impl Setup {
+    pub fn between(source: &Cluster, target: &Cluster, tag: &str) -> Self {
+        let (topic, copy, dir) = (tag.to_owned(), format!("a-{tag}.{tag}"), tempfile::tempdir().unwrap());
+        Self { source: source.clone(), target: target.clone(), topic, copy, dir, brokers: Vec::new() }
+    }
+
+    /// Starts two Tidemark brokers. The topic is `t`, and the aliases are `a-t` and `b-t`.
+    pub fn start() -> Self {
+        let brokers = vec![broker_options().start(), broker_options().start()];
+        let setup = Self::between(&Cluster::at(brokers[0].kafka()), &Cluster::at(brokers[1].kafka()), "t");
+        Self { brokers, ..setup }
+    }
+
+    /// Replaces `{a}`, `{b}` and `{t}`.
+    pub fn name(&self, template: &str) -> String {
+        template.replace("{a}", "a-{t}").replace("{b}", "b-{t}").replace("{t}", &self.topic)
+    }
+
+    /// Writes the properties file with further lines, and returns its path.
+    pub fn file(&self, lines: &str) -> String {
+        let (path, source, target) = (self.dir.path().join("mm2.properties"), &self.source.address, &self.target.address);
+        let text = format!("{FILE}{{a}}.bootstrap.servers = {source}\n{{b}}.bootstrap.servers = {target}\n{lines}\n");
+        std::fs::write(&path, self.name(&text)).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+
+    pub fn mirror(&self, lines: &str) -> Process {
+        let mirror = start(&["mirror", "run", &self.file(lines)]);
+        await_log(&mirror, "the flow is running");
+        mirror
+    }
+
+    /// Runs a mirror command with `--from` and `--to`.
+    pub fn on_both(&self, arguments: &[&str]) -> Output {
+        tidemark(&[&["mirror"], arguments, &["--from", &self.source.address, "--to", &self.target.address]].concat())
+    }
+
+    pub fn status(&self, copy: &str) -> Value {
+        tidemark(&["mirror", "status", copy, "--to", &self.target.address, "--json"]).json()
+    }
+
+    pub fn verify(&self) -> Output {
+        self.on_both(&["verify", "--topics", &self.topic, "--prefix", &self.name("{a}."), "--json"])
+    }
+
+    /// Waits until the mirror has caught up, and checks that `verify` finds no difference.
+    pub fn await_equal(&self) -> Value {
+        until("the mirror has caught up", || {
+            let result = self.verify().json();
+            result["to_come"] == 0 && result["partitions"] == self.source.partitions(&self.topic)
+        });
+        self.verify().succeeded().json()
+    }
+}
