@@ -14,8 +14,8 @@ use crate::{
 
 const ALLOW_EXAMPLES: &str = "
   tidemark acl allow alice read orders
-  tidemark acl allow alice consume orders --group billing           read the topic as a member of the group
-  tidemark acl allow alice produce orders --transactional-id shop   create and write the topic, also in transactions
+  tidemark acl allow alice consume orders --group billing
+  tidemark acl allow alice produce orders --transactional-id shop
   tidemark acl allow CN=plant-7 produce plant-7. --prefix --host 10.0.0.7
   tidemark acl allow ops describe,describe-configs '*' --cluster";
 

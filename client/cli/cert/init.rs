@@ -84,6 +84,14 @@ impl Init {
 
     fn instructions(&self, store: &Store) -> String {
         let nodes = &store.manifest.nodes;
+        if nodes.iter().any(|node| node.has_security_settings()) {
+            return format!(
+                "Created certificates in {}.\nBrokers that already have security settings get no server.properties; keep their \
+                 current files.\nMake all brokers and clients trust the new ca.pem and peer-ca.pem before you install a new \
+                 certificate.",
+                store.dir.display()
+            );
+        }
         let summaries: String = nodes.iter().map(|node| format!("  {}\n", node_summary(node))).collect();
         let start =
             |node| format!("  tidemark server --config {}\n", shell_word(&store.installed(node).join(SERVER_FILE)));

@@ -66,9 +66,10 @@ impl AddNode {
 }
 
 pub(super) fn node_object(store: &Store, node: &Node) -> Value {
+    let config = store.dir.join(&node.folder).join(SERVER_FILE);
     json!({
         "broker": node.id,
-        "config": store.dir.join(&node.folder).join(SERVER_FILE).to_string_lossy(),
+        "config": config.exists().then(|| config.to_string_lossy()),
         "ssl": node.address(node.ports.ssl),
         "sasl_ssl": node.address(node.ports.sasl),
     })

@@ -77,6 +77,25 @@ impl Node {
         join(self.host(), port)
     }
 
+    /// Returns one of the current settings, or an empty string.
+    pub(super) fn current(&self, key: &str) -> &str {
+        self.current_settings.get(key).and_then(Option::as_deref).unwrap_or_default()
+    }
+
+    /// Returns whether the broker may already use TLS, SASL or ACLs. It does not report super users or the settings of
+    /// single listeners, so a generated `server.properties` could weaken it.
+    pub(super) fn has_security_settings(&self) -> bool {
+        let names = self.current("listeners").split(',').filter_map(|listener| listener.trim().split_once("://"));
+        names.map(|(name, _)| name.to_ascii_uppercase()).any(|name| name != "PLAINTEXT" && name != "CONTROLLER")
+            || self
+                .current("listener.security.protocol.map")
+                .split(',')
+                .any(|entry| entry.trim().starts_with("PLAINTEXT:S"))
+            || self.current("tidemark.http.listener").starts_with("https:")
+            || !matches!(self.current("tidemark.raft.tls"), "" | "off")
+            || !self.current("authorizer.class.name").is_empty()
+    }
+
     pub(super) fn runs_on(&self, host: &str) -> bool {
         self.host() == host || (is_loopback(self.host()) && is_loopback(host))
     }

@@ -44,6 +44,13 @@ pub(super) async fn manifest(admin: &Admin, hosts: &[Hosts], first_port: u16) ->
         let hosts = hosts.get(index).cloned().map_or_else(|| Hosts::parse(&broker.host), Ok).map_err(Failure::new)?;
         let mut node = manifest.plan_node(broker.id, hosts, first_port)?;
         node.current_settings = settings;
+        let advertised = |name| {
+            node.current("advertised.listeners")
+                .split(',')
+                .find_map(|entry| ports(entry.trim().strip_prefix(name)?).next())
+        };
+        let [ssl, sasl] = ["SSL://", "SASL_SSL://"].map(advertised);
+        (node.ports.ssl, node.ports.sasl) = (ssl.unwrap_or(node.ports.ssl), sasl.unwrap_or(node.ports.sasl));
         manifest.nodes.push(node);
     }
     manifest.reserved_ports = reserved;
@@ -67,10 +74,15 @@ async fn settings(admin: &Admin, broker: &Broker) -> Result<BTreeMap<String, Opt
     ] {
         settings.entry(key.to_owned()).or_default().get_or_insert(default);
     }
-    if settings.contains_key("authorizer.class.name") {
-        // DescribeConfigs omits the authorizer's settings, as it does in Kafka.
-        for key in ["super.users", "allow.everyone.if.no.acl.found"] {
-            settings.entry(key.to_owned()).or_default();
+    // The broker reports these settings under several keys. Only the one that takes precedence is kept.
+    for (key, synonym) in [
+        ("node.id", "broker.id"),
+        ("log.retention.ms", "log.retention.minutes"),
+        ("log.retention.ms", "log.retention.hours"),
+        ("log.roll.ms", "log.roll.hours"),
+    ] {
+        if settings.contains_key(key) {
+            settings.remove(synonym);
         }
     }
     Ok(settings)

@@ -99,6 +99,9 @@ impl Store {
         self.issue_node(node)?;
         files::write(&dir, "ca.pem", &self.ca.certificate)?;
         files::write(&dir, "peer-ca.pem", &self.peer_ca.certificate)?;
+        if node.has_security_settings() {
+            return Ok(());
+        }
         files::write(&dir, SERVER_FILE, &templates::server(&self.manifest, node, &self.installed(node)))
     }
 

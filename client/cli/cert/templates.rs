@@ -48,18 +48,12 @@ controller.quorum.voters={voters}
 /// Adds TLS to the settings of a running broker, in a way that keeps its clients and the other brokers working.
 fn migrating_server(node: &Node, dir: &str) -> String {
     let mut kept = node.current_settings.clone();
-    let mut added = String::new();
-    let has = |prefix| node.current_settings.keys().any(|key| key.starts_with(prefix));
-    if !kept.keys().any(|key| key.contains("ssl.keystore.") && !key.starts_with("listener.name.raft.")) {
-        added += &migrating_listeners(node, dir, &mut kept);
-    }
-    if !has("authorizer.class.name") && !has("super.users") {
-        added += &format!(
-            "\n# To enable ACLs, uncomment the next line. Remove User:ANONYMOUS once all clients log in.\n\
-             #{AUTHORIZER}\nsuper.users=User:CN={ADMIN};User:ANONYMOUS\n"
-        );
-    }
-    if has("controller.quorum.voters") && !has("listener.name.raft.") {
+    let mut added = migrating_listeners(node, dir, &mut kept);
+    added += &format!(
+        "\n# To enable ACLs, uncomment the next line. Remove User:ANONYMOUS once all clients log in.\n\
+         #{AUTHORIZER}\nsuper.users=User:CN={ADMIN};User:ANONYMOUS\n"
+    );
+    if kept.contains_key("controller.quorum.voters") {
         kept.remove("tidemark.raft.tls");
         added += &format!(
             "\n{}# Change this to `required` once all brokers run with `accept`.\ntidemark.raft.tls=accept\n",

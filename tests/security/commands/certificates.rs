@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 
 use serde_json::{Value, json};
 
-use crate::fixture::Workspace;
+use crate::fixture::{SecureBroker, Workspace};
 
 #[test]
 fn certificates_are_private_and_can_be_added_and_renewed() {
@@ -63,4 +63,16 @@ fn a_mistake_never_replaces_a_key() {
         workspace.run(&format!("cert {line}")).fails_with(message);
     }
     assert!(keys() == before && !workspace.path("other").exists());
+}
+
+#[test]
+fn a_secured_broker_gets_new_certificates_but_keeps_its_settings() {
+    let broker = SecureBroker::start("");
+    let (workspace, address) = (&broker.workspace, broker.address("SSL"));
+    broker
+        .run(&format!("cert init new --bootstrap {address} --client-config {} --json", workspace.client_config))
+        .success();
+    assert!(workspace.path("new/127.0.0.1/peer.pem").exists());
+    assert!(!workspace.path("new/127.0.0.1/server.properties").exists());
+    assert!(workspace.read("new/admin/client.properties").contains(&address.to_string()));
 }
