@@ -61,7 +61,10 @@ pub(super) async fn manifest(admin: &Admin, hosts: &[Hosts], first_port: u16) ->
 async fn settings(admin: &Admin, broker: &Broker) -> Result<BTreeMap<String, Option<String>>, Failure> {
     let mut settings = BTreeMap::new();
     for (_, entries) in admin.describe_configs(&[ConfigResource::Broker(Some(broker.id))]).await? {
-        let configured = entries?.into_iter().filter(|entry| entry.source == ConfigSource::StaticBroker);
+        // The default of `tidemark.raft.tls` reveals whether the broker has a certificate for its peers.
+        let configured = entries?
+            .into_iter()
+            .filter(|entry| entry.source == ConfigSource::StaticBroker || entry.name == "tidemark.raft.tls");
         settings.extend(configured.map(|entry| (entry.name, entry.value)));
     }
     let listeners = settings.get("listeners").cloned().flatten().unwrap_or_else(|| broker.address());
