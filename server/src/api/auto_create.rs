@@ -33,7 +33,7 @@ pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
 }
 
 async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
-    let refused: Vec<Refused> = match context.broker.forward.clone() {
+    let refused: Vec<CreationFailure> = match context.broker.forward.clone() {
         None => {
             let made = context.broker.controller.create_topics(topics, false).await;
             let refused = topics.iter().zip(made).filter_map(|(topic, made)| Some((topic, made.err()?)));
@@ -58,7 +58,7 @@ async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
 }
 
 /// A topic's name, error code and error message.
-type Refused = (String, i16, String);
+type CreationFailure = (String, i16, String);
 
 fn creatable(topic: &NewTopic) -> CreatableTopic {
     let configs = topic.configs.iter().map(|(key, value)| {
@@ -71,6 +71,6 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
         .with_configs(configs.collect())
 }
 
-fn refusal(topic: CreatableTopicResult) -> Refused {
+fn refusal(topic: CreatableTopicResult) -> CreationFailure {
     (topic.name.to_string(), topic.error_code, topic.error_message.unwrap_or_default().to_string())
 }

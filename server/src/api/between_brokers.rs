@@ -11,7 +11,7 @@ use kafka_protocol::{
 use super::{context::BrokerServices, forward::ForwardError, forwarded::answer_forwarded};
 
 /// The APIs that brokers call on each other, apart from requests forwarded to the controller.
-pub(super) const ASKED: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
+pub(super) const INTER_BROKER_APIS: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
 
 /// Encodes a request with its header, but without the length prefix.
 ///
@@ -26,7 +26,7 @@ pub(super) fn frame<R: Request>(request: &R, version: i16) -> Result<Bytes, Stri
     Ok(frame.freeze())
 }
 
-/// Sends a request of one of the [`ASKED`] to a broker.
+/// Sends a request of one of the [`INTER_BROKER_APIS`] to a broker.
 ///
 /// # Errors
 /// No response arrived. The request may still have been executed.

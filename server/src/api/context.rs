@@ -6,7 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{
     fetch_session::FetchSessions, forward::Forward, internal_topic::InternalTopic, loggers::Loggers,
-    unacknowledged::Unacknowledged,
+    unacknowledged::UnacknowledgedBatches,
 };
 use crate::{
     auth::{Authorizer, Principal},
@@ -115,7 +115,7 @@ pub struct ConnectionInfo {
     /// Whether the connection uses TLS.
     pub is_encrypted: bool,
     /// The batches of idempotent producers that are not acknowledged yet, or that the client will resend.
-    pub(super) unacknowledged: Unacknowledged,
+    pub(super) unacknowledged: UnacknowledgedBatches,
 }
 
 impl ConnectionInfo {
@@ -128,7 +128,7 @@ impl ConnectionInfo {
             peer,
             principal: Principal::anonymous(),
             is_encrypted: false,
-            unacknowledged: Unacknowledged::default(),
+            unacknowledged: UnacknowledgedBatches::default(),
         }
     }
 

@@ -35,7 +35,7 @@ use tidemark_wire::{
 
 use super::{
     context::{BrokerServices, ConnectionInfo, RequestContext},
-    forwarded::{ToController, WAIT_DEFAULT_MS},
+    forwarded::{ControllerRequest, WAIT_DEFAULT_MS},
     handlers::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
         alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
@@ -279,7 +279,7 @@ impl Api {
     }
 
     /// Whether Kafka has this API. ApiVersions lists no others, because some clients fail on unknown keys.
-    pub(super) fn is_kafkas(&self) -> bool {
+    pub(super) fn is_kafka_api(&self) -> bool {
         ApiKey::try_from(self.key).is_ok()
     }
 
@@ -298,7 +298,7 @@ impl Api {
 }
 
 /// A request with a parsed header and a body whose shape is valid.
-pub(super) struct Judged {
+pub(super) struct ValidRequest {
     row: usize,
     pub(super) api: &'static Api,
     pub(super) version: i16,
@@ -306,7 +306,7 @@ pub(super) struct Judged {
     pub(super) body: Bytes,
 }
 
-impl Judged {
+impl ValidRequest {
     /// Validates a frame without its length prefix.
     pub(super) fn of(mut frame: Bytes) -> Result<Self, Refusal> {
         let FixedHeader { api_key, api_version: version, .. } = FixedHeader::take(&mut frame)?;
@@ -377,7 +377,7 @@ impl Dispatcher {
                 requests: registry.counter("tidemark_requests_total", "requests by API", &labels),
                 latency: registry.histogram(
                     "tidemark_request_seconds",
-                    "from a request's last byte to its answer's last byte",
+                    "time from the last byte of a request to the last byte of its response",
                     &labels,
                 ),
             }
@@ -397,7 +397,7 @@ impl Dispatcher {
             let header = ReplyHeader { correlation_id, tagged: false };
             return Ok(Dispatched { header, handling: api_versions::unsupported(), api: row, throttle_ms: 0 });
         }
-        let Judged { row, api, version, client_id, body } = Judged::of(frame.clone())?;
+        let ValidRequest { row, api, version, client_id, body } = ValidRequest::of(frame.clone())?;
         let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16
@@ -407,7 +407,7 @@ impl Dispatcher {
                 None => api.handle(&context, body).map_err(undecodable),
                 Some((timeout_ms, forward)) => {
                     let timeout_ms = timeout_ms(body.clone(), version).map_err(undecodable)?;
-                    Ok(ToController { api, context: context.clone(), forward, frame, body, timeout_ms }.handling())
+                    Ok(ControllerRequest { api, context: context.clone(), forward, frame, body, timeout_ms }.handling())
                 }
             }
         })?;

@@ -45,7 +45,7 @@ pub(super) enum TopicKey {
 
 /// One requested partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct RequestedPartition {
     /// The topic.
     pub(super) topic: TopicKey,
     /// The topic's name when the session first resolved its id.
@@ -62,7 +62,7 @@ pub(super) struct Wanted {
     pub(super) last_fetched_epoch: i32,
 }
 
-impl Wanted {
+impl RequestedPartition {
     fn key(&self) -> (TopicKey, i32) {
         (self.topic.clone(), self.partition)
     }
@@ -70,7 +70,7 @@ impl Wanted {
 
 /// The part of a partition's response that a session tracks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct ReportedState {
     /// -1 with an error.
     pub(super) high_watermark: i64,
     /// -1 with an error.
@@ -79,7 +79,7 @@ pub(super) struct Told {
     pub(super) has_records: bool,
     /// Whether there is an error or a diverging epoch. The partition is then included in every response, and once more
     /// afterwards.
-    pub(super) is_trouble: bool,
+    pub(super) has_error: bool,
     /// The topic's name, if it is known.
     pub(super) name: Option<Arc<str>>,
 }
@@ -99,7 +99,7 @@ pub(super) struct SessionRequest {
 #[derive(Debug)]
 pub(super) struct OpenFetch {
     /// The partitions in reading order. Those that returned records last time come last.
-    pub(super) wanted: Vec<Wanted>,
+    pub(super) wanted: Vec<RequestedPartition>,
     kind: Kind,
 }
 
@@ -127,7 +127,7 @@ enum Kind {
 
 /// The session's decision about a response.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Settled {
+pub(super) struct SessionOutcome {
     /// The session id, or 0.
     pub(super) session_id: i32,
     /// For each partition of [`OpenFetch::wanted`], whether the response must include it.
@@ -203,7 +203,7 @@ impl FetchSessions {
     pub(super) fn open(
         &self,
         request: SessionRequest,
-        wanted: Vec<Wanted>,
+        wanted: Vec<RequestedPartition>,
         forgotten: &[(TopicKey, i32)],
         now: Instant,
     ) -> Result<OpenFetch, ResponseError> {
@@ -241,35 +241,41 @@ impl FetchSessions {
     ///
     /// # Errors
     /// INVALID_FETCH_SESSION_EPOCH if another request has used the session in the meantime.
-    pub(super) fn settle(&self, open: OpenFetch, told: &[Told], now: Instant) -> Result<Settled, ResponseError> {
+    pub(super) fn settle(
+        &self,
+        open: OpenFetch,
+        reported: &[ReportedState],
+        now: Instant,
+    ) -> Result<SessionOutcome, ResponseError> {
         match open.kind {
-            Kind::Sessionless => Ok(Settled { session_id: NO_SESSION, include: vec![true; told.len()] }),
+            Kind::Sessionless => Ok(SessionOutcome { session_id: NO_SESSION, include: vec![true; reported.len()] }),
             Kind::New { by_id } => {
-                let session_id = self.create(open.wanted, told, by_id, now);
-                Ok(Settled { session_id, include: vec![true; told.len()] })
+                let session_id = self.create(open.wanted, reported, by_id, now);
+                Ok(SessionOutcome { session_id, include: vec![true; reported.len()] })
             }
             Kind::Incremental { id, next_epoch, session } => {
                 let mut held = lock(&session);
                 if held.epoch != next_epoch {
                     return Err(ResponseError::InvalidFetchSessionEpoch);
                 }
-                let include = open.wanted.iter().zip(told).map(|(wanted, told)| held.tell(wanted, told)).collect();
-                Ok(Settled { session_id: id, include })
+                let include =
+                    open.wanted.iter().zip(reported).map(|(wanted, reported)| held.report(wanted, reported)).collect();
+                Ok(SessionOutcome { session_id: id, include })
             }
         }
     }
 
     /// Returns the new session's id, or 0 if the cache is full.
-    fn create(&self, wanted: Vec<Wanted>, told: &[Told], by_id: bool, now: Instant) -> i32 {
+    fn create(&self, wanted: Vec<RequestedPartition>, reported: &[ReportedState], by_id: bool, now: Instant) -> i32 {
         let mut cache = self.cache();
         if !cache.has_capacity(wanted.len(), now) {
             return NO_SESSION;
         }
         let mut session = Session { epoch: next_epoch(INITIAL_EPOCH), by_id, ..Session::default() };
-        for (wanted, told) in wanted.into_iter().zip(told) {
+        for (wanted, reported) in wanted.into_iter().zip(reported) {
             let key = wanted.key();
             session.want(wanted);
-            session.remember(&key, told);
+            session.remember(&key, reported);
         }
         let id = loop {
             // The id must be positive and unused.
@@ -304,30 +310,30 @@ struct Session {
     /// The epoch that the next request must have.
     epoch: i32,
     by_id: bool,
-    partitions: BTreeMap<u64, Held>,
+    partitions: BTreeMap<u64, CachedPartition>,
     places: BTreeMap<(TopicKey, i32), u64>,
     next_place: u64,
 }
 
 #[derive(Debug)]
-struct Held {
-    wanted: Wanted,
+struct CachedPartition {
+    wanted: RequestedPartition,
     high_watermark: i64,
     log_start_offset: i64,
 }
 
 impl Session {
     /// Appends a new partition, or updates a known one in place.
-    fn want(&mut self, wanted: Wanted) {
+    fn want(&mut self, wanted: RequestedPartition) {
         if let Some(held) = self.places.get(&wanted.key()).and_then(|place| self.partitions.get_mut(place)) {
             let known_name = held.wanted.known_name.take();
-            held.wanted = Wanted { known_name, ..wanted };
+            held.wanted = RequestedPartition { known_name, ..wanted };
             return;
         }
-        self.push(Held { wanted, high_watermark: -1, log_start_offset: -1 });
+        self.push(CachedPartition { wanted, high_watermark: -1, log_start_offset: -1 });
     }
 
-    fn push(&mut self, held: Held) {
+    fn push(&mut self, held: CachedPartition) {
         self.places.insert(held.wanted.key(), self.next_place);
         self.partitions.insert(self.next_place, held);
         self.next_place += 1;
@@ -341,39 +347,39 @@ impl Session {
         }
     }
 
-    fn wanted(&self) -> Vec<Wanted> {
+    fn wanted(&self) -> Vec<RequestedPartition> {
         self.partitions.values().map(|held| held.wanted.clone()).collect()
     }
 
-    fn remember(&mut self, key: &(TopicKey, i32), told: &Told) {
+    fn remember(&mut self, key: &(TopicKey, i32), reported: &ReportedState) {
         if let Some(held) = self.places.get(key).and_then(|place| self.partitions.get_mut(place)) {
-            held.note(told);
+            held.note(reported);
         }
     }
 
     /// Returns whether the response must include the partition. A partition with records moves to the end.
-    fn tell(&mut self, wanted: &Wanted, told: &Told) -> bool {
+    fn report(&mut self, wanted: &RequestedPartition, reported: &ReportedState) -> bool {
         let Some(&place) = self.places.get(&wanted.key()) else { return true };
         let Some(held) = self.partitions.get_mut(&place) else { return true };
-        let changed = held.note(told);
-        if told.has_records
+        let changed = held.note(reported);
+        if reported.has_records
             && let Some(held) = self.partitions.remove(&place)
         {
             self.push(held);
         }
-        changed || told.has_records || told.is_trouble
+        changed || reported.has_records || reported.has_error
     }
 }
 
-impl Held {
+impl CachedPartition {
     /// Records the reported state and returns whether the client needs it.
-    fn note(&mut self, told: &Told) -> bool {
+    fn note(&mut self, reported: &ReportedState) -> bool {
         if self.wanted.known_name.is_none() {
-            self.wanted.known_name.clone_from(&told.name);
+            self.wanted.known_name.clone_from(&reported.name);
         }
-        let high_watermark = if told.is_trouble { -1 } else { told.high_watermark };
-        let changed = self.high_watermark != high_watermark || self.log_start_offset != told.log_start_offset;
-        (self.high_watermark, self.log_start_offset) = (high_watermark, told.log_start_offset);
+        let high_watermark = if reported.has_error { -1 } else { reported.high_watermark };
+        let changed = self.high_watermark != high_watermark || self.log_start_offset != reported.log_start_offset;
+        (self.high_watermark, self.log_start_offset) = (high_watermark, reported.log_start_offset);
         changed
     }
 }

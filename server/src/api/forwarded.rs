@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::{
     between_brokers,
     context::{BrokerServices, ConnectionInfo, RequestContext},
-    dispatch::{Api, Judged},
+    dispatch::{Api, ValidRequest},
     forward::{Forward, ForwardError},
     peer_request::PeerRequest,
     propagation,
@@ -33,7 +33,7 @@ const WAIT_MS: std::ops::RangeInclusive<i32> = 1_000..=60_000;
 pub(super) const WAIT_DEFAULT_MS: i32 = 30_000;
 
 /// A request that the controller must handle.
-pub(super) struct ToController {
+pub(super) struct ControllerRequest {
     pub(super) api: &'static Api,
     pub(super) context: RequestContext,
     pub(super) forward: Arc<dyn Forward>,
@@ -44,7 +44,7 @@ pub(super) struct ToController {
     pub(super) timeout_ms: i32,
 }
 
-impl ToController {
+impl ControllerRequest {
     /// Waits for the controller's response.
     pub(super) fn handling(self) -> Handling {
         Handling::Exclusive(Box::pin(self.answer()))
@@ -61,7 +61,7 @@ impl ToController {
             let last = match (role, hint.take()) {
                 (Role::Alone | Role::Active { .. }, _) => {
                     let finished = timeout_at(deadline + FINISH, self.answer_here()).await;
-                    Some(finished.map_err(|_| format!("{} was not decided in time", self.api.name))??)
+                    Some(finished.map_err(|_| format!("{} timed out on the controller", self.api.name))??)
                 }
                 (Role::Observer { leader: None }, None) => None,
                 (Role::Observer { leader: Some(leader) }, None) | (Role::Observer { .. }, Some(leader)) => {
@@ -135,25 +135,25 @@ pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
             return reached.map(|()| Bytes::new()).map_err(|_| refused("the metadata has not arrived".into()));
         }
     };
-    let judged = Judged::of(frame).map_err(|refusal| refused(refusal.to_string()))?;
-    let is_asked = between_brokers::ASKED.contains(&judged.api.key);
-    if judged.api.forwarded.is_none() && !is_asked {
-        return Err(refused(format!("{} is answered by the broker that was asked", judged.api.name)));
+    let validated = ValidRequest::of(frame).map_err(|refusal| refused(refusal.to_string()))?;
+    let is_inter_broker = between_brokers::INTER_BROKER_APIS.contains(&validated.api.key);
+    if validated.api.forwarded.is_none() && !is_inter_broker {
+        return Err(refused(format!("{} cannot be forwarded", validated.api.name)));
     }
     let not_controller = || ForwardError::NotController {
         leader: broker.controller.active_controller().filter(|leader| *leader != broker.node_id),
     };
-    if !is_asked && matches!(broker.controller.role(), Role::Observer { .. }) {
+    if !is_inter_broker && matches!(broker.controller.role(), Role::Observer { .. }) {
         return Err(not_controller());
     }
     // An older release forwards without an envelope, and all of its clients are anonymous.
-    let connection =
-        client.unwrap_or_else(|| without_address(if is_asked { Principal::broker() } else { Principal::anonymous() }));
+    let connection = client
+        .unwrap_or_else(|| without_address(if is_inter_broker { Principal::broker() } else { Principal::anonymous() }));
     let context = RequestContext {
         received_by: from,
-        ..RequestContext::new(broker, Arc::new(connection), judged.version, judged.client_id)
+        ..RequestContext::new(broker, Arc::new(connection), validated.version, validated.client_id)
     };
-    let reply = judged.api.handle(&context, judged.body).map_err(refused)?.reply().await.map_err(refused)?;
+    let reply = validated.api.handle(&context, validated.body).map_err(refused)?.reply().await.map_err(refused)?;
     if reply.not_controller {
         return Err(not_controller());
     }
@@ -161,7 +161,7 @@ pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: By
     for part in reply.parts {
         match part {
             Part::Bytes(bytes) => body.extend_from_slice(&bytes),
-            Part::File { .. } => return Err(refused("an answer with records is not forwarded".into())),
+            Part::File { .. } => return Err(refused("a response with records cannot be forwarded".into())),
         }
     }
     Ok(body.freeze())
@@ -179,10 +179,10 @@ pub(super) async fn create_topics(
 ) -> Result<CreateTopicsResponse, String> {
     let version = <CreateTopicsRequest as Message>::VERSIONS.max;
     let frame = between_brokers::frame(request, version)?;
-    let Judged { api, body, .. } = Judged::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
+    let ValidRequest { api, body, .. } = ValidRequest::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
     let context = RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), version, None);
     let timeout_ms = request.timeout_ms;
-    let reply = ToController { api, context, forward, frame, body, timeout_ms }.answer().await?;
+    let reply = ControllerRequest { api, context, forward, frame, body, timeout_ms }.answer().await?;
     let Some(Part::Bytes(mut answer)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };
     CreateTopicsResponse::decode(&mut answer, version).map_err(|error| error.to_string())
 }

@@ -17,7 +17,7 @@ use crate::{
 
 /// A topic in a request.
 #[derive(Debug, Clone)]
-pub(super) struct AskedTopic<P> {
+pub(super) struct RequestedTopic<P> {
     pub(super) name: String,
     /// Nil if the request identifies the topic by name.
     pub(super) topic_id: Uuid,
@@ -26,7 +26,7 @@ pub(super) struct AskedTopic<P> {
 
 /// A topic in a response, with the error code of each partition.
 #[derive(Debug, Clone)]
-pub(super) struct AnsweredTopic {
+pub(super) struct TopicResult {
     pub(super) name: String,
     pub(super) topic_id: Uuid,
     pub(super) partitions: Vec<(i32, i16)>,
@@ -36,8 +36,8 @@ pub(super) struct AnsweredTopic {
 #[derive(Debug)]
 pub(super) struct GroupTopics<P> {
     /// The topics for the coordinator, each with its index in the response.
-    known: Vec<(usize, AskedTopic<P>)>,
-    answers: Vec<AnsweredTopic>,
+    known: Vec<(usize, RequestedTopic<P>)>,
+    answers: Vec<TopicResult>,
 }
 
 impl<P> GroupTopics<P> {
@@ -46,11 +46,11 @@ impl<P> GroupTopics<P> {
     pub(super) fn sort(
         context: &RequestContext,
         authorized: Result<(), ResponseError>,
-        asked: Vec<AskedTopic<P>>,
+        requested: Vec<RequestedTopic<P>>,
         index: impl Fn(&P) -> i32,
     ) -> Self {
         let image = context.broker.controller.image();
-        let split = asked.into_iter().map(|AskedTopic { name, topic_id, partitions }| {
+        let split = requested.into_iter().map(|RequestedTopic { name, topic_id, partitions }| {
             let topic = match topic_id.is_nil() {
                 true => image.topic(&name),
                 false => image.topic_by_id(topic_id),
@@ -79,12 +79,12 @@ impl<P> GroupTopics<P> {
             let place = known.unwrap_or(next);
             if place == next {
                 places.insert((name.clone(), topic_id), place);
-                sorted.answers.push(AnsweredTopic { name, topic_id, partitions: Vec::new() });
+                sorted.answers.push(TopicResult { name, topic_id, partitions: Vec::new() });
             }
             let missing = missing.iter().map(|partition| (index(partition), error.code()));
             sorted.answers[place].partitions.extend(missing);
             if let Some(topic) = topic.filter(|_| !there.is_empty()) {
-                let known = AskedTopic { name: topic.name.clone(), topic_id: topic.id, partitions: there };
+                let known = RequestedTopic { name: topic.name.clone(), topic_id: topic.id, partitions: there };
                 sorted.known.push((place, known));
             }
         }
@@ -92,27 +92,27 @@ impl<P> GroupTopics<P> {
     }
 
     /// Returns the topics for the coordinator, and the incomplete response.
-    pub(super) fn ask(self, index: impl Fn(&P) -> i32) -> (Vec<AskedTopic<P>>, Pending) {
-        let indexes = |topic: &AskedTopic<P>| topic.partitions.iter().map(&index).collect();
+    pub(super) fn ask(self, index: impl Fn(&P) -> i32) -> (Vec<RequestedTopic<P>>, PendingResponse) {
+        let indexes = |topic: &RequestedTopic<P>| topic.partitions.iter().map(&index).collect();
         let places = self.known.iter().map(|(place, topic)| (*place, indexes(topic))).collect();
-        let asked = self.known.into_iter().map(|(_, topic)| topic).collect();
-        (asked, Pending { places, answers: self.answers })
+        let requested = self.known.into_iter().map(|(_, topic)| topic).collect();
+        (requested, PendingResponse { places, answers: self.answers })
     }
 }
 
 /// A response that still lacks the coordinator's results.
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingResponse {
     /// For each topic passed to the coordinator, its index in the response and its partitions.
     places: Vec<(usize, Vec<i32>)>,
-    answers: Vec<AnsweredTopic>,
+    answers: Vec<TopicResult>,
 }
 
-impl Pending {
+impl PendingResponse {
     /// Adds the coordinator's results, or its one error for all partitions.
-    pub(super) fn answered(mut self, said: Result<PartitionResults, i16>) -> Vec<AnsweredTopic> {
+    pub(super) fn answered(mut self, outcome: Result<PartitionResults, i16>) -> Vec<TopicResult> {
         let code = |result: Result<(), GroupError>| result.err().map_or(NONE, |error| error.error_code());
-        match said {
+        match outcome {
             Ok(results) => {
                 for ((place, _), (_, partitions)) in self.places.into_iter().zip(results) {
                     let codes = partitions.into_iter().map(|(partition, result)| (partition, code(result)));

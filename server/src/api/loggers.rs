@@ -61,12 +61,12 @@ const NAMES: &[&str] = &[
 pub type Levels = BTreeMap<String, LevelFilter>;
 
 /// Applies levels to the log output.
-type Show = dyn Fn(&Levels) + Send + Sync;
+type ApplyLevels = dyn Fn(&Levels) + Send + Sync;
 
 /// The current log levels.
 pub struct Loggers {
     levels: Mutex<Levels>,
-    show: Box<Show>,
+    show: Box<ApplyLevels>,
 }
 
 impl Default for Loggers {
@@ -99,12 +99,12 @@ impl Loggers {
     }
 
     /// Changes the requested levels atomically.
-    pub(super) fn alter(&self, asked: &AlterConfigsResource, validate_only: bool) -> Result<(), ResourceError> {
+    pub(super) fn alter(&self, requested: &AlterConfigsResource, validate_only: bool) -> Result<(), ResourceError> {
         const SET: i8 = 0;
         const DELETE: i8 = 1;
         let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut after, mut seen) = (levels.clone(), HashSet::new());
-        for change in &asked.configs {
+        for change in &requested.configs {
             let name = &change.name.replace('.', "::");
             if !seen.insert(name.clone()) {
                 return refuse("Error due to duplicate config keys".into());
@@ -126,7 +126,7 @@ impl Loggers {
                 (Some(_), Some((_, level))) => drop(after.insert(name.clone(), *level)),
                 (Some(value), None) => {
                     let known = LEVELS.map(|(level, _)| level).join(", ");
-                    return invalid(format!("{value} is no level for {name}. There are: {known}"));
+                    return invalid(format!("{value} is not a valid level for {name}. Use one of: {known}"));
                 }
             }
         }
@@ -177,10 +177,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_room_has_a_logger() {
+    fn every_module_has_a_logger() {
         for line in include_str!("../lib.rs").lines() {
-            let Some(room) = line.strip_prefix("pub mod ").and_then(|rest| rest.strip_suffix(';')) else { continue };
-            let name = format!("tidemark_server::{room}");
+            let Some(module) = line.strip_prefix("pub mod ").and_then(|rest| rest.strip_suffix(';')) else { continue };
+            let name = format!("tidemark_server::{module}");
             assert!(NAMES.contains(&name.as_str()), "add {name}");
         }
     }

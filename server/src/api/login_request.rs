@@ -14,7 +14,7 @@ use kafka_protocol::{
 
 use super::{
     context::ConnectionInfo,
-    dispatch::{Dispatcher, Judged},
+    dispatch::{Dispatcher, ValidRequest},
     error_code::NONE,
     header::FixedHeader,
     refusal::Refusal,
@@ -71,7 +71,7 @@ impl LoginRequest {
         let header = FixedHeader::take(&mut frame.clone())?;
         let kind = match ApiKey::try_from(header.api_key) {
             Ok(ApiKey::ApiVersions) => {
-                LoginRequestKind::ApiVersions { is_supported: Judged::of(frame.clone()).is_ok() }
+                LoginRequestKind::ApiVersions { is_supported: ValidRequest::of(frame.clone()).is_ok() }
             }
             Ok(ApiKey::SaslHandshake) => {
                 let mechanism = decode_body::<SaslHandshakeRequest>(&frame)?.mechanism.to_string();
@@ -138,7 +138,7 @@ impl LoginRequest {
 }
 
 fn decode_body<R: Decodable>(frame: &Bytes) -> Result<R, Refusal> {
-    let Judged { api, version, mut body, .. } = Judged::of(frame.clone())?;
+    let ValidRequest { api, version, mut body, .. } = ValidRequest::of(frame.clone())?;
     R::decode(&mut body, version).map_err(|error| Refusal::Undecodable {
         api: api.name,
         version,

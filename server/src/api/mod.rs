@@ -11,10 +11,11 @@
 
 mod access;
 mod auto_create;
+mod await_leaders;
 mod between_brokers;
 mod config_entry;
 mod context;
-mod controller_answer;
+mod controller_response;
 mod dispatch;
 mod error_code;
 mod fetch_session;
@@ -38,7 +39,6 @@ mod topic_ids;
 mod txn_outside;
 mod txn_partitions;
 mod unacknowledged;
-mod until_led;
 mod writable_partition;
 
 #[cfg(test)]

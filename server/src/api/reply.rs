@@ -5,13 +5,13 @@ use std::{future::Future, pin::Pin};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 
-use super::controller_answer::ControllerAnswer;
+use super::controller_response::ControllerResponse;
 use crate::{
     os::disk::SharedFile,
     tasks::{self, TaskKind},
 };
 
-/// A piece of an answer.
+/// A piece of a response.
 #[derive(Debug, Clone)]
 pub enum Part {
     /// Bytes in memory.
@@ -132,7 +132,7 @@ impl Handling {
 
     /// Makes a change and responds before the next request is read. The change runs in its own task, so it completes
     /// even if the client disconnects.
-    pub(super) fn decided<M: Encodable + ControllerAnswer + Send + 'static>(
+    pub(super) fn decided<M: Encodable + ControllerResponse + Send + 'static>(
         version: i16,
         message: impl Future<Output = M> + Send + 'static,
     ) -> Self {

@@ -173,7 +173,7 @@ impl Client {
         self.dispatcher.dispatch(&self.connection, frame).unwrap().handling
     }
 
-    /// The bytes of the answer, or why there is none.
+    /// The bytes of the response, or why there is none.
     pub(crate) async fn answer(&self, frame: Bytes) -> Result<Bytes, String> {
         let dispatched = self.dispatcher.dispatch(&self.connection, frame).map_err(|refusal| refusal.to_string())?;
         let reply = match dispatched.handling {

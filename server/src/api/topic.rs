@@ -46,7 +46,7 @@ pub(super) fn controller_id(context: &RequestContext) -> BrokerId {
 }
 
 /// A partition's leader and replicas, as responses report them.
-pub(super) struct Described {
+pub(super) struct PartitionDescription {
     /// `None` if the leader is unknown or unavailable.
     pub(super) leader: Option<BrokerId>,
     pub(super) leader_epoch: i32,
@@ -58,7 +58,7 @@ pub(super) struct Described {
     no_leader: ResponseError,
 }
 
-impl Described {
+impl PartitionDescription {
     /// Hides a leader that lacks the client's listener. Metadata before version 6 has no error code for this case.
     pub(super) fn on_listener(mut self, context: &RequestContext, image: &Image, has_error_code: bool) -> Self {
         let other = self.leader.filter(|id| id.0 != context.broker.node_id).and_then(|id| image.broker(id.0));
@@ -83,7 +83,7 @@ pub(super) fn describe(
     image: &Image,
     (topic_id, index): (Uuid, i32),
     info: &PartitionInfo,
-) -> Described {
+) -> PartitionDescription {
     let id = BrokerId;
     let available = |id: &i32| image.is_available(*id);
     let mut leader = image.leader_of(info);
@@ -100,7 +100,7 @@ pub(super) fn describe(
         (leader, leader_epoch) = (Some(elected).filter(available), epoch);
     }
     let replicas = info.broker_ids();
-    Described {
+    PartitionDescription {
         no_leader: ResponseError::LeaderNotAvailable,
         leader: leader.map(id),
         leader_epoch,

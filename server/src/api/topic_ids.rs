@@ -76,7 +76,7 @@ struct Fields(Bytes);
 impl Fields {
     fn take(&mut self, len: usize) -> Result<Bytes, String> {
         if len > self.0.len() {
-            return Err(format!("{len} bytes of {} that are left", self.0.len()));
+            return Err(format!("a field needs {len} bytes, but only {} remain", self.0.len()));
         }
         Ok(self.0.split_to(len))
     }

@@ -114,18 +114,18 @@ async fn write(
             .with_name(TopicName(text(topic)))
             .with_partition_indexes(partitions.iter().copied().collect())
     });
-    let asked = WritableTxnMarker::default()
+    let requested = WritableTxnMarker::default()
         .with_producer_id(ProducerId(id))
         .with_producer_epoch(epoch)
         .with_transaction_result(marker.commit)
         .with_coordinator_epoch(marker.coordinator_epoch)
         .with_topics(topics.collect());
-    let asked = write_txn_markers::with_version(asked, marker.version);
-    let answer = ask(broker, leader, &WriteTxnMarkersRequest::default().with_markers(vec![asked]), VERSION).await;
+    let requested = write_txn_markers::with_version(requested, marker.version);
+    let answer = ask(broker, leader, &WriteTxnMarkersRequest::default().with_markers(vec![requested]), VERSION).await;
     let answer = match answer {
         Ok(answer) => answer,
         Err(error) => {
-            tracing::debug!(producer_id = id, leader, %error, "markers are written another time");
+            tracing::debug!(producer_id = id, leader, %error, "could not write markers; retrying");
             return Ok(partitions);
         }
     };
@@ -142,12 +142,12 @@ async fn write(
                         epoch,
                         topic = topic.name.as_str(),
                         index,
-                        "marker is late: partition has a later epoch"
+                        "skipped a marker because the partition has a later producer epoch"
                     );
                     true
                 }
                 Some(error) => {
-                    tracing::debug!(producer_id = id, topic = topic.name.as_str(), index, %error, "marker is written another time");
+                    tracing::debug!(producer_id = id, topic = topic.name.as_str(), index, %error, "could not write a marker; retrying");
                     false
                 }
             };

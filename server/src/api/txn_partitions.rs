@@ -30,7 +30,7 @@ const RETRY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_mi
 
 /// The transaction protocol that a request's version implies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Spoken {
+pub(super) enum TxnProtocol {
     /// Partitions are verified, and the client does not support TRANSACTION_ABORTABLE.
     Classic,
     /// Partitions are verified, and the client supports TRANSACTION_ABORTABLE.
@@ -39,7 +39,7 @@ pub(super) enum Spoken {
     Adding,
 }
 
-impl Spoken {
+impl TxnProtocol {
     /// Selects the protocol from the versions in which the API introduced each one.
     pub fn of(version: i16, abortable_since: i16, adding_since: i16) -> Self {
         if version < abortable_since {
@@ -57,7 +57,7 @@ impl Spoken {
 pub(super) struct Writer {
     pub transactional_id: String,
     pub producer: ProducerIdentity,
-    pub spoken: Spoken,
+    pub protocol: TxnProtocol,
 }
 
 /// The partitions that the producer may not write to, each with its error.
@@ -72,9 +72,9 @@ pub(super) async fn verify_or_add(
     let deadline = Instant::now() + ENDS_WITHIN;
     let mut pause = RETRY.0;
     loop {
-        let refused = asked(broker, writer, partitions).await;
+        let refused = requested(broker, writer, partitions).await;
         let is_ending = refused.iter().any(|(_, _, error)| *error == ResponseError::ConcurrentTransactions);
-        if !is_ending || writer.spoken != Spoken::Adding || Instant::now() >= deadline {
+        if !is_ending || writer.protocol != TxnProtocol::Adding || Instant::now() >= deadline {
             return refused;
         }
         tokio::time::sleep(pause).await;
@@ -82,7 +82,7 @@ pub(super) async fn verify_or_add(
     }
 }
 
-async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
+async fn requested(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
     let all = |error: ResponseError| -> Refused {
         let of_topic = |(topic, of_topic): (&String, &std::collections::BTreeSet<i32>)| {
             of_topic.iter().map(|index| (topic.clone(), *index, error)).collect::<Vec<_>>()
@@ -101,13 +101,13 @@ async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &Topic
         .with_transactional_id(TransactionalId(text(&writer.transactional_id)))
         .with_producer_id(ProducerId(writer.producer.id))
         .with_producer_epoch(writer.producer.epoch)
-        .with_verify_only(writer.spoken != Spoken::Adding)
+        .with_verify_only(writer.protocol != TxnProtocol::Adding)
         .with_topics(topics.collect());
     let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
     let answer = match ask(broker, coordinator, &request, VERSION).await {
         Ok(answer) => answer,
         Err(error) => {
-            tracing::debug!(transactional_id = writer.transactional_id, coordinator, %error, "coordinator does not answer");
+            tracing::debug!(transactional_id = writer.transactional_id, coordinator, %error, "the transaction coordinator did not respond");
             return all(ResponseError::NetworkException);
         }
     };
@@ -116,7 +116,7 @@ async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &Topic
     for topic in topics {
         for result in topic.results_by_partition {
             if let Some(error) = ResponseError::try_from_code(result.partition_error_code) {
-                refused.push((topic.name.to_string(), result.partition_index, told(error, writer.spoken)));
+                refused.push((topic.name.to_string(), result.partition_index, for_protocol(error, writer.protocol)));
             }
         }
     }
@@ -124,10 +124,10 @@ async fn asked(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &Topic
 }
 
 /// Maps an error to one that the client's version supports.
-fn told(error: ResponseError, spoken: Spoken) -> ResponseError {
+fn for_protocol(error: ResponseError, protocol: TxnProtocol) -> ResponseError {
     match error {
         ResponseError::ProducerFenced => ResponseError::InvalidProducerEpoch,
-        ResponseError::TransactionAbortable if spoken == Spoken::Classic => ResponseError::InvalidTxnState,
+        ResponseError::TransactionAbortable if protocol == TxnProtocol::Classic => ResponseError::InvalidTxnState,
         error => error,
     }
 }

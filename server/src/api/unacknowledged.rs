@@ -18,7 +18,7 @@ const REMEMBERED_MAX: usize = 4096;
 
 /// The partition, producer and base sequence of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Numbered {
+pub struct BatchSequence {
     key: Key,
     base_sequence: i32,
 }
@@ -26,7 +26,7 @@ pub struct Numbered {
 /// A hash of the topic's name or id, the partition, the producer id and the epoch.
 type Key = (u64, i32, i64, i16);
 
-impl Numbered {
+impl BatchSequence {
     /// Returns `None` for a batch without a sequence.
     pub fn of(topic: impl Hash, partition: i32, header: &BatchHeader) -> Option<Self> {
         if !header.has_producer_id() || header.base_sequence < 0 {
@@ -41,15 +41,15 @@ impl Numbered {
 
 /// The first unacknowledged batch of each partition and producer.
 #[derive(Debug, Default)]
-pub struct Unacknowledged(Mutex<HashMap<Key, i32>>);
+pub struct UnacknowledgedBatches(Mutex<HashMap<Key, i32>>);
 
-impl Unacknowledged {
+impl UnacknowledgedBatches {
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, i32>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records the arrival of a batch. Returns whether earlier batches of its producer are unacknowledged.
-    pub fn begin(&self, batch: Numbered) -> bool {
+    pub fn begin(&self, batch: BatchSequence) -> bool {
         let mut first = self.lock();
         if first.len() >= REMEMBERED_MAX {
             first.clear();
@@ -62,7 +62,7 @@ impl Unacknowledged {
 
     /// Records the outcome of a batch. After a success the log knows the producer, and after an error the client may
     /// resend.
-    pub fn end(&self, batch: Numbered, refused: Option<ResponseError>) {
+    pub fn end(&self, batch: BatchSequence, refused: Option<ResponseError>) {
         if let Entry::Occupied(first) = self.lock().entry(batch.key)
             && refused.is_none_or(|error| !error.is_retriable() && *first.get() == batch.base_sequence)
         {
@@ -77,15 +77,15 @@ mod tests {
 
     use super::*;
 
-    fn sent(partition: i32, sequence: i32) -> Numbered {
+    fn sent(partition: i32, sequence: i32) -> BatchSequence {
         let mut builder = BatchBuilder::new().producer(7, 0, sequence);
         builder.append_plain(0, None, Some(b"value"));
-        Numbered::of("topic", partition, &BatchHeader::parse(&builder.build().unwrap()).unwrap()).unwrap()
+        BatchSequence::of("topic", partition, &BatchHeader::parse(&builder.build().unwrap()).unwrap()).unwrap()
     }
 
     #[test]
     fn a_batch_is_behind_others_until_the_first_is_acknowledged() {
-        let connection = Unacknowledged::default();
+        let connection = UnacknowledgedBatches::default();
         assert!(!connection.begin(sent(0, 0)) && connection.begin(sent(0, 5)) && !connection.begin(sent(1, 5)));
         connection.end(sent(0, 0), Some(ResponseError::NotLeaderOrFollower));
         connection.end(sent(0, 5), Some(ResponseError::OutOfOrderSequenceNumber));
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn nobody_waits_for_a_batch_that_never_comes_again() {
-        let connection = Unacknowledged::default();
+        let connection = UnacknowledgedBatches::default();
         assert!(!connection.begin(sent(0, 0)));
         connection.end(sent(0, 0), Some(ResponseError::InvalidRecord));
         assert!(!connection.begin(sent(0, 1)));

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn wanted(topic: &str, partition: i32, fetch_offset: i64) -> Wanted {
-    Wanted {
+fn wanted(topic: &str, partition: i32, fetch_offset: i64) -> RequestedPartition {
+    RequestedPartition {
         topic: TopicKey::Name(Arc::from(topic)),
         known_name: None,
         partition,
@@ -14,16 +14,16 @@ fn wanted(topic: &str, partition: i32, fetch_offset: i64) -> Wanted {
     }
 }
 
-fn told(high_watermark: i64) -> Told {
-    Told { high_watermark, log_start_offset: 0, ..Told::default() }
+fn told(high_watermark: i64) -> ReportedState {
+    ReportedState { high_watermark, log_start_offset: 0, ..ReportedState::default() }
 }
 
-fn trouble() -> Told {
-    Told { high_watermark: -1, log_start_offset: -1, is_trouble: true, ..Told::default() }
+fn trouble() -> ReportedState {
+    ReportedState { high_watermark: -1, log_start_offset: -1, has_error: true, ..ReportedState::default() }
 }
 
-fn with_records(told: Told) -> Told {
-    Told { has_records: true, ..told }
+fn with_records(told: ReportedState) -> ReportedState {
+    ReportedState { has_records: true, ..told }
 }
 
 fn request(id: i32, epoch: i32) -> SessionRequest {
@@ -44,9 +44,9 @@ impl Consumer {
     fn fetch(
         &self,
         request: SessionRequest,
-        wanted: Vec<Wanted>,
+        wanted: Vec<RequestedPartition>,
         forgotten: &[(TopicKey, i32)],
-        tell: impl Fn(&Wanted) -> Told,
+        tell: impl Fn(&RequestedPartition) -> ReportedState,
     ) -> Result<(i32, Vec<(i32, bool)>), ResponseError> {
         let open = self.sessions.open(request, wanted, forgotten, self.now)?;
         let partitions: Vec<_> = open.wanted.iter().map(|wanted| wanted.partition).collect();
@@ -68,10 +68,13 @@ fn an_incremental_answer_holds_only_what_changed() {
     assert!(id > 0);
     let same = consumer.fetch(request(id, 1), vec![], &[], |_| told(5)).unwrap();
     assert_eq!(same, (id, vec![(0, false), (1, false), (2, false)]));
-    let moved = |wanted: &Wanted| told(if wanted.partition == 1 { 6 } else { 5 });
+    let moved = |wanted: &RequestedPartition| told(if wanted.partition == 1 { 6 } else { 5 });
     assert_eq!(consumer.fetch(request(id, 2), vec![], &[], moved).unwrap().1, [(0, false), (1, true), (2, false)]);
     assert_eq!(consumer.fetch(request(id, 3), vec![], &[], moved).unwrap().1, [(0, false), (1, false), (2, false)]);
-    let raised = |wanted: &Wanted| Told { log_start_offset: i64::from(wanted.partition == 2), ..moved(wanted) };
+    let raised = |wanted: &RequestedPartition| ReportedState {
+        log_start_offset: i64::from(wanted.partition == 2),
+        ..moved(wanted)
+    };
     assert_eq!(consumer.fetch(request(id, 4), vec![], &[], raised).unwrap().1, [(0, false), (1, false), (2, true)]);
 }
 
@@ -79,14 +82,14 @@ fn an_incremental_answer_holds_only_what_changed() {
 fn an_error_is_told_again_and_so_is_its_end() {
     let consumer = Consumer::new();
     let id = consumer.full(2);
-    let bad = |wanted: &Wanted| if wanted.partition == 0 { trouble() } else { told(5) };
+    let bad = |wanted: &RequestedPartition| if wanted.partition == 0 { trouble() } else { told(5) };
     for epoch in 1..3 {
         assert_eq!(consumer.fetch(request(id, epoch), vec![], &[], bad).unwrap().1, [(0, true), (1, false)]);
     }
     assert_eq!(consumer.fetch(request(id, 3), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, false)]);
     assert_eq!(consumer.fetch(request(id, 4), vec![], &[], |_| told(5)).unwrap().1, [(0, false), (1, false)]);
     // A divergence counts as an error although its offsets are valid.
-    let diverging = |_: &Wanted| Told { is_trouble: true, ..told(5) };
+    let diverging = |_: &RequestedPartition| ReportedState { has_error: true, ..told(5) };
     assert_eq!(consumer.fetch(request(id, 5), vec![], &[], diverging).unwrap().1, [(0, true), (1, true)]);
     assert_eq!(consumer.fetch(request(id, 6), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, true)]);
 }
@@ -95,7 +98,7 @@ fn an_error_is_told_again_and_so_is_its_end() {
 fn a_partition_that_gave_records_goes_to_the_end_of_the_line() {
     let consumer = Consumer::new();
     let id = consumer.full(3);
-    let first = |wanted: &Wanted| if wanted.partition == 0 { with_records(told(5)) } else { told(5) };
+    let first = |wanted: &RequestedPartition| if wanted.partition == 0 { with_records(told(5)) } else { told(5) };
     assert_eq!(consumer.fetch(request(id, 1), vec![], &[], first).unwrap().1, [(0, true), (1, false), (2, false)]);
     let order = consumer.fetch(request(id, 2), vec![], &[], |_| told(5)).unwrap().1;
     assert_eq!(order.iter().map(|(partition, _)| *partition).collect::<Vec<_>>(), [1, 2, 0]);
@@ -165,11 +168,13 @@ fn epochs_wrap_to_one() {
 fn a_topic_keeps_the_name_that_its_id_first_had() {
     let consumer = Consumer::new();
     let by_id = |id, epoch| SessionRequest { by_id: true, ..request(id, epoch) };
-    let topic = Wanted { topic: TopicKey::Id(Uuid::from_u128(9)), ..wanted("", 0, 0) };
-    let named = |_: &Wanted| Told { name: Some(Arc::from("first")), ..told(5) };
+    let topic = RequestedPartition { topic: TopicKey::Id(Uuid::from_u128(9)), ..wanted("", 0, 0) };
+    let named = |_: &RequestedPartition| ReportedState { name: Some(Arc::from("first")), ..told(5) };
     let (id, _) = consumer.fetch(by_id(0, 0), vec![topic.clone()], &[], named).unwrap();
-    let open =
-        consumer.sessions.open(by_id(id, 1), vec![Wanted { fetch_offset: 8, ..topic }], &[], consumer.now).unwrap();
+    let open = consumer
+        .sessions
+        .open(by_id(id, 1), vec![RequestedPartition { fetch_offset: 8, ..topic }], &[], consumer.now)
+        .unwrap();
     assert_eq!((open.wanted[0].known_name.as_deref(), open.wanted[0].fetch_offset), (Some("first"), 8));
 }
 

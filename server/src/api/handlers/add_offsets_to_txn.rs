@@ -25,7 +25,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version that knows PRODUCER_FENCED.
+/// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Handling {

@@ -50,7 +50,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 /// The first version for brokers, which allows several transactions and internal topics.
 const BROKERS_SINCE: i16 = 4;
-/// First version that knows PRODUCER_FENCED.
+/// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToTxnRequest) -> Handling {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse,
-    alter_client_quotas_request::{EntityData as AskedEntity, EntryData as Asked},
+    alter_client_quotas_request::{EntityData as RequestEntity, EntryData as RequestEntry},
     alter_client_quotas_response::{EntityData, EntryData},
 };
 use tidemark_wire::shape::{Kind, Shape, field};
@@ -65,8 +65,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuota
         // As in Kafka, a repeated entity gets only the result of its last entry.
         let mut places = HashMap::new();
         let mut entries: Vec<EntryData> = Vec::with_capacity(outcomes.len());
-        for ((asked, change), outcome) in request.entries.into_iter().zip(changes).zip(outcomes) {
-            let entry = entry(asked.entity, outcome.map_err(Into::into));
+        for ((requested, change), outcome) in request.entries.into_iter().zip(changes).zip(outcomes) {
+            let entry = entry(requested.entity, outcome.map_err(Into::into));
             let place = *places.entry(change.whom()).or_insert(entries.len());
             match entries.get_mut(place) {
                 Some(earlier) => *earlier = entry,
@@ -77,16 +77,17 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuota
     })
 }
 
-fn change(asked: &Asked) -> QuotaChange {
-    let named = |part: &AskedEntity| (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string));
+fn change(requested: &RequestEntry) -> QuotaChange {
+    let named =
+        |part: &RequestEntity| (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string));
     QuotaChange {
-        entity: asked.entity.iter().map(named).collect(),
-        ops: asked.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
+        entity: requested.entity.iter().map(named).collect(),
+        ops: requested.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value))).collect(),
     }
 }
 
-fn entry(entity: Vec<AskedEntity>, outcome: Result<(), ResourceError>) -> EntryData {
-    let entity = entity.into_iter().map(|AskedEntity { entity_type, entity_name, .. }| {
+fn entry(entity: Vec<RequestEntity>, outcome: Result<(), ResourceError>) -> EntryData {
+    let entity = entity.into_iter().map(|RequestEntity { entity_type, entity_name, .. }| {
         EntityData::default().with_entity_type(entity_type).with_entity_name(entity_name)
     });
     let (code, message) = code_and_message(&outcome);

@@ -28,10 +28,16 @@ pub(in crate::api) static REQUEST: Shape = AlterMirrorsRequest::SHAPE;
 pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> Handling {
     let (context, controller) = (context.clone(), context.broker.controller.clone());
     Handling::decided(context.version, async move {
-        let names: Vec<String> = request.topics.iter().map(|asked| asked.topic.clone()).collect();
+        let names: Vec<String> = request.topics.iter().map(|requested| requested.topic.clone()).collect();
         let changes: Option<Vec<MirrorChange>> = request.topics.into_iter().map(change).collect();
         let Some(changes) = changes else {
-            let refused = |name| refused(name, ResponseError::InvalidRequest.code(), "an action is not known here");
+            let refused = |name| {
+                refused(
+                    name,
+                    ResponseError::InvalidRequest.code(),
+                    "this broker does not support the action; upgrade it",
+                )
+            };
             return AlterMirrorsResponse { topics: names.into_iter().map(refused).collect() };
         };
         let mut charge = MutationCharge::new(&context, true);
@@ -80,26 +86,26 @@ fn admit(
 }
 
 /// Returns `None` for an unknown action.
-fn change(asked: AlterMirror) -> Option<MirrorChange> {
+fn change(requested: AlterMirror) -> Option<MirrorChange> {
     let source = MirrorClaim {
-        source_cluster_id: asked.source_cluster_id,
-        source_topic_id: asked.source_topic_id,
-        source_topic: asked.source_topic,
-        partitions: asked.partitions,
-        configs: asked.configs.into_iter().map(|config| (config.name, config.value)).collect(),
-        known_epoch: Some(asked.mirror_epoch).filter(|epoch| *epoch >= 0),
+        source_cluster_id: requested.source_cluster_id,
+        source_topic_id: requested.source_topic_id,
+        source_topic: requested.source_topic,
+        partitions: requested.partitions,
+        configs: requested.configs.into_iter().map(|config| (config.name, config.value)).collect(),
+        known_epoch: Some(requested.mirror_epoch).filter(|epoch| *epoch >= 0),
     };
-    let step = match asked.action {
+    let step = match requested.action {
         CLAIM => MirrorStep::Claim(source),
         REVERSE => MirrorStep::Reverse(source),
         RECREATE => MirrorStep::Recreate(source),
-        REVERSED => MirrorStep::Reversed { epoch: asked.mirror_epoch },
-        STOP => MirrorStep::Stop { epoch: asked.mirror_epoch, why: asked.reason.unwrap_or_default() },
+        REVERSED => MirrorStep::Reversed { epoch: requested.mirror_epoch },
+        STOP => MirrorStep::Stop { epoch: requested.mirror_epoch, why: requested.reason.unwrap_or_default() },
         PROMOTE => MirrorStep::Promote,
-        PROMOTED => MirrorStep::Promoted { epoch: asked.mirror_epoch },
+        PROMOTED => MirrorStep::Promoted { epoch: requested.mirror_epoch },
         _ => return None,
     };
-    Some(MirrorChange { topic: asked.topic, step })
+    Some(MirrorChange { topic: requested.topic, step })
 }
 
 fn refused(topic: String, error_code: i16, error_message: &str) -> MirroredTopic {

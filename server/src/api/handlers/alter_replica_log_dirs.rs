@@ -36,14 +36,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogD
         let is_here = Path::new(dir.path.as_str()) == log_dir.path;
         for topic in dir.topics {
             let known = image.topic(&topic.name);
-            let judge = |index| match partition_of(&context.broker, known, index) {
+            let code_of = |index| match partition_of(&context.broker, known, index) {
                 _ if !is_here => ResponseError::LogDirNotFound.code(),
                 Ok(_) => NONE,
                 Err(ResponseError::NotLeaderOrFollower) => ResponseError::ReplicaNotAvailable.code(),
                 Err(error) => error.code(),
             };
-            let judged = topic.partitions.into_iter().map(|index| (index, denial.unwrap_or_else(|| judge(index))));
-            results.entry(topic.name).or_default().extend(judged);
+            let codes = topic.partitions.into_iter().map(|index| (index, denial.unwrap_or_else(|| code_of(index))));
+            results.entry(topic.name).or_default().extend(codes);
         }
     }
     let results = results.into_iter().map(|(name, partitions)| {

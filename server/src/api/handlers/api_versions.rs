@@ -37,7 +37,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsReque
     }
     let answer = ApiVersionsResponse::default()
         .with_error_code(NONE)
-        .with_api_keys(APIS.iter().filter(|api| api.is_kafkas()).map(row).collect());
+        .with_api_keys(APIS.iter().filter(|api| api.is_kafka_api()).map(row).collect());
     let answer = if context.version >= 3 { with_features(answer, context) } else { answer };
     Handling::ready(&answer, context.version)
 }
@@ -58,8 +58,8 @@ fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVe
         })
         .collect();
     // Older clients reject a minimum level of 0 (KAFKA-17011).
-    let told = |feature: &&Feature| context.version >= 4 || *feature.levels.start() > 0;
-    let supported = FEATURES.iter().filter(told).map(|feature| {
+    let is_listed = |feature: &&Feature| context.version >= 4 || *feature.levels.start() > 0;
+    let supported = FEATURES.iter().filter(is_listed).map(|feature| {
         SupportedFeatureKey::default()
             .with_name(StrBytes::from_static_str(feature.name))
             .with_min_version(*feature.levels.start())

@@ -42,7 +42,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version whose members choose their ids.
+/// The first version whose members choose their ids.
 const MEMBER_ID_SINCE: i16 = 1;
 /// The value for an unchanged timeout.
 const NO_TIMEOUT: i32 = -1;

@@ -10,12 +10,12 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
+        await_leaders::await_leaders,
         context::RequestContext,
         error_code::ErrorCode,
         reply::Handling,
         resource::{self, code_and_message},
         throttle::MutationCharge,
-        until_led::until_led,
     },
     controller::{ControllerError, GrowTopic},
     metadata::Operation,
@@ -64,10 +64,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitions
             .map(|(topic, _)| topic.name.as_str())
             .collect();
         let throttle_ms = charge.settle(&names);
-        until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
+        await_leaders(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
         // A repeated name gets one error.
-        let mut told = HashSet::new();
-        let once = request.topics.into_iter().zip(grown).filter(|(topic, _)| told.insert(topic.name.clone()));
+        let mut seen = HashSet::new();
+        let once = request.topics.into_iter().zip(grown).filter(|(topic, _)| seen.insert(topic.name.clone()));
         let results = once.map(|(topic, grown)| {
             let result = CreatePartitionsTopicResult::default().with_name(topic.name);
             let (code, message) = code_and_message(&grown);

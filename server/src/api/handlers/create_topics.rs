@@ -14,6 +14,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
+        await_leaders::await_leaders,
         config_entry::{ConfigEntry, TopicEntries},
         context::RequestContext,
         error_code::NONE,
@@ -21,7 +22,6 @@ use crate::{
         resource::{self, ResourceError},
         throttle::MutationCharge,
         topic::text,
-        until_led::until_led,
     },
     controller::{CreatedTopic, NewTopic},
     metadata::{Operation, ResourceType},
@@ -74,15 +74,15 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequ
         let names: Vec<&str> =
             topics.iter().zip(&made).filter(|(_, made)| made.is_ok()).map(|(topic, _)| topic.name.as_str()).collect();
         let throttle_ms = charge.settle(&names);
-        until_led(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
+        await_leaders(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
         // A repeated name gets one error.
-        let mut told = HashSet::new();
+        let mut seen = HashSet::new();
         let entries = TopicEntries::new(controller);
         let results = request
             .topics
             .into_iter()
             .zip(made)
-            .filter(|(topic, _)| told.insert(topic.name.clone()))
+            .filter(|(topic, _)| seen.insert(topic.name.clone()))
             .map(|(topic, made)| result(&context, topic.name, made, &entries));
         CreateTopicsResponse::default().with_topics(results.collect()).with_throttle_time_ms(throttle_ms)
     })

@@ -23,8 +23,8 @@ pub(in crate::api) static REQUEST: Shape =
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> Handling {
     let (version, context) = (context.version, context.clone());
-    let mut told = HashSet::new();
-    let groups: Vec<_> = request.groups_names.into_iter().filter(|group| told.insert(group.clone())).collect();
+    let mut seen = HashSet::new();
+    let groups: Vec<_> = request.groups_names.into_iter().filter(|group| seen.insert(group.clone())).collect();
     Handling::Exclusive(Box::pin(async move {
         // The deletions run concurrently, so that their records are committed together.
         let deleted = join_all(groups.iter().map(|group| delete(&context, group))).await;

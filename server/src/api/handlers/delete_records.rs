@@ -52,8 +52,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsReq
     let image = context.broker.controller.image();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in without_repeats(request.topics) {
-        let moves =
-            topic.partitions.iter().map(|asked| (asked.partition_index, start(context, &image, &topic.name, asked)));
+        let moves = topic
+            .partitions
+            .iter()
+            .map(|requested| (requested.partition_index, start(context, &image, &topic.name, requested)));
         topics.push((topic.name.clone(), moves.collect()));
     }
     let version = context.version;
@@ -88,14 +90,14 @@ fn start(
     context: &RequestContext,
     image: &Image,
     topic: &str,
-    asked: &DeleteRecordsPartition,
+    requested: &DeleteRecordsPartition,
 ) -> Result<DeletedRecords, ResponseError> {
     context.authorize_topic(Operation::Delete, topic)?;
-    let partition = partition_of(&context.broker, image.topic(topic), asked.partition_index)?;
+    let partition = partition_of(&context.broker, image.topic(topic), requested.partition_index)?;
     if is_internal(topic) {
         return Err(ResponseError::InvalidTopicException);
     }
-    partition.delete_records(asked.offset).map_err(|error| error.response_error())
+    partition.delete_records(requested.offset).map_err(|error| error.response_error())
 }
 
 async fn finish(topics: Vec<(TopicName, Moves)>, deadline: Instant) -> DeleteRecordsResponse {

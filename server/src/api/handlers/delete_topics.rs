@@ -40,24 +40,25 @@ const QUOTA_ERROR_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> Handling {
     let named = |name| DeleteTopicState::default().with_name(Some(name));
-    let asked: Vec<DeleteTopicState> = match context.version {
+    let requested: Vec<DeleteTopicState> = match context.version {
         ..=5 => request.topic_names.into_iter().map(named).collect(),
         _ => request.topics,
     };
     if !context.broker.config.delete_topics {
         let error =
             if context.version < 3 { ResponseError::InvalidRequest } else { ResponseError::TopicDeletionDisabled };
-        let results = asked.into_iter().map(|topic| refused(topic, error.code(), "Topic deletion is disabled."));
+        let results = requested.into_iter().map(|topic| refused(topic, error.code(), "Topic deletion is disabled."));
         return Handling::ready(&DeleteTopicsResponse::default().with_responses(results.collect()), context.version);
     }
     let context = context.clone();
     Handling::decided(context.version, async move {
         // A repeated topic gets one error.
-        let mut told = HashSet::new();
-        let (mut asked, again): (Vec<_>, Vec<_>) = asked.into_iter().partition(|topic| told.insert(identity(topic)));
+        let mut seen = HashSet::new();
+        let (mut requested, again): (Vec<_>, Vec<_>) =
+            requested.into_iter().partition(|topic| seen.insert(identity(topic)));
         let again: HashSet<Identity> = again.iter().map(identity).collect();
         let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
-        let checked = asked.iter_mut().map(|topic| {
+        let checked = requested.iter_mut().map(|topic| {
             let target = parse(topic, again.contains(&identity(topic)))?;
             admit(&context, &mut charge, &target, topic).map(|()| target)
         });
@@ -65,7 +66,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         let delete = |topics: Vec<_>| async move { controller.delete_topics(&topics).await };
         let deleted = resource::decided(checked.collect(), delete).await;
         let throttle_ms = charge.settle(&deleted.iter().flatten().map(|(name, _)| name.as_str()).collect::<Vec<_>>());
-        let results = asked.into_iter().zip(deleted).map(|(topic, deleted)| match deleted {
+        let results = requested.into_iter().zip(deleted).map(|(topic, deleted)| match deleted {
             Ok((name, id)) => gone(name, id),
             Err(error) => refused(topic, error.code, &error.message),
         });

@@ -39,16 +39,16 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 /// The condition on one part of an entity.
-enum Wanted {
+enum NameFilter {
     /// This name, or the default.
     Exactly(Option<StrBytes>),
     /// Any name, including the default.
     Any,
 }
 
-type Filter = BTreeMap<EntityType, Wanted>;
+type Filter = BTreeMap<EntityType, NameFilter>;
 /// An error and its message.
-type Refused = (ResponseError, String);
+type FilterError = (ResponseError, String);
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> Handling {
     if let Err(denial) = context.authorize_cluster(Operation::DescribeConfigs) {
@@ -75,7 +75,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQu
     Handling::ready(&answer, context.version)
 }
 
-fn filter(components: &[ComponentData]) -> Result<Filter, Refused> {
+fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
     let invalid = |message: &str| (ResponseError::InvalidRequest, message.to_owned());
     let mut filter = Filter::new();
     for ComponentData { entity_type, match_type, _match: name, .. } in components {
@@ -85,9 +85,9 @@ fn filter(components: &[ComponentData]) -> Result<Filter, Refused> {
         let kind = EntityType::from_name(entity_type)
             .ok_or_else(|| (ResponseError::UnsupportedVersion, format!("Unsupported entity type {entity_type}")))?;
         let wanted = match (*match_type, name) {
-            (0, Some(name)) => Wanted::Exactly(Some(name.clone())),
-            (1, None) => Wanted::Exactly(None),
-            (2, None) => Wanted::Any,
+            (0, Some(name)) => NameFilter::Exactly(Some(name.clone())),
+            (1, None) => NameFilter::Exactly(None),
+            (2, None) => NameFilter::Any,
             (0, None) => return Err(invalid("An exact match needs a name.")),
             (1 | 2, Some(_)) => return Err(invalid("Only an exact match has a name.")),
             (other, _) => return Err(invalid(&format!("Unknown match type {other}"))),
@@ -103,10 +103,10 @@ fn filter(components: &[ComponentData]) -> Result<Filter, Refused> {
 }
 
 fn matches(filter: &Filter, entity: &QuotaEntity, strict: bool) -> bool {
-    let fits = |(kind, wanted): (&EntityType, &Wanted)| match (entity.get(kind), wanted) {
-        (Some(name), Wanted::Exactly(wanted)) => name.as_deref() == wanted.as_deref(),
-        (found, Wanted::Any) => found.is_some(),
-        (None, Wanted::Exactly(_)) => false,
+    let fits = |(kind, wanted): (&EntityType, &NameFilter)| match (entity.get(kind), wanted) {
+        (Some(name), NameFilter::Exactly(wanted)) => name.as_deref() == wanted.as_deref(),
+        (found, NameFilter::Any) => found.is_some(),
+        (None, NameFilter::Exactly(_)) => false,
     };
     (!strict || entity.len() == filter.len()) && filter.iter().all(fits)
 }

@@ -48,11 +48,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         return Handling::ready(&answer, context.version);
     }
     let image = context.broker.controller.image();
-    let told = image.brokers().filter(|broker| include_fenced_brokers || !broker.fenced);
-    let brokers = told.filter_map(|broker| {
+    let listed = image.brokers().filter(|broker| include_fenced_brokers || !broker.fenced);
+    let brokers = listed.filter_map(|broker| {
         let Endpoint { id, host, port, rack } = endpoint(context, broker)?;
-        let told = DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port);
-        Some(told.with_rack(rack).with_is_fenced(broker.fenced))
+        let listed = DescribeClusterBroker::default().with_broker_id(id).with_host(host).with_port(port);
+        Some(listed.with_rack(rack).with_is_fenced(broker.fenced))
     });
     let operations = match include_cluster_authorized_operations {
         true => context.authorized_cluster_operations(),

@@ -48,7 +48,7 @@ const REPEATS_MAX: usize = 100;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> Handling {
     let image = context.broker.controller.image();
-    let show = Show { synonyms: request.include_synonyms, docs: request.include_documentation };
+    let show = Details { synonyms: request.include_synonyms, docs: request.include_documentation };
     let entries = TopicEntries::new(&context.broker.controller);
     let mut seen = HashSet::new();
     let mut repeats = 0;
@@ -72,12 +72,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsR
 }
 
 fn repeated() -> ResourceError {
-    let message = "The request names resources again and again.".to_owned();
+    let message = "The request repeats too many resources.".to_owned();
     ResourceError { code: ResponseError::InvalidRequest.code(), message }
 }
 
 #[derive(Clone, Copy)]
-struct Show {
+struct Details {
     synonyms: bool,
     docs: bool,
 }
@@ -85,22 +85,22 @@ struct Show {
 fn described(
     context: &RequestContext,
     image: &Image,
-    asked: &DescribeConfigsResource,
-    show: Show,
+    requested: &DescribeConfigsResource,
+    show: Details,
     entries: &TopicEntries,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
-    resource::authorize(context, Operation::DescribeConfigs, asked.resource_type, &asked.resource_name)?;
+    resource::authorize(context, Operation::DescribeConfigs, requested.resource_type, &requested.resource_name)?;
     let controller = &context.broker.controller;
     // Both a null and an empty list select all keys.
-    let keys = asked.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
+    let keys = requested.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
     let wanted = |entry: &ConfigEntry<'_>| keys.is_none_or(|keys| keys.iter().any(|key| **key == *entry.name));
     let shown = |entry: ConfigEntry<'_>| result(entry, show);
-    if asked.resource_type == BROKER_LOGGER {
-        check_logger_owner(context, &asked.resource_name).map_err(in_words_of_describe)?;
+    if requested.resource_type == BROKER_LOGGER {
+        check_logger_owner(context, &requested.resource_name).map_err(with_describe_message)?;
         let entries = context.broker.config.loggers.entries().into_iter().filter(wanted).map(shown);
         return Ok(entries.map(|entry| entry.with_documentation(Some(StrBytes::new()))).collect());
     }
-    match resource::parse(asked.resource_type, &asked.resource_name).map_err(in_words_of_describe)? {
+    match resource::parse(requested.resource_type, &requested.resource_name).map_err(with_describe_message)? {
         Resource::Topic(name) => {
             check_topic_name(&name).map_err(|error| ControllerError::InvalidTopic(error.to_string()))?;
             let unknown = || ResourceError { code: ControllerError::UnknownTopic.error_code(), message: String::new() };
@@ -125,7 +125,7 @@ fn described(
     }
 }
 
-fn result(entry: ConfigEntry<'_>, show: Show) -> DescribeConfigsResourceResult {
+fn result(entry: ConfigEntry<'_>, show: Details) -> DescribeConfigsResourceResult {
     // This API shows normalized values, whereas CreateTopics shows them as they were sent.
     let parsed =
         |value: String| entry.kind.map_or_else(|| value.clone(), |kind| parsed_text(&entry.name, kind, &value));
@@ -147,7 +147,7 @@ fn result(entry: ConfigEntry<'_>, show: Show) -> DescribeConfigsResourceResult {
 }
 
 /// Kafka uses other messages for these errors in this API than in the APIs that change settings.
-fn in_words_of_describe(error: ResourceError) -> ResourceError {
+fn with_describe_message(error: ResourceError) -> ResourceError {
     let message = match error.message.strip_prefix("Unknown resource type") {
         Some(_) => {
             "This most likely occurs because of a request being malformed by the client library or the message was \

@@ -49,15 +49,15 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
         return Handling::ready(&response, context.version.min(VERSION_MAX - 1));
     }
     let image = context.broker.controller.image();
-    let asked = request.topics.map(|topics| asked(&topics));
+    let requested = request.topics.map(|topics| requested(&topics));
     let log_dir = context.broker.partitions.log_dir();
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for size in &log_dir.partitions {
         let Some(topic) = image.topic_by_id(size.topic_id) else { continue };
-        let wanted = |asked: &BTreeMap<StrBytes, BTreeSet<i32>>| {
-            asked.get(topic.name.as_bytes()).is_some_and(|partitions| partitions.contains(&size.partition))
+        let wanted = |requested: &BTreeMap<StrBytes, BTreeSet<i32>>| {
+            requested.get(topic.name.as_bytes()).is_some_and(|partitions| partitions.contains(&size.partition))
         };
-        if asked.as_ref().is_none_or(wanted) {
+        if requested.as_ref().is_none_or(wanted) {
             let mut partition = DescribeLogDirsPartition::default()
                 .with_partition_index(size.partition)
                 .with_offset_lag(if size.is_down { INVALID_OFFSET_LAG } else { 0 })
@@ -111,10 +111,10 @@ fn followers(context: &RequestContext, (topic_id, index): (Uuid, i32)) -> BTreeM
     if lags.is_empty() { BTreeMap::new() } else { BTreeMap::from([(follower_lag::TAG, encode(&lags).into())]) }
 }
 
-fn asked(topics: &[DescribableLogDirTopic]) -> BTreeMap<StrBytes, BTreeSet<i32>> {
-    let mut asked: BTreeMap<StrBytes, BTreeSet<i32>> = BTreeMap::new();
+fn requested(topics: &[DescribableLogDirTopic]) -> BTreeMap<StrBytes, BTreeSet<i32>> {
+    let mut requested: BTreeMap<StrBytes, BTreeSet<i32>> = BTreeMap::new();
     for topic in topics {
-        asked.entry(topic.topic.0.clone()).or_default().extend(&topic.partitions);
+        requested.entry(topic.topic.0.clone()).or_default().extend(&topic.partitions);
     }
-    asked
+    requested
 }

@@ -20,9 +20,9 @@ pub(in crate::api) static REQUEST: Shape = DescribeMirrorsRequest::SHAPE;
 
 /// Topics that are not mirrored are omitted.
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> Handling {
-    let asked: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
+    let requested: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
-    let topics = image.topics().filter(|topic| asked.is_empty() || asked.contains(&topic.name));
+    let topics = image.topics().filter(|topic| requested.is_empty() || requested.contains(&topic.name));
     let topics = topics.filter(|topic| context.may_describe_topic(&topic.name));
     let one = |topic: &Topic| {
         let mirror = topic.mirror.as_ref()?;

@@ -31,7 +31,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducersRequest) -> Handling {
     let image = context.broker.controller.image();
-    let mut told = HashSet::new();
+    let mut seen = HashSet::new();
     let topics = request.topics.into_iter().map(|topic| {
         let found = image.topic(&topic.name);
         let refusal =
@@ -46,7 +46,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducer
             }
             match partition_of(&context.broker, found, index) {
                 // Repeating a partition with thousands of producers could exhaust the memory.
-                Ok(_) if !told.insert((topic.name.clone(), index)) => {
+                Ok(_) if !seen.insert((topic.name.clone(), index)) => {
                     answer.with_error_code(ResponseError::InvalidRequest.code())
                 }
                 Ok(partition) => {

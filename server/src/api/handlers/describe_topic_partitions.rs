@@ -52,7 +52,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
         named.range(first_topic..).copied().partition(|name| context.authorize_topic(Operation::Describe, name).is_ok())
     };
     let limit = request.response_partition_limit.min(context.broker.config.described_partitions_max).max(1);
-    let mut page = Page { context, image: &image, room: limit as usize, next: None, topics: Vec::new() };
+    let mut page = Page { context, image: &image, remaining: limit as usize, next: None, topics: Vec::new() };
     for name in names {
         let first = if name == first_topic { first_partition } else { 0 };
         if !page.add(name, first) {
@@ -83,7 +83,7 @@ struct Page<'a> {
     context: &'a RequestContext,
     image: &'a Image,
     /// Partitions that still fit.
-    room: usize,
+    remaining: usize,
     /// Where the next page begins.
     next: Option<Cursor>,
     topics: Vec<DescribeTopicPartitionsResponseTopic>,
@@ -95,7 +95,7 @@ impl Page<'_> {
         let cursor = |partition: usize| {
             Some(Cursor::default().with_topic_name(TopicName(text(name))).with_partition_index(partition as i32))
         };
-        if self.room == 0 {
+        if self.remaining == 0 {
             self.next = cursor(first);
             return false;
         }
@@ -105,9 +105,9 @@ impl Page<'_> {
             return true;
         };
         let partitions: Vec<_> =
-            (first..topic.partitions.len()).take(self.room).map(|index| self.partition(topic, index)).collect();
+            (first..topic.partitions.len()).take(self.remaining).map(|index| self.partition(topic, index)).collect();
         let after = first + partitions.len();
-        self.room -= partitions.len();
+        self.remaining -= partitions.len();
         self.topics.push(
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(TopicName(text(name))))

@@ -51,8 +51,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequ
     let controller = context.broker.controller.clone();
     Handling::decided(context.version, async move {
         let every = request.topic_partitions.is_none();
-        let asked = request.topic_partitions.unwrap_or_else(|| all(&controller.image()));
-        let mut results = elect(&controller, kind, asked).await;
+        let requested = request.topic_partitions.unwrap_or_else(|| all(&controller.image()));
+        let mut results = elect(&controller, kind, requested).await;
         if every {
             // The response lists every topic, but only the partitions that needed an election.
             let not_needed = ResponseError::ElectionNotNeeded.code();
@@ -73,14 +73,18 @@ fn all(image: &Image) -> Vec<TopicPartitions> {
     image.topics().map(topic).collect()
 }
 
-async fn elect(controller: &Controller, kind: ElectionKind, asked: Vec<TopicPartitions>) -> Vec<ReplicaElectionResult> {
+async fn elect(
+    controller: &Controller,
+    kind: ElectionKind,
+    requested: Vec<TopicPartitions>,
+) -> Vec<ReplicaElectionResult> {
     let each = |topic: &TopicPartitions| {
         let name = topic.topic.to_string();
         topic.partitions.iter().map(move |partition| (name.clone(), *partition)).collect::<Vec<_>>()
     };
-    let partitions: Vec<(String, i32)> = asked.iter().flat_map(each).collect();
+    let partitions: Vec<(String, i32)> = requested.iter().flat_map(each).collect();
     let mut elected = controller.elect_leaders(kind, &partitions).await.into_iter();
-    let topics = asked.into_iter().map(|topic| {
+    let topics = requested.into_iter().map(|topic| {
         let results = topic
             .partitions
             .iter()

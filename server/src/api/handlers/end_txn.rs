@@ -23,7 +23,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version that knows PRODUCER_FENCED.
+/// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 /// The first version in which the producer gets a new epoch after each transaction.
 const BUMPED_SINCE: i16 = 5;

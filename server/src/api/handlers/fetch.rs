@@ -26,13 +26,13 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::{
-    envelope::{Envelope, NODE_ENDPOINTS_SINCE, PartitionAnswer, TOPIC_IDS_SINCE},
+    envelope::{Envelope, NODE_ENDPOINTS_SINCE, PartitionResult, TOPIC_IDS_SINCE},
     read::{FOLLOWERS_SINCE, Limits, Read, Source, read, refused},
 };
 use crate::{
     api::{
         context::RequestContext,
-        fetch_session::{OpenFetch, SessionRequest, Told, TopicKey, Wanted},
+        fetch_session::{OpenFetch, ReportedState, RequestedPartition, SessionRequest, TopicKey},
         reply::{Handling, Reply},
         throttle::raise_field,
         topic::{Endpoint, brokers},
@@ -120,8 +120,8 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     let replica_id = if version >= REPLICA_STATE_SINCE { request.replica_state.replica_id } else { request.replica_id };
     let image = context.broker.controller.image();
     let near = context.broker.config.rack_aware && version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
-    let asker = (replica_id.0, near.then_some(&*request.rack_id));
-    let sources = open.wanted.iter().map(|wanted| Source::of(context, &image, wanted, asker)).collect();
+    let requester = (replica_id.0, near.then_some(&*request.rack_id));
+    let sources = open.wanted.iter().map(|wanted| Source::of(context, &image, wanted, requester)).collect();
     let limits = Limits::of(&request, version);
     let fetch = Fetch { context: context.clone(), open, sources, limits };
     let read = fetch.read();
@@ -132,11 +132,11 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     Handling::Exclusive(Box::pin(fetch.wait(read, now + wait)))
 }
 
-fn wanted(request: &FetchRequest, by_id: bool) -> Vec<Wanted> {
+fn wanted(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
     let mut all = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
     for FetchTopic { topic, topic_id, partitions, .. } in &request.topics {
         let topic = key(topic, *topic_id, by_id);
-        all.extend(partitions.iter().map(|partition: &FetchPartition| Wanted {
+        all.extend(partitions.iter().map(|partition: &FetchPartition| RequestedPartition {
             topic: topic.clone(),
             known_name: None,
             partition: partition.partition,
@@ -150,12 +150,12 @@ fn wanted(request: &FetchRequest, by_id: bool) -> Vec<Wanted> {
 }
 
 /// Removes duplicate partitions. As in Kafka, the last entry applies, at the position of the first.
-fn without_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
+fn without_repeats(all: Vec<RequestedPartition>) -> Vec<RequestedPartition> {
     if all.len() < 2 || !has_repeats(&all) {
         return all;
     }
     let mut places = HashMap::new();
-    let mut once: Vec<Wanted> = Vec::new();
+    let mut once: Vec<RequestedPartition> = Vec::new();
     for wanted in all {
         let place = *places.entry((wanted.topic.clone(), wanted.partition)).or_insert(once.len());
         match once.get_mut(place) {
@@ -166,7 +166,7 @@ fn without_repeats(all: Vec<Wanted>) -> Vec<Wanted> {
     once
 }
 
-fn has_repeats(all: &[Wanted]) -> bool {
+fn has_repeats(all: &[RequestedPartition]) -> bool {
     let mut seen = HashSet::with_capacity(all.len());
     !all.iter().all(|wanted| seen.insert((&wanted.topic, wanted.partition)))
 }
@@ -195,7 +195,7 @@ fn session_error(error: ResponseError, version: i16) -> Reply {
 }
 
 /// The response to an invalid isolation level. Kafka reports its error for the request and for each partition.
-fn undefined_isolation(wanted: &[Wanted], version: i16) -> Handling {
+fn undefined_isolation(wanted: &[RequestedPartition], version: i16) -> Handling {
     let error = ResponseError::UnknownServerError;
     let answers: Vec<_> = wanted.iter().map(|wanted| refused(wanted, error, Some(Vec::new()))).collect();
     let partitions: Vec<_> = answers.iter().collect();
@@ -267,9 +267,9 @@ impl Fetch {
 
     fn answer(self, read: &Read) -> Reply {
         let version = self.context.version;
-        let told: Vec<_> =
-            self.open.wanted.iter().zip(&read.answers).map(|(wanted, answer)| self.told(wanted, answer)).collect();
-        let settled = match self.context.broker.fetch_sessions.settle(self.open, &told, Instant::now()) {
+        let reported: Vec<_> =
+            self.open.wanted.iter().zip(&read.answers).map(|(wanted, answer)| self.reported(wanted, answer)).collect();
+        let settled = match self.context.broker.fetch_sessions.settle(self.open, &reported, Instant::now()) {
             Ok(settled) => settled,
             Err(error) => return session_error(error, version),
         };
@@ -285,25 +285,25 @@ impl Fetch {
         throttled(reply, throttle_ms)
     }
 
-    fn told(&self, wanted: &Wanted, answer: &PartitionAnswer) -> Told {
+    fn reported(&self, wanted: &RequestedPartition, answer: &PartitionResult) -> ReportedState {
         let id = match wanted.topic {
             TopicKey::Id(id) if wanted.known_name.is_none() && self.open.has_session() => Some(id),
             _ => None,
         };
         let image = id.map(|_| self.context.broker.controller.image());
         let topic = image.as_ref().zip(id).and_then(|(image, id)| image.topic_by_id(id));
-        Told {
+        ReportedState {
             high_watermark: answer.high_watermark,
             log_start_offset: answer.log_start_offset,
             has_records: answer.records.bytes > 0 || answer.preferred_replica.is_some(),
-            is_trouble: answer.error.is_some() || answer.diverging_epoch.is_some(),
+            has_error: answer.error.is_some() || answer.diverging_epoch.is_some(),
             name: topic.map(|topic| Arc::from(topic.name.as_str())),
         }
     }
 }
 
 /// The addresses of the leaders that the response names.
-fn endpoints(context: &RequestContext, partitions: &[&PartitionAnswer]) -> Vec<Endpoint> {
+fn endpoints(context: &RequestContext, partitions: &[&PartitionResult]) -> Vec<Endpoint> {
     let named = |id| partitions.iter().any(|partition| partition.leader.is_some_and(|leader| leader.id == id));
     if context.version < NODE_ENDPOINTS_SINCE || partitions.iter().all(|partition| partition.leader.is_none()) {
         return Vec::new();

@@ -11,13 +11,13 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use crate::{
     api::{
         auto_create::{self, AUTO_CREATE_WAIT_MS},
+        await_leaders::await_leaders,
         context::RequestContext,
         error_code::{NONE, denial_message},
         internal_topic::{automatic, coordinated_by},
         partition_lookup::leader_of,
         reply::Handling,
         topic::{Endpoint, endpoint, text},
-        until_led::until_led,
     },
     group::OFFSETS_TOPIC,
     metadata::Operation,
@@ -33,9 +33,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version with several keys.
+/// The first version with several keys.
 const KEYS_SINCE: i16 = 4;
-/// First version that may ask for the coordinator of a share group.
+/// The first version that may ask for the coordinator of a share group.
 const SHARE_SINCE: i16 = 6;
 
 const GROUP: i8 = 0;
@@ -75,14 +75,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     let context = context.clone();
     Handling::decided(version, async move {
         auto_create::create(&context, &[automatic(&context.broker, topic)]).await;
-        until_led(&context.broker.controller, &[topic], AUTO_CREATE_WAIT_MS).await;
+        await_leaders(&context.broker.controller, &[topic], AUTO_CREATE_WAIT_MS).await;
         answer(version, found(&context, topic, keys))
     })
 }
 
-type Found = Vec<(StrBytes, Result<Endpoint, ResponseError>)>;
+type Coordinators = Vec<(StrBytes, Result<Endpoint, ResponseError>)>;
 
-fn found(context: &RequestContext, topic: &str, keys: Vec<(Result<(), ResponseError>, StrBytes)>) -> Found {
+fn found(context: &RequestContext, topic: &str, keys: Vec<(Result<(), ResponseError>, StrBytes)>) -> Coordinators {
     let image = context.broker.controller.image();
     let coordinator = |key: &StrBytes| {
         let partition = coordinated_by(&context.broker, topic, key);
@@ -93,7 +93,7 @@ fn found(context: &RequestContext, topic: &str, keys: Vec<(Result<(), ResponseEr
     keys.into_iter().map(|(authorized, key)| (key.clone(), authorized.and_then(|()| coordinator(&key)))).collect()
 }
 
-fn answer(version: i16, found: Found) -> FindCoordinatorResponse {
+fn answer(version: i16, found: Coordinators) -> FindCoordinatorResponse {
     let coordinators = found.into_iter().map(|(key, found)| coordinator(key, found));
     if version >= KEYS_SINCE {
         return FindCoordinatorResponse::default().with_coordinators(coordinators.collect());
@@ -115,13 +115,13 @@ fn coordinator(key: StrBytes, found: Result<Endpoint, ResponseError>) -> Coordin
         }
         Err(error) => coordinator
             .with_error_code(error.code())
-            .with_error_message(Some(text(words(error))))
+            .with_error_message(Some(text(error_message(error))))
             .with_node_id(BrokerId(-1))
             .with_port(-1),
     }
 }
 
-fn words(error: ResponseError) -> &'static str {
+fn error_message(error: ResponseError) -> &'static str {
     match error {
         ResponseError::CoordinatorNotAvailable => "The coordinator is not available.",
         ResponseError::InvalidRequest => "This version of the request does not support the key type.",

@@ -31,7 +31,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 const NO_PRODUCER_ID: i64 = -1;
 const NO_EPOCH: i16 = -1;
 
-/// First version that knows PRODUCER_FENCED.
+/// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRequest) -> Handling {

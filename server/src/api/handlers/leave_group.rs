@@ -36,7 +36,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version with a list of members.
+/// The first version with a list of members.
 const MEMBERS_SINCE: i16 = 3;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: LeaveGroupRequest) -> Handling {

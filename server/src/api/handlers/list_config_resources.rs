@@ -32,18 +32,18 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResour
         let response = ListConfigResourcesResponse::default().with_error_code(denial.code());
         return Handling::ready(&response, context.version);
     }
-    let asked = match (context.version, request.resource_types.is_empty()) {
+    let requested = match (context.version, request.resource_types.is_empty()) {
         (0, _) => vec![CLIENT_METRICS],
         (_, true) => TYPES.to_vec(),
         (_, false) => request.resource_types,
     };
-    if asked.iter().any(|kind| !TYPES.contains(kind)) {
+    if requested.iter().any(|kind| !TYPES.contains(kind)) {
         let code = ResponseError::UnsupportedVersion.code();
         return Handling::ready(&ListConfigResourcesResponse::default().with_error_code(code), context.version);
     }
     let image = context.broker.controller.image();
     let mut seen = HashSet::new();
-    let resources = asked.into_iter().filter(|kind| seen.insert(*kind)).flat_map(|kind| resources(&image, kind));
+    let resources = requested.into_iter().filter(|kind| seen.insert(*kind)).flat_map(|kind| resources(&image, kind));
     let answer =
         ListConfigResourcesResponse::default().with_error_code(NONE).with_config_resources(resources.collect());
     Handling::ready(&answer, context.version)
@@ -55,8 +55,8 @@ fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {
         TOPIC => image.topics().map(|topic| named(&topic.name)).collect(),
         BROKER | BROKER_LOGGER => image.brokers().map(|broker| named(&broker.id.to_string())).collect(),
         _ => {
-            let is_asked = |owner: &&ConfigOwner| matches!(owner, ConfigOwner::Group(_)) == (kind == GROUP);
-            image.owner_configs().keys().filter(is_asked).map(|owner| named(owner.name())).collect()
+            let is_requested = |owner: &&ConfigOwner| matches!(owner, ConfigOwner::Group(_)) == (kind == GROUP);
+            image.owner_configs().keys().filter(is_requested).map(|owner| named(owner.name())).collect()
         }
     }
 }

@@ -46,9 +46,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 
 /// This version has the format of version 10 and adds the special value -6.
 pub(in crate::api) const VERSION_MAX: i16 = 11;
-/// First version whose answer names a leader epoch.
+/// The first version whose response names a leader epoch.
 const LEADER_EPOCH_SINCE: i16 = 4;
-/// First version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
+/// The first version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
 const NOT_AVAILABLE_SINCE: i16 = 5;
 /// The special value for the first offset that awaits upload to tiered storage.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
@@ -70,11 +70,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
     let read_committed = request.isolation_level == READ_COMMITTED;
     let topics = request.topics.into_iter().map(|topic| {
         // A repeated partition gets one error.
-        let mut told = BTreeSet::new();
-        let once = topic.partitions.iter().filter(|asked| told.insert(asked.partition_index));
+        let mut reported = BTreeSet::new();
+        let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
         let authorized = context.authorize_topic(Operation::Describe, &topic.name);
-        let partitions = once.map(|asked| {
-            let repeated = twice.contains(&(topic.name.clone(), asked.partition_index));
+        let partitions = once.map(|requested| {
+            let repeated = twice.contains(&(topic.name.clone(), requested.partition_index));
             let found = if let Err(denial) = authorized {
                 Err(denial)
             } else if repeated {
@@ -82,9 +82,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
             } else if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
                 Err(ResponseError::UnknownServerError)
             } else {
-                lookup(context, &image, &topic.name, asked, read_committed)
+                lookup(context, &image, &topic.name, requested, read_committed)
             };
-            answer(asked.partition_index, found, context.version)
+            answer(requested.partition_index, found, context.version)
         });
         let partitions = partitions.collect();
         ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
@@ -97,12 +97,12 @@ fn lookup(
     context: &RequestContext,
     image: &Image,
     topic: &str,
-    asked: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
     read_committed: bool,
 ) -> Result<FoundOffset, ResponseError> {
-    let spec = spec(asked.timestamp, context.version).ok_or(ResponseError::UnsupportedVersion)?;
-    let partition = partition_of(&context.broker, image.topic(topic), asked.partition_index)?;
-    let found = partition.offset_for(spec, read_committed, asked.current_leader_epoch);
+    let spec = spec(requested.timestamp, context.version).ok_or(ResponseError::UnsupportedVersion)?;
+    let partition = partition_of(&context.broker, image.topic(topic), requested.partition_index)?;
+    let found = partition.offset_for(spec, read_committed, requested.current_leader_epoch);
     found.map_err(|error| match error.response_error() {
         ResponseError::OffsetNotAvailable if context.version < NOT_AVAILABLE_SINCE => ResponseError::LeaderNotAvailable,
         error => error,

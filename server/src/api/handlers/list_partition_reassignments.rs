@@ -44,8 +44,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionRea
     let topics = match request.topics {
         None => image.topics().filter_map(|topic| ongoing(topic, 0..topic.partitions.len() as i32)).collect(),
         Some(topics) => {
-            let found =
-                topics.into_iter().filter_map(|asked| ongoing(image.topic(&asked.name)?, asked.partition_indexes));
+            let found = topics
+                .into_iter()
+                .filter_map(|requested| ongoing(image.topic(&requested.name)?, requested.partition_indexes));
             found.collect()
         }
     };
@@ -58,13 +59,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionRea
 
 /// The reassignments among these partitions of a topic, if there are any.
 fn ongoing(topic: &Topic, partitions: impl IntoIterator<Item = i32>) -> Option<OngoingTopicReassignment> {
-    let moving = |index: i32| topic.partition(index).filter(|info| info.is_reassigning()).map(|info| told(index, info));
+    let moving =
+        |index: i32| topic.partition(index).filter(|info| info.is_reassigning()).map(|info| entry(index, info));
     let partitions: Vec<_> = partitions.into_iter().filter_map(moving).collect();
-    let told = OngoingTopicReassignment::default().with_name(TopicName(text(&topic.name)));
-    (!partitions.is_empty()).then(|| told.with_partitions(partitions))
+    let entry = OngoingTopicReassignment::default().with_name(TopicName(text(&topic.name)));
+    (!partitions.is_empty()).then(|| entry.with_partitions(partitions))
 }
 
-fn told(index: i32, info: &PartitionInfo) -> OngoingPartitionReassignment {
+fn entry(index: i32, info: &PartitionInfo) -> OngoingPartitionReassignment {
     let brokers = |ids: Vec<i32>| ids.into_iter().map(BrokerId).collect();
     OngoingPartitionReassignment::default()
         .with_partition_index(index)

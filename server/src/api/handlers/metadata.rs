@@ -21,7 +21,7 @@ use crate::{
         context::{BrokerServices, RequestContext},
         internal_topic::{automatic, is_internal},
         reply::Handling,
-        topic::{Described, Endpoint, brokers, controller_id, describe, text},
+        topic::{Endpoint, PartitionDescription, brokers, controller_id, describe, text},
     },
     controller::NewTopic,
     metadata::{Image, Operation, ResourceType, Topic, check_topic_name},
@@ -42,7 +42,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 /// The requested topics.
-enum Wanted {
+enum TopicSelection {
     All,
     Names(Vec<TopicName>),
     Ids(Vec<Uuid>),
@@ -58,7 +58,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
     let creates = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let denied = remove_denied(context, &image, &mut wanted, creates);
     let missing = match &wanted {
-        Wanted::Names(names) if creates => missing(&context.broker, &image, names),
+        TopicSelection::Names(names) if creates => missing(&context.broker, &image, names),
         _ => Vec::new(),
     };
     // As in Kafka, a topic that this request creates appears only in the response to the client's retry.
@@ -74,11 +74,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
     })
 }
 
-fn wanted(request: &MetadataRequest, version: i16) -> Result<Wanted, ResponseError> {
-    let Some(topics) = &request.topics else { return Ok(Wanted::All) };
+fn wanted(request: &MetadataRequest, version: i16) -> Result<TopicSelection, ResponseError> {
+    let Some(topics) = &request.topics else { return Ok(TopicSelection::All) };
     // Version 0 has no null list, so an empty list selects all topics.
     if version == 0 && topics.is_empty() {
-        return Ok(Wanted::All);
+        return Ok(TopicSelection::All);
     }
     let named_by_id = |topic: &MetadataRequestTopic| !topic.topic_id.is_nil();
     if version < 12 && topics.iter().any(|topic| topic.name.is_none() || named_by_id(topic)) {
@@ -88,14 +88,14 @@ fn wanted(request: &MetadataRequest, version: i16) -> Result<Wanted, ResponseErr
     if topics.iter().any(named_by_id) {
         let mut seen = HashSet::new();
         let ids = topics.iter().filter(|topic| named_by_id(topic)).map(|topic| topic.topic_id);
-        return Ok(Wanted::Ids(ids.filter(|id| seen.insert(*id)).collect()));
+        return Ok(TopicSelection::Ids(ids.filter(|id| seen.insert(*id)).collect()));
     }
     // Kafka fails on a topic with neither name nor id, which its clients never send.
     if topics.iter().any(|topic| topic.name.is_none()) {
         return Err(ResponseError::UnknownServerError);
     }
     let mut seen = HashSet::new();
-    Ok(Wanted::Names(
+    Ok(TopicSelection::Names(
         topics.iter().filter_map(|topic| topic.name.clone()).filter(|name| seen.insert(name.clone())).collect(),
     ))
 }
@@ -121,7 +121,7 @@ fn missing(broker: &BrokerServices, image: &Image, names: &[TopicName]) -> Vec<N
 fn remove_denied(
     context: &RequestContext,
     image: &Image,
-    wanted: &mut Wanted,
+    wanted: &mut TopicSelection,
     creates: bool,
 ) -> Vec<MetadataResponseTopic> {
     let denied = || MetadataResponseTopic::default().with_error_code(ResponseError::TopicAuthorizationFailed.code());
@@ -132,18 +132,23 @@ fn remove_denied(
                 && context.authorize_cluster_or_topic(Operation::Create, name).is_err())
     };
     match wanted {
-        Wanted::All => Vec::new(),
-        Wanted::Names(names) => {
+        TopicSelection::All => Vec::new(),
+        TopicSelection::Names(names) => {
             names.extract_if(.., |name| is_denied(name)).map(|name| denied().with_name(Some(name))).collect()
         }
-        Wanted::Ids(ids) => {
+        TopicSelection::Ids(ids) => {
             let ids = ids.extract_if(.., |id| image.topic_by_id(*id).is_some_and(|topic| is_denied(&topic.name)));
             ids.map(|id| denied().with_name(None).with_topic_id(id)).collect()
         }
     }
 }
 
-fn answer(context: &RequestContext, image: &Image, request: &MetadataRequest, wanted: &Wanted) -> MetadataResponse {
+fn answer(
+    context: &RequestContext,
+    image: &Image,
+    request: &MetadataRequest,
+    wanted: &TopicSelection,
+) -> MetadataResponse {
     let operations = |name: &str| match request.include_topic_authorized_operations {
         true => context.authorized_operations(ResourceType::Topic, name),
         false => OPERATIONS_NOT_REQUESTED,
@@ -151,13 +156,15 @@ fn answer(context: &RequestContext, image: &Image, request: &MetadataRequest, wa
     let known = |topic: &Arc<Topic>| described(context, image, topic, operations(&topic.name));
     // Kafka's order is unknown ids, known topics, and then unknown names.
     let topics = match wanted {
-        Wanted::All => image.topics().filter(|topic| context.may_describe_topic(&topic.name)).map(known).collect(),
-        Wanted::Names(names) => {
+        TopicSelection::All => {
+            image.topics().filter(|topic| context.may_describe_topic(&topic.name)).map(known).collect()
+        }
+        TopicSelection::Names(names) => {
             let unknown = names.iter().filter(|name| image.topic(name).is_none());
             let unknown = unknown.map(|name| unknown_name(name, operations(name)));
             names.iter().filter_map(|name| image.topic(name)).map(known).chain(unknown).collect()
         }
-        Wanted::Ids(ids) => {
+        TopicSelection::Ids(ids) => {
             let unknown = ids.iter().filter(|id| image.topic_by_id(**id).is_none()).map(|id| unknown_id(*id));
             unknown.chain(ids.iter().filter_map(|id| image.topic_by_id(*id)).map(known)).collect()
         }
@@ -222,7 +229,7 @@ fn described(context: &RequestContext, image: &Image, topic: &Topic, operations:
 }
 
 /// Clients of version 0 fail on a replica whose broker is not listed, so they get an error code instead of the replica.
-fn hide_offline(described: &mut Described) -> i16 {
+fn hide_offline(described: &mut PartitionDescription) -> i16 {
     if described.leader.is_some() && !described.offline.is_empty() {
         described.replicas.retain(|id| !described.offline.contains(id));
         return ResponseError::ReplicaNotAvailable.code();

@@ -35,7 +35,8 @@ const CAPACITY_WAIT: Duration = Duration::from_secs(1);
 /// commit.
 pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> Handling {
     let image = context.broker.controller.image();
-    let partitions: Vec<_> = request.partitions.into_iter().map(|asked| Target::find(context, &image, asked)).collect();
+    let partitions: Vec<_> =
+        request.partitions.into_iter().map(|requested| Target::find(context, &image, requested)).collect();
     let known = partitions.iter().filter_map(|target| target.partition.as_ref().ok());
     let full_partitions: Vec<_> = known.filter(|partition| !partition.has_capacity()).cloned().collect();
     if full_partitions.is_empty() {
@@ -52,10 +53,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequ
 
 fn append(version: i16, targets: Vec<Target>) -> Handling {
     let deadline = Instant::now() + COMMIT_WAIT;
-    let on_their_way: Vec<_> = targets.into_iter().map(Target::append).collect();
+    let pending: Vec<_> = targets.into_iter().map(Target::append).collect();
     Handling::Pipelined(Box::pin(async move {
-        let mut partitions = Vec::with_capacity(on_their_way.len());
-        for one in on_their_way {
+        let mut partitions = Vec::with_capacity(pending.len());
+        for one in pending {
             partitions.push(one.answer(deadline).await);
         }
         Reply::encode(&MirrorAppendResponse { partitions }, version)
@@ -67,28 +68,28 @@ type Refusal = (ResponseError, String);
 
 /// One entry of the request, with its partition or its error.
 struct Target {
-    asked: MirrorAppendPartition,
+    requested: MirrorAppendPartition,
     partition: Result<Arc<Partition>, Refusal>,
 }
 
 /// The uncommitted appends to one partition.
-struct OnTheirWay {
+struct PendingAppends {
     answer: MirrorAppendedPartition,
     partition: Option<Arc<Partition>>,
     appended: Result<Vec<Append>, Refusal>,
 }
 
 impl Target {
-    fn find(context: &RequestContext, image: &Image, asked: MirrorAppendPartition) -> Self {
-        let partition = check_epoch(context, image, &asked).and_then(|()| {
-            let found = partition_of(&context.broker, image.topic_by_id(asked.topic_id), asked.partition);
+    fn find(context: &RequestContext, image: &Image, requested: MirrorAppendPartition) -> Self {
+        let partition = check_epoch(context, image, &requested).and_then(|()| {
+            let found = partition_of(&context.broker, image.topic_by_id(requested.topic_id), requested.partition);
             found.map_err(|error| (error, "this broker does not lead the partition".to_owned()))
         });
-        Self { asked, partition }
+        Self { requested, partition }
     }
 
-    fn append(self) -> OnTheirWay {
-        let MirrorAppendPartition { topic_id, partition: index, expected_end, records, .. } = self.asked;
+    fn append(self) -> PendingAppends {
+        let MirrorAppendPartition { topic_id, partition: index, expected_end, records, .. } = self.requested;
         let appended = self.partition.map(|partition| {
             let appended = match records.is_empty() {
                 true => Ok(Vec::new()),
@@ -101,11 +102,11 @@ impl Target {
             Err(refusal) => (None, Err(refusal)),
         };
         let answer = MirrorAppendedPartition { topic_id, partition: index, ..MirrorAppendedPartition::default() };
-        OnTheirWay { answer, partition, appended }
+        PendingAppends { answer, partition, appended }
     }
 }
 
-impl OnTheirWay {
+impl PendingAppends {
     async fn answer(self, deadline: Instant) -> MirrorAppendedPartition {
         let mut committed_end = None;
         let done = async {
@@ -120,10 +121,10 @@ impl OnTheirWay {
             Ok(())
         };
         let done = tokio::time::timeout_at(deadline, done).await;
-        let late = || Err((ResponseError::RequestTimedOut, "the batches are not committed in time".to_owned()));
+        let late = || Err((ResponseError::RequestTimedOut, "the batches were not committed in time".to_owned()));
         let (error_code, error_message) = match done.unwrap_or_else(|_| late()) {
             Ok(()) => (NONE, None),
-            Err((error, words)) => (error.code(), Some(words)),
+            Err((error, message)) => (error.code(), Some(message)),
         };
         let log_end_offset = committed_end.or_else(|| Some(self.partition?.log_end_offset())).unwrap_or(-1);
         MirrorAppendedPartition { error_code, error_message, log_end_offset, ..self.answer }
@@ -131,16 +132,16 @@ impl OnTheirWay {
 }
 
 /// Checks that the sender may write to the topic and has its current mirror epoch.
-fn check_epoch(context: &RequestContext, image: &Image, asked: &MirrorAppendPartition) -> Result<(), Refusal> {
-    let Some(topic) = image.topic_by_id(asked.topic_id) else {
+fn check_epoch(context: &RequestContext, image: &Image, requested: &MirrorAppendPartition) -> Result<(), Refusal> {
+    let Some(topic) = image.topic_by_id(requested.topic_id) else {
         return Err((ResponseError::UnknownTopicId, "this cluster has no topic of this id".to_owned()));
     };
     let name = &topic.name;
     context.authorize_topic(Operation::Write, name).map_err(|denial| (denial, denial_message(denial).to_owned()))?;
     let Some(mirror) = &topic.mirror else {
-        return Err((ResponseError::PolicyViolation, format!("topic {name} is no copy that a mirror keeps")));
+        return Err((ResponseError::PolicyViolation, format!("topic {name} is not a mirrored copy")));
     };
-    if asked.mirror_epoch > mirror.epoch {
+    if requested.mirror_epoch > mirror.epoch {
         // The controller has assigned the epoch, but this broker has not applied the record yet.
         return Err((
             ResponseError::UnknownLeaderEpoch,
@@ -148,8 +149,8 @@ fn check_epoch(context: &RequestContext, image: &Image, asked: &MirrorAppendPart
         ));
     }
     // A promotion appends the markers that end the source's open transactions.
-    let is_fed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting | MirrorState::Reversing);
-    if asked.mirror_epoch < mirror.epoch || !is_fed {
+    let is_writable = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Promoting | MirrorState::Reversing);
+    if requested.mirror_epoch < mirror.epoch || !is_writable {
         return Err((ResponseError::ProducerFenced, format!("topic {name} was taken over, stopped or promoted")));
     }
     Ok(())

@@ -14,7 +14,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::ErrorCode,
-        group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
+        group_topics::{GroupTopics, RequestedTopic, TopicResult},
         reply::{Handling, Reply},
     },
     group::{CommitOffsets, GroupError, PartitionCommit, TopicCommit},
@@ -56,13 +56,13 @@ const NO_RETENTION: i64 = -1;
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequest) -> Handling {
     let authorized = context.authorize_group(Operation::Read, &request.group_id);
     let version = context.version;
-    let asked = request.topics.into_iter().map(|topic| AskedTopic {
+    let requested = request.topics.into_iter().map(|topic| RequestedTopic {
         name: topic.name.to_string(),
         topic_id: topic.topic_id,
         partitions: topic.partitions,
     });
     let index = |partition: &OffsetCommitRequestPartition| partition.partition_index;
-    let sorted = GroupTopics::sort(context, authorized, asked.collect(), index);
+    let sorted = GroupTopics::sort(context, authorized, requested.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
         return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);
@@ -79,12 +79,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequ
     };
     let groups = context.broker.groups.clone();
     Handling::Exclusive(Box::pin(async move {
-        let said = groups.commit_offsets(commit).await.map_err(|error| code(error, version));
-        Reply::encode(&answer(pending.answered(said)), version)
+        let outcome = groups.commit_offsets(commit).await.map_err(|error| code(error, version));
+        Reply::encode(&answer(pending.answered(outcome)), version)
     }))
 }
 
-fn commit(AskedTopic { name, topic_id, partitions }: AskedTopic<OffsetCommitRequestPartition>) -> TopicCommit {
+fn commit(RequestedTopic { name, topic_id, partitions }: RequestedTopic<OffsetCommitRequestPartition>) -> TopicCommit {
     let partitions = partitions.into_iter().map(|partition| PartitionCommit {
         partition: partition.partition_index,
         offset: partition.committed_offset,
@@ -101,8 +101,8 @@ fn code(error: GroupError, version: i16) -> i16 {
     }
 }
 
-fn answer(topics: Vec<AnsweredTopic>) -> OffsetCommitResponse {
-    let topics = topics.into_iter().map(|AnsweredTopic { name, topic_id, partitions }| {
+fn answer(topics: Vec<TopicResult>) -> OffsetCommitResponse {
+    let topics = topics.into_iter().map(|TopicResult { name, topic_id, partitions }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             OffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)
         });

@@ -14,7 +14,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::ErrorCode,
-        group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
+        group_topics::{GroupTopics, RequestedTopic, TopicResult},
         reply::{Handling, Reply},
     },
     group::GroupError,
@@ -41,13 +41,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequ
         return Handling::ready(&response, context.version);
     }
     let version = context.version;
-    let asked = request.topics.into_iter().map(|topic| AskedTopic {
+    let requested = request.topics.into_iter().map(|topic| RequestedTopic {
         name: topic.name.to_string(),
         topic_id: Uuid::nil(),
         partitions: topic.partitions.into_iter().map(|partition| partition.partition_index).collect(),
     });
     let index = |partition: &i32| *partition;
-    let (topics, pending) = GroupTopics::sort(context, Ok(()), asked.collect(), index).ask(index);
+    let (topics, pending) = GroupTopics::sort(context, Ok(()), requested.collect(), index).ask(index);
     if request.group_id.is_empty() {
         return Handling::ready(&refused(GroupError::InvalidGroupId), version);
     }
@@ -65,8 +65,8 @@ fn refused(error: GroupError) -> OffsetDeleteResponse {
     OffsetDeleteResponse::default().with_error_code(error.error_code())
 }
 
-fn answer(topics: Vec<AnsweredTopic>) -> OffsetDeleteResponse {
-    let topics = topics.into_iter().map(|AnsweredTopic { name, partitions, .. }| {
+fn answer(topics: Vec<TopicResult>) -> OffsetDeleteResponse {
+    let topics = topics.into_iter().map(|TopicResult { name, partitions, .. }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             OffsetDeleteResponsePartition::default().with_partition_index(partition).with_error_code(code)
         });

@@ -62,9 +62,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version with several groups.
+/// The first version with several groups.
 const GROUPS_SINCE: i16 = 8;
-/// First version with an error for the whole answer.
+/// The first version with an error for the whole response.
 const WHOLE_ERROR_SINCE: i16 = 2;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchRequest) -> Handling {
@@ -101,23 +101,23 @@ struct FetchedTopic {
 fn fetched(
     context: &RequestContext,
     image: &Image,
-    asked: OffsetFetchRequestGroup,
+    requested: OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> FetchedGroup {
     let version = context.version;
-    let (group_id, asks_all) = (asked.group_id, asked.topics.is_none());
+    let (group_id, asks_all) = (requested.group_id, requested.topics.is_none());
     if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
-        let topics = asked.topics.filter(|_| version < WHOLE_ERROR_SINCE).into_iter().flatten();
+        let topics = requested.topics.filter(|_| version < WHOLE_ERROR_SINCE).into_iter().flatten();
         let topics =
             topics.map(|topic| nothing(topic.name.to_string(), topic.topic_id, denial.code(), topic.partition_indexes));
         return FetchedGroup { group_id, error_code: denial.code(), topics: topics.collect() };
     }
-    let (topics, unknown) = sorted(context, image, asked.topics.unwrap_or_default());
+    let (topics, unknown) = sorted(context, image, requested.topics.unwrap_or_default());
     let ids: HashMap<String, Uuid> = topics.iter().map(|topic| (topic.topic.clone(), topic.topic_id)).collect();
     let request = FetchOffsets {
         group_id: group_id.to_string(),
-        member_id: asked.member_id.map(|id| id.to_string()),
-        member_epoch: asked.member_epoch,
+        member_id: requested.member_id.map(|id| id.to_string()),
+        member_epoch: requested.member_epoch,
         topics: (!asks_all).then_some(topics),
         require_stable,
     };
@@ -155,11 +155,11 @@ fn fetched(
 fn sorted(
     context: &RequestContext,
     image: &Image,
-    asked: Vec<OffsetFetchRequestTopics>,
+    requested: Vec<OffsetFetchRequestTopics>,
 ) -> (Vec<TopicFetch>, Vec<FetchedTopic>) {
     let version = context.version;
-    let (mut known, mut unknown) = (Vec::with_capacity(asked.len()), Vec::new());
-    for OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions, .. } in asked {
+    let (mut known, mut unknown) = (Vec::with_capacity(requested.len()), Vec::new());
+    for OffsetFetchRequestTopics { name, topic_id, partition_indexes: partitions, .. } in requested {
         let topic = if version < TOPIC_IDS_SINCE { image.topic(&name) } else { image.topic_by_id(topic_id) };
         let name = topic.map_or_else(|| name.to_string(), |topic| topic.name.clone());
         let checked = match topic {

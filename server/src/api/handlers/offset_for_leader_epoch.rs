@@ -46,9 +46,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 pub(in crate::api) fn handle(context: &RequestContext, request: OffsetForLeaderEpochRequest) -> Handling {
     let image = context.broker.controller.image();
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|asked| {
-            let answer = EpochEndOffset::default().with_partition(asked.partition);
-            match lookup(context, &image, &topic.topic, asked) {
+        let partitions = topic.partitions.iter().map(|requested| {
+            let answer = EpochEndOffset::default().with_partition(requested.partition);
+            match lookup(context, &image, &topic.topic, requested) {
                 Ok(Some((epoch, end_offset))) => answer.with_leader_epoch(epoch).with_end_offset(end_offset),
                 Ok(None) => answer,
                 Err(error) => answer.with_error_code(error.code()),
@@ -64,11 +64,12 @@ fn lookup(
     context: &RequestContext,
     image: &Image,
     topic: &str,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ResponseError> {
     if !context.may_on_cluster(Operation::ClusterAction) {
         context.authorize_topic(Operation::Describe, topic)?;
     }
-    let partition = partition_of(&context.broker, image.topic(topic), asked.partition)?;
-    epoch_end(&partition, asked.leader_epoch, asked.current_leader_epoch).map_err(|error| error.response_error())
+    let partition = partition_of(&context.broker, image.topic(topic), requested.partition)?;
+    epoch_end(&partition, requested.leader_epoch, requested.current_leader_epoch)
+        .map_err(|error| error.response_error())
 }

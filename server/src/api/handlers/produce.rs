@@ -24,7 +24,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-use self::in_transaction::{ADDING_SINCE, InTransaction, Verified};
+use self::in_transaction::{ADDING_SINCE, TransactionalWrite, Verifications};
 use crate::{
     api::{
         context::RequestContext,
@@ -33,7 +33,7 @@ use crate::{
         partition_lookup::{leader_of, partition_of},
         reply::{Handling, Reply},
         topic::{Endpoint, Leader, brokers},
-        unacknowledged::Numbered,
+        unacknowledged::BatchSequence,
     },
     metadata::{Image, Operation, Topic},
     partition::{AckLevel, Append, AppendError, AppendOptions, Appended, Partition},
@@ -61,11 +61,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version whose topics are ids.
+/// The first version whose topics are ids.
 const TOPIC_IDS_SINCE: i16 = 13;
-/// First version that may carry zstd.
+/// The first version that may carry zstd.
 const ZSTD_SINCE: i16 = 7;
-/// First version that lists errors by record.
+/// The first version that lists errors by record.
 const RECORD_ERRORS_SINCE: i16 = 8;
 /// The first version that reports the current leader.
 const CURRENT_LEADER_SINCE: i16 = 10;
@@ -82,7 +82,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     let image = context.broker.controller.image();
     let headers = parse_headers(&request);
     let within = authorize_transaction(context, &request, &headers)
-        .and_then(|()| InTransaction::of(context, &image, &request, &headers));
+        .and_then(|()| TransactionalWrite::of(context, &image, &request, &headers));
     let full_partitions = full_partitions(context, &image, &request);
     let is_open = !matches!(&within, Ok(Some(within)) if !within.is_open());
     if is_open && full_partitions.is_empty() {
@@ -101,7 +101,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
         let _ = timeout(wait_of(&request), capacity).await;
         let verified = match within {
             Ok(Some(within)) => Ok(within.verify(&context.broker).await),
-            Ok(None) => Ok(Verified::default()),
+            Ok(None) => Ok(Verifications::default()),
             Err(error) => Err(error),
         };
         append(&context, request, &headers, verified).reply().await
@@ -150,13 +150,13 @@ fn append(
     context: &RequestContext,
     request: ProduceRequest,
     headers: &[ParsedHeader],
-    verified: Result<Verified, ResponseError>,
+    verified: Result<Verifications, ResponseError>,
 ) -> Handling {
     let deadline = Instant::now() + wait_of(&request);
     let image = context.broker.controller.image();
     let (verified, refusal) = match verified {
         Ok(verified) => (verified, None),
-        Err(error) => (Verified::default(), Some(error)),
+        Err(error) => (Verifications::default(), Some(error)),
     };
     let options = refusal.map_or_else(|| options_of(&request, headers, context.version), Err);
     let silent = matches!(&options, Ok(options) if options.acks == AckLevel::None);
@@ -172,7 +172,7 @@ fn append(
                 Handling::Close(format!("produce with acks=0 failed with error {error_code} for partition {index}"))
             }
             None if waits.is_empty() => Handling::Silent,
-            None => Handling::Pipelined(Box::pin(taken(waits))),
+            None => Handling::Pipelined(Box::pin(await_appended(waits))),
         };
     }
     if waits.is_empty() {
@@ -231,13 +231,13 @@ fn endpoints(context: &RequestContext, answers: &[TopicProduceResponse]) -> Vec<
 struct Wait {
     place: (usize, usize),
     topic: Option<Arc<Topic>>,
-    batch: Option<Numbered>,
+    batch: Option<BatchSequence>,
     append: Append,
 }
 
 /// For acks=0, waits until the leader has appended the batches, so that the request and its memory are counted until
 /// then.
-async fn taken(waits: Vec<Wait>) -> Result<Reply, String> {
+async fn await_appended(waits: Vec<Wait>) -> Result<Reply, String> {
     for wait in waits {
         wait.append.done().await.map_err(|error| format!("produce with acks=0 failed: {error}"))?;
     }
@@ -308,7 +308,7 @@ fn response(context: &RequestContext, answers: Vec<TopicProduceResponse>) -> Pro
 struct Work<'a> {
     context: &'a RequestContext,
     options: Result<AppendOptions, ResponseError>,
-    verified: Verified,
+    verified: Verifications,
     answers: Vec<TopicProduceResponse>,
     waits: Vec<Wait>,
 }
@@ -325,7 +325,7 @@ impl Work<'_> {
         let named = (data.topic_id, data.name.as_str());
         let mut partitions = Vec::with_capacity(data.partition_data.len());
         for (data, header) in data.partition_data.into_iter().zip(headers) {
-            let (index, batch) = (data.index, self.numbered(named, data.index, header));
+            let (index, batch) = (data.index, self.batch_sequence(named, data.index, header));
             let unacknowledged = &self.context.connection.unacknowledged;
             let follows_unacknowledged = batch.is_some_and(|batch| unacknowledged.begin(batch));
             let appended = match checked {
@@ -362,9 +362,9 @@ impl Work<'_> {
     }
 
     /// The producer id, epoch and sequence of a batch, or `None` for acks=0.
-    fn numbered(&self, topic: (Uuid, &str), partition: i32, header: &ParsedHeader) -> Option<Numbered> {
+    fn batch_sequence(&self, topic: (Uuid, &str), partition: i32, header: &ParsedHeader) -> Option<BatchSequence> {
         self.options.as_ref().ok().filter(|options| options.acks != AckLevel::None)?;
-        Numbered::of(topic, partition, header.as_ref().ok()?)
+        BatchSequence::of(topic, partition, header.as_ref().ok()?)
     }
 
     /// `follows_unacknowledged` means that earlier batches of this producer on this connection are not acknowledged

@@ -30,7 +30,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version that must name the protocol.
+/// The first version that must name the protocol.
 const PROTOCOL_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: SyncGroupRequest) -> Handling {

@@ -19,9 +19,9 @@ use crate::{
     api::{
         context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
-        group_topics::{AnsweredTopic, AskedTopic, GroupTopics},
+        group_topics::{GroupTopics, RequestedTopic, TopicResult},
         reply::{Handling, Reply},
-        txn_partitions::{Spoken, Writer, offsets_partition, verify_or_add},
+        txn_partitions::{TxnProtocol, Writer, offsets_partition, verify_or_add},
     },
     group::{CommitOffsets, GroupError, OffsetsTransaction, PartitionCommit, TopicCommit},
     metadata::Operation,
@@ -57,31 +57,31 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// First version whose clients know that a coordinator may be loading (KAFKA-7296).
+/// The first version whose clients know that a coordinator may be loading (KAFKA-7296).
 const LOADING_SINCE: i16 = 2;
 /// The first version that supports TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_SINCE: i16 = 4;
-/// First version whose partition is added by the broker.
+/// The first version whose partition is added by the broker.
 const ADDING_SINCE: i16 = 5;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> Handling {
     let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
     let authorized = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id));
     let version = context.version;
-    let asked = request.topics.into_iter().map(|topic| AskedTopic {
+    let requested = request.topics.into_iter().map(|topic| RequestedTopic {
         name: topic.name.to_string(),
         topic_id: Uuid::nil(),
         partitions: topic.partitions,
     });
     let index = |partition: &TxnOffsetCommitRequestPartition| partition.partition_index;
-    let sorted = GroupTopics::sort(context, authorized, asked.collect(), index);
+    let sorted = GroupTopics::sort(context, authorized, requested.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
         return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);
     }
     let producer = ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch };
-    let spoken = Spoken::of(version, ABORTABLE_SINCE, ADDING_SINCE);
-    let writer = Writer { transactional_id: request.transactional_id.to_string(), producer, spoken };
+    let protocol = TxnProtocol::of(version, ABORTABLE_SINCE, ADDING_SINCE);
+    let writer = Writer { transactional_id: request.transactional_id.to_string(), producer, protocol };
     let mut commit = CommitOffsets {
         group_id: request.group_id.to_string(),
         generation_id: request.generation_id,
@@ -94,7 +94,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
     };
     let broker = context.broker.clone();
     Handling::Exclusive(Box::pin(async move {
-        let said = match verified(&broker, &writer, &commit.group_id, version).await {
+        let outcome = match verified(&broker, &writer, &commit.group_id, version).await {
             Ok(verified) => {
                 let (producer_id, producer_epoch) = (producer.id, producer.epoch);
                 commit.transaction = Some(OffsetsTransaction { producer_id, producer_epoch, verified });
@@ -102,7 +102,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
             }
             Err(code) => Err(code),
         };
-        Reply::encode(&answer(pending.answered(said)), version)
+        Reply::encode(&answer(pending.answered(outcome)), version)
     }))
 }
 
@@ -114,7 +114,7 @@ async fn verified(
     group: &str,
     version: i16,
 ) -> Result<Option<VerifiedAt>, i16> {
-    if writer.spoken != Spoken::Adding && !broker.verifies_transactions() {
+    if writer.protocol != TxnProtocol::Adding && !broker.verifies_transactions() {
         return Ok(None);
     }
     let ProducerIdentity { id, epoch } = writer.producer;
@@ -123,7 +123,7 @@ async fn verified(
     while before.is_some() {
         let refused = verify_or_add(broker, writer, &offsets_partition(broker, group)).await;
         if let Some((_, _, error)) = refused.first() {
-            return Err(explained(*error).code());
+            return Err(client_error(*error).code());
         }
         // A marker can arrive during the call. The result may then be about the ended transaction, so the call is
         // repeated.
@@ -137,14 +137,16 @@ async fn verified(
 }
 
 /// As in Kafka, maps a network error to one that clients retry without looking up the coordinator again.
-fn explained(error: ResponseError) -> ResponseError {
+fn client_error(error: ResponseError) -> ResponseError {
     match error {
         ResponseError::NetworkException => ResponseError::CoordinatorLoadInProgress,
         error => error,
     }
 }
 
-fn topic_commit(AskedTopic { name, topic_id, partitions }: AskedTopic<TxnOffsetCommitRequestPartition>) -> TopicCommit {
+fn topic_commit(
+    RequestedTopic { name, topic_id, partitions }: RequestedTopic<TxnOffsetCommitRequestPartition>,
+) -> TopicCommit {
     let partitions = partitions.into_iter().map(|partition| PartitionCommit {
         partition: partition.partition_index,
         offset: partition.committed_offset,
@@ -155,17 +157,17 @@ fn topic_commit(AskedTopic { name, topic_id, partitions }: AskedTopic<TxnOffsetC
 }
 
 fn code(error: GroupError, version: i16) -> i16 {
-    let told = match error {
+    let mapped = match error {
         // Producers do not know member epochs, and only this error lets them abort and continue.
         GroupError::GroupIdNotFound | GroupError::StaleMemberEpoch => GroupError::IllegalGeneration,
         GroupError::CoordinatorLoadInProgress if version < LOADING_SINCE => GroupError::CoordinatorNotAvailable,
         error => error,
     };
-    told.error_code()
+    mapped.error_code()
 }
 
-fn answer(topics: Vec<AnsweredTopic>) -> TxnOffsetCommitResponse {
-    let topics = topics.into_iter().map(|AnsweredTopic { name, partitions, .. }| {
+fn answer(topics: Vec<TopicResult>) -> TxnOffsetCommitResponse {
+    let topics = topics.into_iter().map(|TopicResult { name, partitions, .. }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             TxnOffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)
         });

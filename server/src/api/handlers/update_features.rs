@@ -68,12 +68,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
     })
 }
 
-fn update(asked: &FeatureUpdateKey) -> FeatureUpdate {
-    let upgrade_type = match asked.upgrade_type {
+fn update(requested: &FeatureUpdateKey) -> FeatureUpdate {
+    let upgrade_type = match requested.upgrade_type {
         1 => Some(UpgradeType::Upgrade),
         // Safe and unsafe downgrades are the same, because no downgrade loses data.
         2 | 3 => Some(UpgradeType::Downgrade),
         _ => None,
     };
-    FeatureUpdate { name: asked.feature.to_string(), level: asked.max_version_level, upgrade_type }
+    FeatureUpdate { name: requested.feature.to_string(), level: requested.max_version_level, upgrade_type }
 }

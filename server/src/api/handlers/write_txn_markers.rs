@@ -67,8 +67,8 @@ pub(in crate::api) fn with_version(marker: WritableTxnMarker, version: Transacti
 }
 
 fn version_of(marker: &WritableTxnMarker) -> TransactionVersion {
-    let said = marker.unknown_tagged_fields.get(&VERSION_TAG).and_then(|value| value.first_chunk());
-    said.map_or(TransactionVersion::CLASSIC, |level| TransactionVersion(i16::from_be_bytes(*level)))
+    let tagged = marker.unknown_tagged_fields.get(&VERSION_TAG).and_then(|value| value.first_chunk());
+    tagged.map_or(TransactionVersion::CLASSIC, |level| TransactionVersion(i16::from_be_bytes(*level)))
 }
 
 /// Kafka's `request.timeout.ms` between brokers.
@@ -76,13 +76,13 @@ const COMMIT_WAIT: Duration = Duration::from_secs(30);
 
 /// Appends immediately, and responds when all markers are committed or have timed out.
 pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> Handling {
-    let nobodys = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
+    let lacks_producer = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
     let image = context.broker.controller.image();
     let denial = match context.may_on_cluster(Operation::ClusterAction) {
         true => None,
         false => context.authorize_cluster(Operation::Alter).err(),
     };
-    let refusal = denial.or(request.markers.iter().any(nobodys).then_some(ResponseError::UnknownServerError));
+    let refusal = denial.or(request.markers.iter().any(lacks_producer).then_some(ResponseError::UnknownServerError));
     let mut work = Work { context, image: &image, refusal, answers: Vec::new(), waits: Vec::new() };
     request.markers.into_iter().for_each(|marker| work.write(marker));
     let (response, waits) = (WriteTxnMarkersResponse::default().with_markers(work.answers), work.waits);
@@ -95,11 +95,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersR
 /// An uncommitted marker, with the indexes of its marker, topic and partition in the response.
 struct Wait {
     place: (usize, usize, usize),
-    written: Written,
+    written: MarkerCommit,
 }
 
 /// Resolves when a marker is committed.
-type Written = Pin<Box<dyn Future<Output = Result<(), ResponseError>> + Send>>;
+type MarkerCommit = Pin<Box<dyn Future<Output = Result<(), ResponseError>> + Send>>;
 
 async fn answered(version: i16, mut response: WriteTxnMarkersResponse, waits: Vec<Wait>) -> Result<Reply, String> {
     let deadline = Instant::now() + COMMIT_WAIT;
@@ -131,9 +131,9 @@ impl Work<'_> {
     /// Writes one producer's marker into each partition that it names, once.
     fn write(&mut self, marker: WritableTxnMarker) {
         let result = if marker.transaction_result { TransactionResult::Commit } else { TransactionResult::Abort };
-        let words = EndTransactionMarker { result, coordinator_epoch: marker.coordinator_epoch };
+        let control_record = EndTransactionMarker { result, coordinator_epoch: marker.coordinator_epoch };
         let now_ms = self.context.broker.clock.wall_ms();
-        let batch = words.batch(marker.producer_id.0, marker.producer_epoch, now_ms);
+        let batch = control_record.batch(marker.producer_id.0, marker.producer_epoch, now_ms);
         let options = match version_of(&marker).bumps_epoch() {
             true => AppendOptions::coordinator().epoch_bumped(),
             false => AppendOptions::coordinator(),
@@ -149,19 +149,19 @@ impl Work<'_> {
                     *new.insert(topics.len() - 1)
                 }
             };
-            let Some(told) = topics.get_mut(place) else { continue };
+            let Some(topic_result) = topics.get_mut(place) else { continue };
             for index in topic.partition_indexes {
                 if !written.insert((place, index)) {
                     continue;
                 }
-                let appended = self.append(&told.name, index, &batch, &options);
+                let appended = self.append(&topic_result.name, index, &batch, &options);
                 let code = appended.as_ref().map_or_else(|error| error.code(), |_| NONE);
                 if let Ok(written) = appended {
-                    let place = (self.answers.len(), place, told.partitions.len());
+                    let place = (self.answers.len(), place, topic_result.partitions.len());
                     self.waits.push(Wait { place, written });
                 }
                 let answer = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
-                told.partitions.push(answer.with_error_code(code));
+                topic_result.partitions.push(answer.with_error_code(code));
             }
         }
         if !topics.is_empty() {
@@ -176,7 +176,7 @@ impl Work<'_> {
         index: i32,
         batch: &Bytes,
         options: &AppendOptions,
-    ) -> Result<Written, ResponseError> {
+    ) -> Result<MarkerCommit, ResponseError> {
         if let Some(refusal) = self.refusal {
             return Err(refusal);
         }

@@ -79,10 +79,10 @@ async fn metadata_tells_brokers_under_the_listener_s_address() {
         assert!(version < 2 || answer.cluster_id.as_deref() == Some("test-cluster"), "v{version}");
         assert_eq!(topic.topic_authorized_operations, i32::MIN);
     }
-    let asked = by_name(&["t"]).with_include_topic_authorized_operations(true);
-    assert_eq!(client.ask(12, asked).await.topics[0].topic_authorized_operations, 3576);
-    let asked = by_name(&[]).with_include_cluster_authorized_operations(true);
-    assert_eq!(client.ask(9, asked).await.cluster_authorized_operations, 8096);
+    let requested = by_name(&["t"]).with_include_topic_authorized_operations(true);
+    assert_eq!(client.ask(12, requested).await.topics[0].topic_authorized_operations, 3576);
+    let requested = by_name(&[]).with_include_cluster_authorized_operations(true);
+    assert_eq!(client.ask(9, requested).await.cluster_authorized_operations, 8096);
 }
 
 #[tokio::test]
@@ -286,8 +286,8 @@ async fn brokers_show_every_key_and_refuse_others_ids() {
 async fn describe_cluster_knows_endpoint_types() {
     let client = Client::new(ApiConfig::default()).await;
     for version in 0..=2 {
-        let asked = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
-        let answer = client.ask(version, asked).await;
+        let requested = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+        let answer = client.ask(version, requested).await;
         assert_eq!((answer.error_code, &*answer.cluster_id, answer.controller_id.0), (0, "test-cluster", 1));
         assert_eq!((&*answer.brokers[0].host, answer.cluster_authorized_operations), ("listener.test", 8096));
     }
@@ -330,16 +330,16 @@ async fn topic_partitions_come_page_by_page() {
         pages,
         expected.map(|page| page.into_iter().map(|(name, index)| (name.to_owned(), index)).collect::<Vec<_>>())
     );
-    let asked = |names: &[&'static str]| {
+    let requested = |names: &[&'static str]| {
         let topics =
             names.iter().map(|topic| describe_topic_partitions_request::TopicRequest::default().with_name(name(topic)));
         DescribeTopicPartitionsRequest::default().with_topics(topics.collect()).with_response_partition_limit(100)
     };
-    let answer = client.ask(0, asked(&["nope", "b"])).await;
+    let answer = client.ask(0, requested(&["nope", "b"])).await;
     let found: Vec<_> = answer.topics.iter().map(|topic| (topic.error_code, topic.partitions.len())).collect();
     assert_eq!(found, [(0, 2), (code(UnknownTopicOrPartition), 0)]);
     let cursor = describe_topic_partitions_request::Cursor::default().with_partition_index(-1);
-    let answer = client.ask(0, asked(&["b"]).with_cursor(Some(cursor))).await;
+    let answer = client.ask(0, requested(&["b"]).with_cursor(Some(cursor))).await;
     assert_eq!(answer.topics[0].error_code, code(InvalidRequest));
 }
 

@@ -37,9 +37,9 @@ impl Forward for Reach {
 }
 
 /// Partition leaders that accept every leadership transfer.
-struct Obedient;
+struct AcceptingLeaders;
 
-impl Peers for Obedient {
+impl Peers for AcceptingLeaders {
     fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> Calling {
         let order = Order::decode(&message).map_err(|error| error.to_string());
         Box::pin(async move { order.map(|_| OrderAnswer::Done.encode()) })
@@ -57,7 +57,8 @@ impl Pair {
     async fn new() -> Self {
         let (log, reach) = (Memory::default(), Reach::default());
         let brokers = [1, 2].map(|id| {
-            let broker = broker_over(id, log.clone(), ApiConfig::default(), |made| made.in_cluster(Box::new(Obedient)));
+            let broker =
+                broker_over(id, log.clone(), ApiConfig::default(), |made| made.in_cluster(Box::new(AcceptingLeaders)));
             Arc::new(BrokerServices { forward: Some(Arc::new(reach.clone())), ..broker })
         });
         reach.0.lock().unwrap().insert(1, brokers[0].clone());
@@ -320,8 +321,8 @@ async fn metadata_tells_leaders_epochs_racks_and_who_is_offline() {
 async fn describe_cluster_shows_fenced_brokers_where_asked() {
     let pair = Pair::new().await;
     for version in 0..=2 {
-        let asked = DescribeClusterRequest::default().with_include_fenced_brokers(version == 2);
-        let answer = pair.client(2).ask(version, asked).await;
+        let requested = DescribeClusterRequest::default().with_include_fenced_brokers(version == 2);
+        let answer = pair.client(2).ask(version, requested).await;
         let found: Vec<_> = answer.brokers.iter().map(|broker| (broker.broker_id.0, broker.is_fenced)).collect();
         let expected = [(1, false), (2, false), (3, true)];
         assert_eq!(found, expected[..if version == 2 { 3 } else { 2 }], "v{version}");
@@ -404,16 +405,16 @@ async fn moves_are_begun_listed_and_taken_back() {
     for version in 0..=1 {
         assert_eq!(told(&other.ask(version, alter(0, Some(&[3, 1]))).await), (0, None), "v{version}");
     }
-    let asked = |name: &str| {
+    let requested = |name: &str| {
         let topic = ListPartitionReassignmentsTopics::default().with_name(topic_name(name));
         Some(vec![topic.with_partition_indexes(vec![0, 5])])
     };
-    for topics in [None, asked("t")] {
+    for topics in [None, requested("t")] {
         let moving = other.ask(0, list(topics)).await.topics.remove(0).partitions.remove(0);
         let found = (moving.replicas, moving.adding_replicas, moving.removing_replicas);
         assert_eq!(found, (ids(&[3, 1, 2]), ids(&[3]), ids(&[2])));
     }
-    assert!(other.ask(0, list(asked("u"))).await.topics.is_empty());
+    assert!(other.ask(0, list(requested("u"))).await.topics.is_empty());
     let strict = alter(0, Some(&[3])).with_allow_replication_factor_change(false);
     assert_eq!(told(&other.ask(1, strict).await).0, InvalidReplicationFactor.code());
     assert_eq!(told(&other.ask(1, alter(0, Some(&[9]))).await).0, InvalidReplicaAssignment.code());

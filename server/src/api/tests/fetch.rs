@@ -83,7 +83,7 @@ async fn limits_hold_except_for_the_first_batch() {
     }
     let small = |bytes| partition(0, 0).with_partition_max_bytes(bytes);
     let cases = [
-        // (max of the partition, max of the request, bytes in the answer)
+        // (max of the partition, max of the request, bytes in the response)
         (MIB, MIB, 4 * one),
         (0, MIB, one),
         (MIB, 0, one),
@@ -124,12 +124,12 @@ async fn a_partition_that_stands_twice_is_read_once_as_it_was_asked_for_last() {
     let id = create(&client, "t", &[]).await;
     produce(&client, "t", batch(1)).await;
     produce(&client, "t", batch(2)).await;
-    let asked = vec![partition(0, 0), partition(1, 0), partition(0, 1)];
-    let by_name = client.ask(11, request(vec![from("t", asked.clone()), from("t", vec![partition(1, 9)])])).await;
+    let requested = vec![partition(0, 0), partition(1, 0), partition(0, 1)];
+    let by_name = client.ask(11, request(vec![from("t", requested.clone()), from("t", vec![partition(1, 9)])])).await;
     let seen: Vec<_> = partitions(&by_name).iter().map(|data| (data.partition_index, data.error_code)).collect();
     assert_eq!(seen, [(0, 0), (1, OffsetOutOfRange.code())]);
     assert_eq!(partitions(&by_name)[0].records.as_ref().unwrap()[..8], 1_i64.to_be_bytes());
-    let by_id = client.ask(13, request(vec![by_id(id, asked)])).await;
+    let by_id = client.ask(13, request(vec![by_id(id, requested)])).await;
     assert_eq!(partitions(&by_id).len(), 2);
 }
 
@@ -149,10 +149,10 @@ async fn errors_have_kafkas_numbers_and_no_offsets() {
         ("t", partition(0, 0).with_current_leader_epoch(99), UnknownLeaderEpoch, None),
         ("t", partition(0, 0).with_current_leader_epoch(0), FencedLeaderEpoch, None),
     ];
-    for (topic, asked, error, aborted) in cases {
-        let answer = client.ask(11, request(vec![from(topic, vec![asked.clone()])])).await;
+    for (topic, requested, error, aborted) in cases {
+        let answer = client.ask(11, request(vec![from(topic, vec![requested.clone()])])).await;
         let data = only(&answer);
-        assert_eq!(data.error_code, error.code(), "{topic} {asked:?}");
+        assert_eq!(data.error_code, error.code(), "{topic} {requested:?}");
         assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (-1, -1, -1));
         assert_eq!((&data.aborted_transactions, len(data)), (&aborted, 0));
     }
@@ -194,8 +194,8 @@ async fn a_log_that_parted_is_told_where() {
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
     let ask = async |offset, epoch| {
-        let asked = partition(0, offset).with_last_fetched_epoch(epoch);
-        client.ask(12, request(vec![from("t", vec![asked])])).await
+        let requested = partition(0, offset).with_last_fetched_epoch(epoch);
+        client.ask(12, request(vec![from("t", vec![requested])])).await
     };
     let same = ask(1, 1).await;
     assert_eq!((only(&same).diverging_epoch.epoch, len(only(&same)) > 0), (-1, true));
@@ -223,8 +223,8 @@ async fn a_read_goes_on_into_the_next_segments() {
     let one = large.len();
     for first in 0..7 {
         for most in [3, 100] {
-            let asked = partition(0, first).with_partition_max_bytes((most * one) as i32);
-            let answer = client.ask(4, request(vec![from("t", vec![asked])]).with_max_bytes(i32::MAX)).await;
+            let requested = partition(0, first).with_partition_max_bytes((most * one) as i32);
+            let answer = client.ask(4, request(vec![from("t", vec![requested])]).with_max_bytes(i32::MAX)).await;
             assert_eq!(len(only(&answer)), (7 - first as usize).min(most) * one, "from {first}");
         }
     }

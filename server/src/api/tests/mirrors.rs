@@ -108,8 +108,8 @@ async fn only_who_asks_hears_of_these_requests() {
         )
         .await;
     assert!(!listed.api_keys.is_empty() && listed.api_keys.iter().all(|api| api.api_key < 1000));
-    let asked = DescribeClusterRequest::default().with_endpoint_type(1);
-    assert!(client.ask(2, asked.clone()).await.unknown_tagged_fields.is_empty());
-    let told = client.ask(2, asked.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
+    let requested = DescribeClusterRequest::default().with_endpoint_type(1);
+    assert!(client.ask(2, requested.clone()).await.unknown_tagged_fields.is_empty());
+    let told = client.ask(2, requested.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
     assert_eq!(decode(&told[&TAG]), [&VERSIONS[..], &tidemark_wire::append::VERSIONS].concat());
 }

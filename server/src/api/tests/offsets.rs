@@ -167,13 +167,13 @@ async fn a_partition_that_stands_twice_is_deleted_from_once_as_was_asked_for_las
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(5)).await;
-    let asked = |partitions: &[(i32, i64)]| {
+    let requested = |partitions: &[(i32, i64)]| {
         let partition = |&(index, offset): &(i32, i64)| {
             DeleteRecordsPartition::default().with_partition_index(index).with_offset(offset)
         };
         DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions.iter().map(partition).collect())
     };
-    let topics = vec![asked(&[(0, 4), (1, 0)]), asked(&[(0, 1), (0, 2)])];
+    let topics = vec![requested(&[(0, 4), (1, 0)]), requested(&[(0, 1), (0, 2)])];
     let answer = client.ask(2, DeleteRecordsRequest::default().with_timeout_ms(9000).with_topics(topics)).await;
     let seen: Vec<_> = answer.topics.iter().flat_map(|topic| &topic.partitions).collect();
     let seen: Vec<_> = seen.iter().map(|told| (told.partition_index, told.low_watermark)).collect();
@@ -201,12 +201,12 @@ async fn the_data_directory_tells_what_each_partition_takes() {
         }
         seen
     };
-    let asked = |topic, partitions: &[i32]| {
+    let requested = |topic, partitions: &[i32]| {
         DescribableLogDirTopic::default().with_topic(name(topic)).with_partitions(partitions.to_vec())
     };
     for version in 1..=4 {
         assert_eq!(seen(version, None).await, ["t-0", "t-1", "u-0", "u-1"]);
-        let some = vec![asked("t", &[1, 9, 1]), asked("none", &[0]), asked("t", &[0])];
+        let some = vec![requested("t", &[1, 9, 1]), requested("none", &[0]), requested("t", &[0])];
         assert_eq!(seen(version, Some(some)).await, ["t-0", "t-1"]);
         assert!(seen(version, Some(vec![])).await.is_empty());
     }

@@ -284,16 +284,16 @@ async fn an_answer_is_not_there_before_the_disk_has_the_batch() {
 #[tokio::test]
 async fn what_was_sent_behind_a_refused_batch_waits_for_it() {
     let client = Client::new(ApiConfig::default()).await;
-    let numbered = |sequence, epoch| {
+    let batch_sequence = |sequence, epoch| {
         edited(&batch(5), |header| {
             (header.producer_id, header.producer_epoch, header.base_sequence) = (7, epoch, sequence);
         })
     };
-    assert_eq!(refusal(&client, "later", 0, Some(numbered(0, 0))).await, UnknownTopicOrPartition);
+    assert_eq!(refusal(&client, "later", 0, Some(batch_sequence(0, 0))).await, UnknownTopicOrPartition);
     create(&client, "later", &[]).await;
-    assert_eq!(refusal(&client, "later", 0, Some(numbered(5, 0))).await, OutOfOrderSequenceNumber);
-    assert_eq!(produce_to(&client, "later", 1, numbered(5, 0)).await, 0, "nothing was refused there");
-    assert_eq!(produce(&client, "later", numbered(0, 0)).await, 0);
-    assert_eq!(produce(&client, "later", numbered(5, 0)).await, 5);
-    assert_eq!(produce(&client, "later", numbered(0, 1)).await, 10);
+    assert_eq!(refusal(&client, "later", 0, Some(batch_sequence(5, 0))).await, OutOfOrderSequenceNumber);
+    assert_eq!(produce_to(&client, "later", 1, batch_sequence(5, 0)).await, 0, "nothing was refused there");
+    assert_eq!(produce(&client, "later", batch_sequence(0, 0)).await, 0);
+    assert_eq!(produce(&client, "later", batch_sequence(5, 0)).await, 5);
+    assert_eq!(produce(&client, "later", batch_sequence(0, 1)).await, 10);
 }

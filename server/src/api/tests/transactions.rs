@@ -226,8 +226,8 @@ async fn brokers_ask_about_several_transactions_and_patterns_find_ids() {
             .with_topics(vec![topic])
     };
     for (verify_only, error) in [(true, TransactionAbortable.code()), (false, 0), (true, 0)] {
-        let asked = vec![transaction(ID, verify_only), transaction("nobody", verify_only)];
-        let answer = client.ask(5, AddPartitionsToTxnRequest::default().with_transactions(asked)).await;
+        let requested = vec![transaction(ID, verify_only), transaction("nobody", verify_only)];
+        let answer = client.ask(5, AddPartitionsToTxnRequest::default().with_transactions(requested)).await;
         let codes = answer
             .results_by_transaction
             .iter()

@@ -15,24 +15,24 @@ use crate::{
 
 /// The first version whose clients understand KAFKA_STORAGE_ERROR and then look for another leader.
 const STORAGE_ERROR_SINCE: i16 = 6;
-/// First version with a request-wide error and a session.
+/// The first version with a request-wide error and a session.
 const SESSION_SINCE: i16 = 7;
-/// First version with each partition's log start.
+/// The first version with each partition's log start.
 const LOG_START_SINCE: i16 = 5;
-/// First version that can send a client to another replica.
+/// The first version that can send a client to another replica.
 const PREFERRED_REPLICA_SINCE: i16 = 11;
-/// First version with compact lengths and tagged fields.
+/// The first version with compact lengths and tagged fields.
 pub(super) const FLEXIBLE_SINCE: i16 = 12;
-/// First version whose topics are ids.
+/// The first version whose topics are ids.
 pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 /// The first version with the addresses of leaders.
 pub(super) const NODE_ENDPOINTS_SINCE: i16 = 16;
 /// The value for no preferred read replica.
 const NO_REPLICA: i32 = -1;
 
-/// One partition's answer.
+/// One partition's response.
 #[derive(Debug, Clone)]
-pub(super) struct PartitionAnswer {
+pub(super) struct PartitionResult {
     pub(super) topic: TopicKey,
     pub(super) partition: i32,
     pub(super) error: Option<ResponseError>,
@@ -49,11 +49,11 @@ pub(super) struct PartitionAnswer {
     pub(super) records: FetchedRecords,
 }
 
-/// A whole answer.
+/// A whole response.
 pub(super) struct Envelope<'a> {
     pub(super) error: Option<ResponseError>,
     pub(super) session_id: i32,
-    pub(super) partitions: &'a [&'a PartitionAnswer],
+    pub(super) partitions: &'a [&'a PartitionResult],
     pub(super) endpoints: &'a [Endpoint],
 }
 
@@ -99,9 +99,9 @@ impl Writer {
         self.version >= FLEXIBLE_SINCE
     }
 
-    fn partition(&mut self, partition: &PartitionAnswer) {
+    fn partition(&mut self, partition: &PartitionResult) {
         self.bytes.put_i32(partition.partition);
-        self.bytes.put_i16(code(partition.error.map(|error| self.told(error))));
+        self.bytes.put_i16(code(partition.error.map(|error| self.for_version(error))));
         self.bytes.put_i64(partition.high_watermark);
         self.bytes.put_i64(partition.last_stable_offset);
         if self.version >= LOG_START_SINCE {
@@ -124,7 +124,7 @@ impl Writer {
     }
 
     /// Maps an error to one that this version supports.
-    fn told(&self, error: ResponseError) -> ResponseError {
+    fn for_version(&self, error: ResponseError) -> ResponseError {
         match error {
             ResponseError::KafkaStorageError if self.version < STORAGE_ERROR_SINCE => {
                 ResponseError::NotLeaderOrFollower
@@ -146,7 +146,7 @@ impl Writer {
         }));
     }
 
-    fn partition_tags(&mut self, partition: &PartitionAnswer) {
+    fn partition_tags(&mut self, partition: &PartitionResult) {
         let (diverging, leader) = (partition.diverging_epoch, partition.leader);
         self.varint(usize::from(diverging.is_some()) + usize::from(leader.is_some()));
         if let Some((epoch, end_offset)) = diverging {

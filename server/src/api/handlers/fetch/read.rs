@@ -5,14 +5,14 @@ use std::sync::Arc;
 use kafka_protocol::{error::ResponseError, messages::FetchRequest};
 
 use super::{
-    envelope::{NODE_ENDPOINTS_SINCE, PartitionAnswer},
+    envelope::{NODE_ENDPOINTS_SINCE, PartitionResult},
     preferred::preferred,
 };
 use crate::{
     api::{
         context::RequestContext,
         error_code::ErrorCode,
-        fetch_session::{TopicKey, Wanted},
+        fetch_session::{RequestedPartition, TopicKey},
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
     metadata::{Image, Operation},
@@ -22,7 +22,7 @@ use crate::{
 /// The first version in which consumers may read from a follower (KIP-392).
 pub(super) const FOLLOWERS_SINCE: i16 = 11;
 /// The size limit of a response, 55 MiB, which is the default of Kafka's broker setting `fetch.max.bytes`.
-const ANSWER_BYTES_MAX: i32 = 57_671_680;
+const RESPONSE_BYTES_MAX: i32 = 57_671_680;
 /// The offset in a response with an error.
 const NO_OFFSET: i64 = -1;
 
@@ -40,7 +40,7 @@ pub(super) struct Limits {
 
 impl Limits {
     pub(super) fn of(request: &FetchRequest, version: i16) -> Self {
-        let max_bytes = request.max_bytes.min(ANSWER_BYTES_MAX);
+        let max_bytes = request.max_bytes.min(RESPONSE_BYTES_MAX);
         let min_bytes = usize::try_from(request.min_bytes.min(max_bytes)).unwrap_or(0);
         let (read_committed, follower_may_serve) = (request.isolation_level == 1, version >= FOLLOWERS_SINCE);
         Self { min_bytes, max_bytes, read_committed, follower_may_serve }
@@ -64,7 +64,7 @@ impl Source {
     pub(super) fn of(
         context: &RequestContext,
         image: &Image,
-        wanted: &Wanted,
+        wanted: &RequestedPartition,
         (replica_id, rack): (i32, Option<&str>),
     ) -> Self {
         let topic = match &wanted.topic {
@@ -114,7 +114,7 @@ impl Source {
 #[derive(Debug)]
 pub(super) struct Read {
     /// One for each wanted partition.
-    pub(super) answers: Vec<PartitionAnswer>,
+    pub(super) answers: Vec<PartitionResult>,
     /// The total size of the records.
     pub(super) bytes: usize,
     /// Whether the result has an error or redirection that the client must get without delay.
@@ -122,14 +122,19 @@ pub(super) struct Read {
 }
 
 /// Reads the partitions in order. The first one with records returns a whole batch even if it exceeds both limits.
-pub(super) fn read(context: &RequestContext, limits: &Limits, wanted: &[Wanted], sources: &[Source]) -> Read {
+pub(super) fn read(
+    context: &RequestContext,
+    limits: &Limits,
+    wanted: &[RequestedPartition],
+    sources: &[Source],
+) -> Read {
     let mut found = Read { answers: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
-    let mut room = limits.max_bytes;
+    let mut remaining = limits.max_bytes;
     for (wanted, source) in wanted.iter().zip(sources) {
         let answer = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
-            Source::Here(partition) => read_partition(partition, limits, wanted, room, found.bytes == 0),
+            Source::Here(partition) => read_partition(partition, limits, wanted, remaining, found.bytes == 0),
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
         let answer = answer.unwrap_or_else(|error| {
@@ -139,16 +144,16 @@ pub(super) fn read(context: &RequestContext, limits: &Limits, wanted: &[Wanted],
         found.ends_wait |= answer.diverging_epoch.is_some() || answer.preferred_replica.is_some();
         found.bytes += answer.records.bytes;
         // As in Kafka, a negative limit fails only the first partition.
-        room = room.saturating_sub(i32::try_from(answer.records.bytes).unwrap_or(i32::MAX)).max(0);
+        remaining = remaining.saturating_sub(i32::try_from(answer.records.bytes).unwrap_or(i32::MAX)).max(0);
         found.answers.push(answer);
     }
     found
 }
 
 /// Builds a result with a preferred read replica and no records.
-fn send_to(nearer: i32, partition: &Partition, wanted: &Wanted) -> Result<PartitionAnswer, ResponseError> {
+fn send_to(nearer: i32, partition: &Partition, wanted: &RequestedPartition) -> Result<PartitionResult, ResponseError> {
     let found = partition.fetch_nothing(wanted.current_leader_epoch.max(-1)).map_err(|error| error.response_error())?;
-    Ok(PartitionAnswer {
+    Ok(PartitionResult {
         high_watermark: found.high_watermark,
         last_stable_offset: found.last_stable_offset,
         log_start_offset: found.log_start_offset,
@@ -160,16 +165,16 @@ fn send_to(nearer: i32, partition: &Partition, wanted: &Wanted) -> Result<Partit
 fn read_partition(
     partition: &Partition,
     limits: &Limits,
-    wanted: &Wanted,
-    room: i32,
+    wanted: &RequestedPartition,
+    remaining: i32,
     min_one: bool,
-) -> Result<PartitionAnswer, ResponseError> {
+) -> Result<PartitionResult, ResponseError> {
     let max_bytes =
-        usize::try_from(wanted.max_bytes.min(room)).map_err(|_negative| ResponseError::UnknownServerError)?;
+        usize::try_from(wanted.max_bytes.min(remaining)).map_err(|_negative| ResponseError::UnknownServerError)?;
     // As in Kafka, any negative epoch disables the check.
     let current_leader_epoch = wanted.current_leader_epoch.max(-1);
     if let Some(diverging_epoch) = diverging_epoch(partition, wanted, current_leader_epoch)? {
-        return Ok(PartitionAnswer {
+        return Ok(PartitionResult {
             high_watermark: partition.high_watermark(),
             last_stable_offset: partition.last_stable_offset(),
             log_start_offset: partition.log_start_offset(),
@@ -182,7 +187,7 @@ fn read_partition(
     let follower_may_serve = limits.follower_may_serve;
     let params = FetchParams { offset, max_bytes, min_one, read_committed, current_leader_epoch, follower_may_serve };
     let fetched = partition.fetch(&params).map_err(|error| error.response_error())?;
-    Ok(PartitionAnswer {
+    Ok(PartitionResult {
         high_watermark: fetched.high_watermark,
         last_stable_offset: fetched.last_stable_offset,
         log_start_offset: fetched.log_start_offset,
@@ -195,7 +200,7 @@ fn read_partition(
 /// Finds where the client's log diverged from this one (KIP-595), if the request has a last fetched epoch.
 fn diverging_epoch(
     partition: &Partition,
-    wanted: &Wanted,
+    wanted: &RequestedPartition,
     current_leader_epoch: i32,
 ) -> Result<Option<(i32, i64)>, ResponseError> {
     let last_fetched_epoch = wanted.last_fetched_epoch;
@@ -207,8 +212,8 @@ fn diverging_epoch(
     Ok((epoch < last_fetched_epoch || end_offset < wanted.fetch_offset).then_some((epoch, end_offset)))
 }
 
-fn empty(wanted: &Wanted) -> PartitionAnswer {
-    PartitionAnswer {
+fn empty(wanted: &RequestedPartition) -> PartitionResult {
+    PartitionResult {
         topic: wanted.topic.clone(),
         partition: wanted.partition,
         error: None,
@@ -224,11 +229,15 @@ fn empty(wanted: &Wanted) -> PartitionAnswer {
 }
 
 /// Builds an error without offsets. Kafka 4.3 reports none even for OFFSET_OUT_OF_RANGE.
-pub(super) fn refused(wanted: &Wanted, error: ResponseError, aborted: Option<Vec<(i64, i64)>>) -> PartitionAnswer {
-    PartitionAnswer { error: Some(error), aborted, ..empty(wanted) }
+pub(super) fn refused(
+    wanted: &RequestedPartition,
+    error: ResponseError,
+    aborted: Option<Vec<(i64, i64)>>,
+) -> PartitionResult {
+    PartitionResult { error: Some(error), aborted, ..empty(wanted) }
 }
 
-fn with_leader(context: &RequestContext, answer: PartitionAnswer) -> PartitionAnswer {
+fn with_leader(context: &RequestContext, answer: PartitionResult) -> PartitionResult {
     let misled = matches!(answer.error, Some(ResponseError::NotLeaderOrFollower | ResponseError::FencedLeaderEpoch));
     if context.version < NODE_ENDPOINTS_SINCE || !misled {
         return answer;
@@ -239,5 +248,5 @@ fn with_leader(context: &RequestContext, answer: PartitionAnswer) -> PartitionAn
         TopicKey::Id(id) => image.topic_by_id(*id),
     };
     let leader = leader_of(&context.broker, topic, answer.partition);
-    PartitionAnswer { leader: Some(leader), ..answer }
+    PartitionResult { leader: Some(leader), ..answer }
 }

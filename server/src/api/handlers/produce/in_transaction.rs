@@ -12,14 +12,14 @@ use crate::{
     api::{
         context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
-        txn_partitions::{Spoken, Writer, verify_or_add},
+        txn_partitions::{TxnProtocol, Writer, verify_or_add},
     },
     metadata::{Image, Operation, ResourceType, Topic},
     partition::{Partition, VerifiedAt},
     txn::{ProducerIdentity, TopicPartitions},
 };
 
-/// First version that knows TRANSACTION_ABORTABLE.
+/// The first version that supports TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 11;
 /// The first version in which the broker adds partitions and each transaction has its own epoch.
 pub(super) const ADDING_SINCE: i16 = 12;
@@ -29,9 +29,9 @@ type Refusal = (ResponseError, Option<String>);
 
 /// The verification result for each partition that a request writes to in a transaction.
 #[derive(Debug, Default)]
-pub(super) struct Verified(HashMap<(Uuid, i32), Result<VerifiedAt, Refusal>>);
+pub(super) struct Verifications(HashMap<(Uuid, i32), Result<VerifiedAt, Refusal>>);
 
-impl Verified {
+impl Verifications {
     /// The result for one partition, or `None` if its batch needs no verification.
     pub fn of(&self, topic: Option<&Arc<Topic>>, partition: i32) -> Result<Option<VerifiedAt>, Failure> {
         match topic.and_then(|topic| self.0.get(&(topic.id, partition))) {
@@ -43,12 +43,12 @@ impl Verified {
 }
 
 /// A request that writes in a transaction.
-pub(super) struct InTransaction {
+pub(super) struct TransactionalWrite {
     writer: Writer,
     partitions: Vec<(Arc<Topic>, Arc<Partition>)>,
 }
 
-impl InTransaction {
+impl TransactionalWrite {
     /// Collects the partitions to verify. Returns `None` if the request needs no verification.
     ///
     /// # Errors
@@ -60,8 +60,8 @@ impl InTransaction {
         headers: &[ParsedHeader],
     ) -> Result<Option<Self>, ResponseError> {
         let Some(transactional_id) = &request.transactional_id else { return Ok(None) };
-        let spoken = Spoken::of(context.version, ABORTABLE_SINCE, ADDING_SINCE);
-        if spoken != Spoken::Adding && !context.broker.verifies_transactions() {
+        let protocol = TxnProtocol::of(context.version, ABORTABLE_SINCE, ADDING_SINCE);
+        if protocol != TxnProtocol::Adding && !context.broker.verifies_transactions() {
             return Ok(None);
         }
         let (mut writes_as, mut partitions) = (None, Vec::new());
@@ -81,7 +81,7 @@ impl InTransaction {
                 partitions.extend(topic.cloned().zip(partition));
             }
         }
-        let writer = |producer| Writer { transactional_id: transactional_id.to_string(), producer, spoken };
+        let writer = |producer| Writer { transactional_id: transactional_id.to_string(), producer, protocol };
         Ok(writes_as.map(writer).map(|writer| Self { writer, partitions }))
     }
 
@@ -101,38 +101,38 @@ impl InTransaction {
     }
 
     /// The results for partitions in which the transaction is open. A batch is refused if the transaction ends first.
-    pub fn open(&self) -> Verified {
+    pub fn open(&self) -> Verifications {
         let open = |(topic, partition): &(Arc<Topic>, Arc<Partition>)| {
             ((topic.id, partition.partition_index()), self.at(partition).map(|_| VerifiedAt::WHILE_OPEN))
         };
-        Verified(self.partitions.iter().map(open).collect())
+        Verifications(self.partitions.iter().map(open).collect())
     }
 
     /// Calls the coordinator for the partitions in which the transaction is not open yet.
-    pub async fn verify(&self, broker: &Arc<BrokerServices>) -> Verified {
+    pub async fn verify(&self, broker: &Arc<BrokerServices>) -> Verifications {
         let mut verified = self.open();
-        let mut asked = Vec::new();
+        let mut requested = Vec::new();
         for (topic, partition) in &self.partitions {
             if let Ok(Some(at)) = self.at(partition) {
-                asked.push((topic, partition, at));
+                requested.push((topic, partition, at));
             }
         }
         // A marker can arrive during the call. The result may then be about the ended transaction, so the call is
         // repeated.
-        while !asked.is_empty() {
+        while !requested.is_empty() {
             let mut partitions = TopicPartitions::new();
-            for (topic, partition, _) in &asked {
+            for (topic, partition, _) in &requested {
                 partitions.entry(topic.name.clone()).or_default().insert(partition.partition_index());
             }
             let refused = verify_or_add(broker, &self.writer, &partitions).await;
             let mut again = Vec::new();
-            for (topic, partition, at) in asked {
+            for (topic, partition, at) in requested {
                 let index = partition.partition_index();
                 let refusal = refused.iter().find(|(name, refused, _)| *name == topic.name && *refused == index);
                 let now = self.at(partition);
                 let outcome = match (refusal, now) {
                     (_, Err(refusal)) => Err(refusal),
-                    (Some((_, _, error)), _) => Err(explained(*error, self.writer.spoken)),
+                    (Some((_, _, error)), _) => Err(client_error(*error, self.writer.protocol)),
                     (None, Ok(Some(now))) if now != at => {
                         again.push((topic, partition, now));
                         continue;
@@ -141,14 +141,14 @@ impl InTransaction {
                 };
                 verified.0.insert((topic.id, index), outcome);
             }
-            asked = again;
+            requested = again;
         }
         verified
     }
 }
 
 /// As in Kafka, maps temporary failures to an error that producers of every version retry.
-fn explained(error: ResponseError, spoken: Spoken) -> Refusal {
+fn client_error(error: ResponseError, protocol: TxnProtocol) -> Refusal {
     let unable = || {
         let message = "Unable to verify the partition has been added to the transaction. Underlying error: ";
         (ResponseError::NotEnoughReplicas, Some(format!("{message}{}", constant_case(error))))
@@ -159,7 +159,7 @@ fn explained(error: ResponseError, spoken: Spoken) -> Refusal {
         | ResponseError::CoordinatorLoadInProgress
         | ResponseError::CoordinatorNotAvailable
         | ResponseError::NotCoordinator => unable(),
-        ResponseError::ConcurrentTransactions if spoken != Spoken::Adding => unable(),
+        ResponseError::ConcurrentTransactions if protocol != TxnProtocol::Adding => unable(),
         _ => (error, None),
     }
 }

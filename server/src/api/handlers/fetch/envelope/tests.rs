@@ -20,7 +20,7 @@ use crate::os::disk::{Disk, MemoryDisk, OpenMode, SharedFile};
 
 /// The input of both encoders.
 #[derive(Debug, Clone)]
-struct Told {
+struct ReportedState {
     topic: u8,
     partition: i32,
     error: Option<ResponseError>,
@@ -32,7 +32,7 @@ struct Told {
     records: Vec<Vec<u8>>,
 }
 
-fn told() -> impl Strategy<Value = Told> {
+fn told() -> impl Strategy<Value = ReportedState> {
     let errors = prop::option::of(prop::sample::select(vec![
         ResponseError::OffsetOutOfRange,
         ResponseError::UnknownTopicId,
@@ -43,7 +43,7 @@ fn told() -> impl Strategy<Value = Told> {
     let tags = (prop::option::of(any::<(i32, i64)>()), prop::option::of(any::<(i32, i32)>()));
     let place = (0..3_u8, any::<i32>(), prop::option::of(0..9_i32));
     (place, errors, any::<[i64; 3]>(), aborted, tags, records).prop_map(
-        |((topic, partition, preferred), error, offsets, aborted, (diverging, leader), records)| Told {
+        |((topic, partition, preferred), error, offsets, aborted, (diverging, leader), records)| ReportedState {
             topic,
             partition,
             error,
@@ -62,7 +62,7 @@ fn id(topic: u8) -> Uuid {
 }
 
 /// Puts the first piece into a file at a nonzero position, and the others into memory.
-fn records_of(told: &Told, disk: &MemoryDisk) -> FetchedRecords {
+fn records_of(told: &ReportedState, disk: &MemoryDisk) -> FetchedRecords {
     let file = |bytes: &[u8]| -> SharedFile {
         let file = disk.open(Path::new("segment"), OpenMode::Create).unwrap();
         file.write_all_at(&[std::io::IoSlice::new(b"before"), std::io::IoSlice::new(bytes)], 0).unwrap();
@@ -76,11 +76,11 @@ fn records_of(told: &Told, disk: &MemoryDisk) -> FetchedRecords {
     FetchedRecords { slices, bytes: told.records.iter().map(Vec::len).sum() }
 }
 
-fn by_hand(told: &[Told], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
+fn by_hand(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
     let disk = MemoryDisk::new();
     let answers: Vec<_> = told
         .iter()
-        .map(|told| PartitionAnswer {
+        .map(|told| PartitionResult {
             topic: if version >= TOPIC_IDS_SINCE {
                 TopicKey::Id(id(told.topic))
             } else {
@@ -116,8 +116,8 @@ fn by_hand(told: &[Told], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
     out
 }
 
-fn by_crate(told: &[Told], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
-    let partition = |told: &Told| {
+fn by_crate(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
+    let partition = |told: &ReportedState| {
         let aborted = told.aborted.as_ref().map(|all| {
             let one = |(id, first): &(i64, i64)| {
                 AbortedTransaction::default().with_producer_id(ProducerId(*id)).with_first_offset(*first)
@@ -143,7 +143,7 @@ fn by_crate(told: &[Told], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
         }
         data
     };
-    let topic = |told: &[Told]| {
+    let topic = |told: &[ReportedState]| {
         let topic = FetchableTopicResponse::default().with_partitions(told.iter().map(partition).collect());
         if version >= TOPIC_IDS_SINCE {
             topic.with_topic_id(id(told[0].topic))
@@ -196,7 +196,7 @@ proptest! {
 
 #[test]
 fn records_stay_where_they_are() {
-    let told = Told {
+    let told = ReportedState {
         topic: 1,
         partition: 0,
         error: None,
@@ -212,7 +212,7 @@ fn records_stay_where_they_are() {
         RecordSlice::Memory(bytes) => bytes.as_ptr(),
         RecordSlice::File { .. } => unreachable!(),
     };
-    let answer = PartitionAnswer {
+    let answer = PartitionResult {
         topic: TopicKey::Id(id(1)),
         partition: 0,
         error: None,

@@ -9,7 +9,7 @@ const WAIT_MS_MAX: i32 = 5_000;
 
 /// Waits until all partitions of these topics have leaders. It uses at most half of the request's timeout, so that even
 /// a forwarded response arrives in time.
-pub(super) async fn until_led(controller: &Controller, topics: &[&str], timeout_ms: i32) {
+pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], timeout_ms: i32) {
     let is_led = |name: &&str| {
         let image = controller.image();
         image.topic(name).is_none_or(|topic| topic.partitions.iter().all(|partition| partition.has_leader()))

@@ -13,7 +13,7 @@ use kafka_protocol::{
 use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
 
 /// A response with error codes.
-pub(super) trait ControllerAnswer {
+pub(super) trait ControllerResponse {
     /// Whether any of its error codes is this one.
     fn has_error(&self, code: i16) -> bool;
 
@@ -26,7 +26,7 @@ pub(super) trait ControllerAnswer {
 /// Implements the trait from a response type and an expression that tests all its error codes.
 macro_rules! answers {
     ($($answer:ty: |$message:ident, $is:ident| $found:expr;)*) => {
-        $(impl ControllerAnswer for $answer {
+        $(impl ControllerResponse for $answer {
             fn has_error(&self, code: i16) -> bool {
                 let ($message, $is) = (self, |found: i16| found == code);
                 $found
