@@ -1,7 +1,5 @@
 //! Takes in a request's body within its bounds, and inflates it. Not here: what it means.
 
-use std::sync::Arc;
-
 use axum::{
     body::{Body, HttpBody},
     http::{
@@ -12,11 +10,11 @@ use axum::{
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use tidemark_record::{Compression, compression::CompressionError, inflate::Inflater};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::{
     coding,
     error::{Kind, Problem},
+    room::{Room, Share},
 };
 
 /// What a body may have without a share of the common room: small records pass however many large ones are stuck.
@@ -28,19 +26,19 @@ const PIECE_BYTES: usize = 8 * 1024;
 #[derive(Debug)]
 pub(crate) struct BodyRoom {
     bytes_max: usize,
-    room: Arc<Semaphore>,
+    pub(crate) budget: Room,
 }
 
 /// A body and its share of the common room.
 #[derive(Debug)]
 pub(crate) struct TakenBody {
     pub(crate) bytes: Bytes,
-    _share: Option<OwnedSemaphorePermit>,
+    _share: Share,
 }
 
 impl BodyRoom {
     pub(crate) fn new(bytes_max: usize, together_bytes_max: usize) -> Self {
-        Self { bytes_max, room: Arc::new(Semaphore::new(together_bytes_max.min(Semaphore::MAX_PERMITS))) }
+        Self { bytes_max, budget: Room::new(together_bytes_max).exempting(FREE_BYTES) }
     }
 
     /// Reads a body to its end and inflates it.
@@ -59,13 +57,13 @@ impl BodyRoom {
     /// What comes out takes a share of its own, as it comes.
     fn inflate(&self, codec: Compression, bytes: &[u8]) -> Result<TakenBody, Problem> {
         let refused = |error| match error {
-            CompressionError::TooLarge { .. } => self.too_large(),
+            CompressionError::TooLarge { .. } => too_large(self.bytes_max),
             CompressionError::Damaged { codec, .. } => {
                 Problem::new(Kind::InvalidBody, format!("the body is no {codec}, or damaged"))
             }
         };
         let mut inflater = Inflater::new(codec, bytes, self.bytes_max).map_err(refused)?;
-        let (mut all, mut share, mut piece) = (BytesMut::new(), None, [0; PIECE_BYTES]);
+        let (mut all, mut share, mut piece) = (BytesMut::new(), Share::default(), [0; PIECE_BYTES]);
         loop {
             let read = inflater.read(&mut piece).map_err(refused)?;
             if read == 0 {
@@ -78,11 +76,11 @@ impl BodyRoom {
 
     async fn collect(&self, body: Body) -> Result<TakenBody, Problem> {
         if body.size_hint().lower() > self.bytes_max as u64 {
-            return Err(self.too_large());
+            return Err(too_large(self.bytes_max));
         }
         let mut pieces = body.into_data_stream();
-        let mut share = None;
-        let Some(first) = pieces.next().await else { return Ok(TakenBody { bytes: Bytes::new(), _share: None }) };
+        let mut share = Share::default();
+        let Some(first) = pieces.next().await else { return Ok(TakenBody { bytes: Bytes::new(), _share: share }) };
         let first = first.map_err(|error| failed(&error))?;
         self.admit(first.len(), &mut share)?;
         let Some(second) = pieces.next().await else { return Ok(TakenBody { bytes: first, _share: share }) };
@@ -100,31 +98,19 @@ impl BodyRoom {
     }
 
     /// Makes sure that a body may have `bytes` by now.
-    fn admit(&self, bytes: usize, share: &mut Option<OwnedSemaphorePermit>) -> Result<(), Problem> {
+    fn admit(&self, bytes: usize, share: &mut Share) -> Result<(), Problem> {
         if bytes > self.bytes_max {
-            return Err(self.too_large());
+            return Err(too_large(self.bytes_max));
         }
-        let held = share.as_ref().map_or(FREE_BYTES, |share| share.num_permits() + FREE_BYTES);
-        if bytes <= held {
-            return Ok(());
-        }
-        let full = || Problem::new(Kind::Overloaded, "too many large bodies are under way").closing();
-        let more = u32::try_from(bytes - held).map_err(|_| full())?;
-        let more = Arc::clone(&self.room).try_acquire_many_owned(more).map_err(|_| full())?;
-        match share {
-            Some(share) => share.merge(more),
-            None => *share = Some(more),
-        }
-        Ok(())
+        share.resize(&self.budget, bytes).map_err(Problem::closing)
     }
+}
 
-    fn too_large(&self) -> Problem {
-        let detail = format!(
-            "at most {} bytes are taken, inflated ones too; tidemark.http.body.bytes.max sets the limit",
-            self.bytes_max
-        );
-        Problem::new(Kind::TooLarge, detail).member("bytes_max", self.bytes_max).closing()
-    }
+/// The problem for a body, or a record of a bulk upload, above the limit.
+pub(crate) fn too_large(bytes_max: usize) -> Problem {
+    let detail =
+        format!("the limit is {bytes_max} bytes, also after decompression; tidemark.http.body.bytes.max sets it");
+    Problem::new(Kind::TooLarge, detail).member("bytes_max", bytes_max).closing()
 }
 
 /// Refuses a body whose end is not announced: by HTTP there is none, and an empty one would be taken for it.
@@ -140,7 +126,7 @@ pub(crate) fn must_have_length(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// The codec that a body was sent in.
-fn encoding(headers: &HeaderMap) -> Result<Compression, Problem> {
+pub(crate) fn encoding(headers: &HeaderMap) -> Result<Compression, Problem> {
     let lines = headers.get_all(CONTENT_ENCODING).iter().map(|line| line.to_str().unwrap_or("?"));
     let mut codings =
         lines.flat_map(|line| line.split(',')).map(coding::by_name).filter(|coding| *coding != Some(Compression::None));
@@ -154,7 +140,7 @@ fn encoding(headers: &HeaderMap) -> Result<Compression, Problem> {
 }
 
 /// The body ended before its end: late, malformed, or the client went away.
-fn failed(error: &axum::Error) -> Problem {
+pub(crate) fn failed(error: &axum::Error) -> Problem {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     let mut kind = None;
     while let Some(error) = cause {

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use tidemark_client::{Client, Producer, ProducerConfig};
+use tidemark_client::{Client, IdempotentWriter, Producer, ProducerConfig};
 use tokio::sync::{OnceCell, watch};
 
 use crate::{
@@ -13,13 +13,18 @@ use crate::{
     access::Sessions,
     body::BodyRoom,
     durable::StreamCache,
+    group_offsets::OffsetLocks,
     metrics::Counters,
     rest::{Instances, PeerConnections},
     room::Room,
+    shared_fetch::SharedFetches,
 };
 
 /// What a request carries beside its value: key, headers and the batch's own bytes.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
+
+/// The principal of callers that have not logged in.
+pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// The bridge as one principal uses it. It dereferences to the [`Session`], and from there to the [`Shared`] state.
 #[derive(Clone)]
@@ -29,6 +34,9 @@ pub(crate) struct Bridge(Arc<Session>);
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
+    /// Writes the records that have an idempotency key or a sequence number.
+    pub(crate) idempotent: IdempotentWriter,
+    pub(crate) fetches: SharedFetches,
     pub(crate) principal: Arc<str>,
     /// The address of the client that opened the session. Where ACLs apply, each address has its own session.
     pub(crate) address: IpAddr,
@@ -42,6 +50,7 @@ pub(crate) struct Shared {
     pub(crate) bodies: BodyRoom,
     pub(crate) answers: Room,
     pub(crate) counters: Counters,
+    pub(crate) offset_locks: OffsetLocks,
     pub(crate) durable_streams: StreamCache,
     pub(crate) host: Host,
     pub(crate) sessions: Sessions,
@@ -66,6 +75,7 @@ impl Bridge {
             bodies: BodyRoom::new(config.body_bytes_max, config.bodies_bytes_max),
             config,
             counters: Counters::default(),
+            offset_locks: OffsetLocks::default(),
             durable_streams: StreamCache::default(),
             host,
             sessions: Sessions::default(),
@@ -74,7 +84,7 @@ impl Bridge {
             metrics_page,
             stopping,
         };
-        Self::with_client(Arc::new(shared), client, "User:ANONYMOUS".into(), Ipv4Addr::LOCALHOST.into())
+        Self::with_client(Arc::new(shared), client, ANONYMOUS.into(), Ipv4Addr::LOCALHOST.into())
     }
 
     /// Returns the same bridge for another caller.
@@ -102,6 +112,8 @@ impl Bridge {
         };
         Self(Arc::new(Session {
             producer: Producer::new(client.clone(), producing),
+            idempotent: IdempotentWriter::new(client.clone(), config.delivery_timeout),
+            fetches: SharedFetches::default(),
             client,
             principal,
             address,

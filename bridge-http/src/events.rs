@@ -14,7 +14,7 @@ use axum::{
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use tidemark_client::Record;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use crate::{
     bridge::Bridge,
@@ -22,7 +22,7 @@ use crate::{
     format,
     headers::X_ACCEL_BUFFERING,
     lanes::{Lanes, Next},
-    metrics::add,
+    metrics::{Held, add},
     question::Question,
     room::{FREE_BYTES, Share},
 };
@@ -43,8 +43,9 @@ const PIECE_BYTES: usize = 32 * 1024;
 /// The first records cannot be read: what comes later is told as an event.
 pub(crate) async fn follow(bridge: Bridge, question: Question, mut lanes: Lanes) -> Result<Response, Problem> {
     lanes.fetch(&bridge.client, &question, FREE_BYTES).await?;
-    add(&bridge.counters.event_streams, 1);
-    let stream = Stream { left: question.limit, bridge, question, lanes, share: Share::default(), ended: false };
+    let open = Held::new(&bridge.counters.event_streams);
+    let stream =
+        Stream { left: question.limit, bridge, question, lanes, share: Share::default(), ended: false, _open: open };
     let pieces = unfold((stream, Some(OPENING)), |(mut stream, opening)| async move {
         let piece = match opening {
             Some(opening) => Bytes::from_static(opening),
@@ -69,11 +70,13 @@ struct Stream {
     /// How many more events are wanted.
     left: usize,
     ended: bool,
+    _open: Held,
 }
 
 impl Stream {
     /// Events, or a heartbeat; None at the end.
     async fn next_piece(&mut self) -> Option<Bytes> {
+        let heartbeat_at = Instant::now() + HEARTBEAT_EVERY;
         while !self.ended && self.left > 0 {
             let piece = self.known_events();
             if !piece.is_empty() {
@@ -82,7 +85,7 @@ impl Stream {
             let bridge = self.bridge.clone();
             let more = tokio::select! {
                 more = self.find_more() => more,
-                () = sleep(HEARTBEAT_EVERY) => return Some(Bytes::from_static(HEARTBEAT)),
+                () = sleep_until(heartbeat_at) => return Some(self.heartbeat()),
                 () = bridge.stopped() => return None,
             };
             if let Err(problem) = more {
@@ -93,10 +96,21 @@ impl Stream {
         None
     }
 
+    /// With a key filter the heartbeat moves the client's position, so that it does not resume before the skipped records.
+    fn heartbeat(&self) -> Bytes {
+        match self.question.key {
+            Some(_) => format!("id: {}\n\n", self.lanes.cursor()).into(),
+            None => Bytes::from_static(HEARTBEAT),
+        }
+    }
+
     fn known_events(&mut self) -> Bytes {
         let (mut piece, mut records) = (Vec::new(), 0);
         while piece.len() < PIECE_BYTES && records < self.left {
             let Next::Record(partition, record) = self.lanes.next(FREE_BYTES) else { break };
+            if self.question.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
+                continue;
+            }
             self.write(&mut piece, partition, &record);
             records += 1;
         }
@@ -122,11 +136,5 @@ impl Stream {
         }
         self.share = self.bridge.answers.share(self.lanes.held_bytes()).await?;
         Ok(())
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        self.bridge.counters.event_streams.fetch_sub(1, std::sync::atomic::Ordering::Relaxed);
     }
 }

@@ -7,6 +7,7 @@ use axum::http::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use tidemark_client::{Header, Record};
+use tidemark_record::dedup::STAMP_HEADER;
 
 use crate::{
     error::{Kind, Problem},
@@ -65,12 +66,17 @@ pub(crate) fn write_record(out: &mut Vec<u8>, partition: Option<i32>, record: &R
         None => write_bytes(out, "value", record.value.as_ref(), encoding),
     }
     out.extend_from_slice(b",\"headers\":[");
-    for (at, header) in record.headers.iter().enumerate() {
+    for (at, header) in visible_headers(record).enumerate() {
         out.extend_from_slice(if at == 0 { b"{" } else { b",{" });
         write_header(out, header, encoding);
         out.push(b'}');
     }
     out.extend_from_slice(b"]}");
+}
+
+/// The record's headers without the stamp of an idempotent write, which clients did not send and cannot send.
+pub(crate) fn visible_headers(record: &Record) -> impl Iterator<Item = &Header> {
+    record.headers.iter().filter(|header| header.name != STAMP_HEADER)
 }
 
 /// Whether a value may stand in JSON as it is.
@@ -156,7 +162,7 @@ pub(crate) fn raw_headers(partition: i32, record: &Record) -> Result<HeaderMap, 
     if record.value.is_none() {
         add(RECORD_TOMBSTONE, "true".to_owned())?;
     }
-    for header in &record.headers {
+    for header in visible_headers(record) {
         let name = format!("{RECORD_HEADER}{}", percent::encode_name(&header.name)).to_ascii_lowercase();
         let too_long = |_| Problem::new(Kind::NotAcceptable, "a header's name is too long for HTTP; ask for JSON");
         let name = HeaderName::try_from(name).map_err(too_long)?;

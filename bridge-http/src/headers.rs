@@ -1,6 +1,8 @@
 //! Names of the headers that are ours. Those of HTTP come from its library.
 
-use axum::http::HeaderName;
+use axum::http::{HeaderMap, HeaderName};
+
+use crate::error::{Kind, Problem};
 
 /// Request: `return=minimal`, `wait=SECONDS` (RFC 7240).
 pub(crate) const PREFER: HeaderName = HeaderName::from_static("prefer");
@@ -35,3 +37,30 @@ pub(crate) const HIGH_WATERMARK: HeaderName = HeaderName::from_static("high-wate
 pub(crate) const LOG_START_OFFSET: HeaderName = HeaderName::from_static("log-start-offset");
 /// Answer to a read: whether nothing is left to read.
 pub(crate) const UP_TO_DATE: HeaderName = HeaderName::from_static("up-to-date");
+
+/// Request: identifies a write across retries.
+pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// Response: `true` if an earlier request wrote the record.
+pub(crate) const IDEMPOTENCY_REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
+/// Request: the name of a producer that numbers its records.
+pub(crate) const PRODUCER_ID: HeaderName = HeaderName::from_static("producer-id");
+/// Request: the producer's epoch. Response: the higher epoch that fences it.
+pub(crate) const PRODUCER_EPOCH: HeaderName = HeaderName::from_static("producer-epoch");
+/// Request: the sequence number of the first record.
+pub(crate) const PRODUCER_SEQ: HeaderName = HeaderName::from_static("producer-seq");
+/// Response: the sequence number that would have been accepted.
+pub(crate) const PRODUCER_EXPECTED_SEQ: HeaderName = HeaderName::from_static("producer-expected-seq");
+
+/// Returns the text of a header that may occur at most once.
+///
+/// # Errors
+/// The header is repeated, or is not UTF-8.
+pub(crate) fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next().map(|value| str::from_utf8(value.as_bytes())).transpose();
+    match (first, values.next()) {
+        (Ok(value), None) => Ok(value),
+        (Err(_), _) => Err(Problem::new(Kind::InvalidHeader, format!("{name} is not UTF-8; percent-encode its bytes"))),
+        (_, Some(_)) => Err(Problem::new(Kind::InvalidHeader, format!("{name} occurs more than once"))),
+    }
+}

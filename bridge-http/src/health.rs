@@ -40,7 +40,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .response(200, "application/json", object(&[("healthy", boolean())])),
         Route::new(Method::GET, "/ready", "getReadiness", ready)
             .public()
-            .summary("Succeeds while the bridge can serve requests.")
+            .summary("Succeeds while a write to any partition would succeed.")
             .response(200, "application/json", object(&[("ready", boolean()), ("brokers", unsigned())])),
         Route::new(Method::GET, "/metrics", "getMetrics", metrics)
             .public()
@@ -81,17 +81,19 @@ pub(crate) async fn healthy() -> Json<Value> {
     Json(json!({"healthy": true}))
 }
 
-/// A broker answers.
+/// Succeeds if a write to any partition would.
 pub(crate) async fn ready(State(bridge): State<Bridge>) -> Result<Json<Value>, Problem> {
     if *bridge.stopping.borrow() {
         return Err(Problem::new(Kind::BrokerUnavailable, "the bridge is stopping"));
     }
-    let admin = bridge.client.admin();
-    match timeout(READY_IN, admin.describe_cluster()).await {
-        Ok(described) => {
-            let brokers = described?.brokers.len();
-            Ok(Json(json!({"ready": true, "brokers": brokers})))
-        }
+    match timeout(READY_IN, bridge.client.check_writable()).await {
+        Ok(Ok(brokers)) => Ok(Json(json!({"ready": true, "brokers": brokers}))),
+        // Probes repeat every few seconds, so their failures are not logged.
+        Ok(Err(error)) => Err(match error.kafka_error() {
+            Some(error) => Problem::new(Kind::BrokerUnavailable, format!("a write would fail with {}", error.name))
+                .member("kafka_error", error.code),
+            None => Problem::new(Kind::BrokerUnavailable, "a broker cannot be reached"),
+        }),
         Err(_) => Err(Problem::new(Kind::BrokerUnavailable, "no broker answered in time")),
     }
 }

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Windows writes it at the beginning of UTF-8 text; JSON must not have it (RFC 8259).
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The text, without a byte-order mark.
 ///
@@ -33,7 +33,7 @@ pub(crate) fn text(body: &Bytes, charset: Charset) -> Result<Bytes, Problem> {
 }
 
 /// By its byte-order mark, or by the zero beside the first character, which is ASCII in every JSON text.
-fn is_utf16(text: &[u8]) -> bool {
+pub(crate) fn is_utf16(text: &[u8]) -> bool {
     matches!(text, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..])
 }
 

@@ -6,22 +6,16 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemark_client::{Client, FetchLimits, Fetched, ReadError, Record};
-use tokio::time::{Instant, sleep};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use tidemark_client::{Client, Fetched, ReadError, Record};
 
 use crate::{
     bridge::Bridge,
     cursor::Cursor,
     error::Problem,
     question::{Question, Start},
+    shared_fetch::{self, FetchResults, SharedFetch},
 };
-
-/// A broker that answers a waiting fetch early with nothing is not asked again before this.
-const EARLY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Partitions with the offsets they were fetched from, and what came.
-type Answers = Vec<((i32, i64), Result<Fetched, ReadError>)>;
 
 /// The place of one reader in all partitions.
 pub(crate) struct Lanes {
@@ -30,7 +24,7 @@ pub(crate) struct Lanes {
     /// Whether these are all partitions, and those that are added belong to them.
     whole: bool,
     /// Fetches that wait at brokers for what comes next, one for each that leads some of the partitions.
-    waits: FuturesUnordered<BoxFuture<'static, Answers>>,
+    waits: FuturesUnordered<SharedFetch>,
 }
 
 /// One partition.
@@ -126,7 +120,7 @@ impl Lanes {
         let dry = self.lanes.iter().filter(|lane| lane.is_dry());
         let places: Vec<_> = dry.map(|lane| (lane.partition, lane.next)).collect();
         let limits = question.limits(bytes_max, Duration::ZERO);
-        let answers = fetched(client.clone(), Arc::clone(&self.topic), places, limits).await;
+        let answers = shared_fetch::fetch(client, &self.topic, &places, &limits).await;
         self.put(question, answers)
     }
 
@@ -141,7 +135,7 @@ impl Lanes {
         question: &Question,
         wait_max: Duration,
     ) -> Result<(), Problem> {
-        self.begin_waits(bridge, question, wait_max).await?;
+        Box::pin(self.begin_waits(bridge, question, wait_max)).await?;
         match self.waits.next().await {
             Some(answers) => self.put(question, answers),
             None => Ok(()),
@@ -164,21 +158,12 @@ impl Lanes {
         }
         for places in led.into_values() {
             let limits = question.limits(crate::room::FREE_BYTES, wait_max);
-            let (client, topic) = (bridge.client.clone(), Arc::clone(&self.topic));
-            let wait = async move {
-                let asked = Instant::now();
-                let answers = fetched(client, topic, places, limits).await;
-                if answers.iter().all(|(_, answer)| answer.as_ref().is_ok_and(Fetched::is_empty)) {
-                    sleep(EARLY_PAUSE.saturating_sub(asked.elapsed())).await;
-                }
-                answers
-            };
-            self.waits.push(wait.boxed());
+            self.waits.push(bridge.fetches.join(&bridge.client, Arc::clone(&self.topic), places, limits));
         }
         Ok(())
     }
 
-    fn put(&mut self, question: &Question, answers: Answers) -> Result<(), Problem> {
+    fn put(&mut self, question: &Question, answers: FetchResults) -> Result<(), Problem> {
         let mut gone = None;
         for ((partition, offset), answer) in answers {
             let Some(lane) = self.lanes.iter_mut().find(|lane| lane.partition == partition) else { continue };
@@ -218,7 +203,7 @@ impl Lane {
     fn take(&mut self) -> Option<Record> {
         let record = self.records.pop_front();
         if self.records.is_empty() {
-            self.bytes = 0;
+            (self.records, self.bytes) = (VecDeque::new(), 0);
         }
         record
     }
@@ -237,9 +222,4 @@ impl Lane {
         }
         Ok(())
     }
-}
-
-async fn fetched(client: Client, topic: Arc<str>, places: Vec<(i32, i64)>, limits: FetchLimits) -> Answers {
-    let answers = client.fetch_partitions(&topic, &places, &limits).await;
-    places.into_iter().zip(answers).collect()
 }

@@ -39,7 +39,7 @@ impl MediaType {
     /// That of a request.
     ///
     /// # Errors
-    /// Text that is no media type, JSON in another charset than UTF-8, or a type that is kept for envelopes.
+    /// Text that is no media type, or JSON in another charset than UTF-8.
     pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Problem> {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
@@ -48,9 +48,6 @@ impl MediaType {
         let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
             return unsupported("the content type is one media type");
         };
-        if parsed.subtype.starts_with("vnd.tidemark.") {
-            return unsupported("envelopes are not understood yet; the body is the value as it is");
-        }
         if parsed.is_json() {
             return match parsed.charset.map_or(Some(Charset::Utf8), Charset::from_name) {
                 Some(charset) => Ok(Self::Json(charset)),
@@ -65,6 +62,11 @@ impl MediaType {
         let parsed = str::from_utf8(value).ok().and_then(Parsed::parse);
         parsed.is_some_and(|parsed| parsed.is_json())
     }
+}
+
+/// Returns the request's content type in lower case and without parameters.
+pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
+    Some(headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim().to_ascii_lowercase())
 }
 
 struct Parsed<'a> {
@@ -112,7 +114,6 @@ mod tests {
         assert_eq!(of("application/json; charset=ISO-8859-1"), Some(MediaType::Json(Charset::ExtendsAscii)));
         assert_eq!(of("text/plain;charset=latin1"), Some(MediaType::Other));
         assert_eq!(of("application/json;charset=utf-16"), None);
-        assert_eq!(of("application/vnd.tidemark.record+json"), None);
         for text in ["json", "", "/", "a/", "a b/c", "application/json, text/plain"] {
             assert_eq!(of(text), None, "{text}");
         }

@@ -4,7 +4,7 @@ use axum::{
     body::Body,
     http::{
         HeaderMap, HeaderValue, StatusCode,
-        header::{CACHE_CONTROL, CONTENT_TYPE},
+        header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY},
     },
     response::{IntoResponse, Response},
 };
@@ -12,8 +12,15 @@ use serde_json::Value;
 use tidemark_client::Record;
 
 use crate::{
-    bridge::Bridge, coding, error::Problem, format, headers::UP_TO_DATE, metrics::add, preferences::Format,
-    question::Question, room::Share,
+    bridge::{ANONYMOUS, Bridge},
+    cbor, coding,
+    error::Problem,
+    etag, format,
+    headers::UP_TO_DATE,
+    metrics::add,
+    preferences::Format,
+    question::{Question, Start},
+    room::Share,
 };
 
 /// One answer with records.
@@ -38,6 +45,17 @@ impl<'a> Page<'a> {
                 format::write_number(&mut body, partition.into());
             }
             body.extend_from_slice(b",\"records\":[");
+        }
+        if question.format == Format::Cbor {
+            body.push(cbor::BEGIN_MAP);
+            cbor::write(&mut body, &"topic");
+            cbor::write(&mut body, &question.topic);
+            if let Some(partition) = partition {
+                cbor::write(&mut body, &"partition");
+                cbor::write(&mut body, &partition);
+            }
+            cbor::write(&mut body, &"records");
+            body.push(cbor::BEGIN_ARRAY);
         }
         Self { question, mixed: partition.is_none(), records: 0, headers: HeaderMap::new(), body }
     }
@@ -64,6 +82,7 @@ impl<'a> Page<'a> {
                 format::write_record(&mut self.body, shown, record, self.question.encoding, true);
                 self.body.push(b'\n');
             }
+            Format::Cbor | Format::CborSequence => cbor::write_record(&mut self.body, shown, record),
             Format::Raw => {
                 self.headers = format::raw_headers(partition, record)?;
                 self.body = record.value.as_deref().unwrap_or_default().to_vec();
@@ -85,6 +104,7 @@ impl<'a> Page<'a> {
         members: &[(&str, Value)],
         up_to_date: bool,
     ) -> Result<Response, Problem> {
+        let tag = self.entity_tag();
         let mut headers = std::mem::take(&mut self.headers);
         headers.extend(places);
         headers.insert(UP_TO_DATE, HeaderValue::from_static(if up_to_date { "true" } else { "false" }));
@@ -93,25 +113,70 @@ impl<'a> Page<'a> {
         if self.records == 0 {
             return Ok((StatusCode::NO_CONTENT, headers).into_response());
         }
-        match self.question.format {
-            Format::Json => {
-                self.body.push(b']');
-                let up_to_date = ("up_to_date", Value::Bool(up_to_date));
-                for (name, value) in members.iter().chain([&up_to_date]) {
-                    self.body.extend_from_slice(format!(",\"{name}\":{value}").as_bytes());
-                }
-                self.body.extend_from_slice(b"}\n");
-                headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        if let Some(tag) = tag {
+            headers.extend(HeaderValue::try_from(format!("W/\"{tag}\"")).map(|value| (ETAG, value)));
+            headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache_control(bridge, up_to_date)));
+            headers.append(VARY, HeaderValue::from_static("accept, origin"));
+            if etag::is_listed(&self.question.preconditions, IF_NONE_MATCH, &tag) {
+                headers.append(VARY, HeaderValue::from_static("accept-encoding"));
+                return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
             }
-            Format::Lines | Format::Events => {
-                headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-            }
-            Format::Raw => {}
         }
+        let content_type = self.close(members.iter().chain([&("up_to_date", Value::Bool(up_to_date))]));
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         add(&bridge.counters.records_read, self.records as u64);
         add(&bridge.counters.bytes_read, self.body.len() as u64);
         let body = coding::encode(self.question.codec, &mut headers, self.body).await;
         let body = share.hold(&bridge.answers, body)?;
         Ok((StatusCode::OK, headers, Body::from(body)).into_response())
+    }
+
+    /// Ends the body, and returns its content type.
+    fn close<'m>(&mut self, members: impl Iterator<Item = &'m (&'m str, Value)>) -> &'static str {
+        match self.question.format {
+            Format::Json => {
+                self.body.push(b']');
+                for (name, value) in members {
+                    self.body.extend_from_slice(format!(",\"{name}\":{value}").as_bytes());
+                }
+                self.body.extend_from_slice(b"}\n");
+                "application/json"
+            }
+            Format::Cbor => {
+                self.body.push(cbor::BREAK);
+                for (name, value) in members {
+                    cbor::write(&mut self.body, name);
+                    cbor::write(&mut self.body, value);
+                }
+                self.body.push(cbor::BREAK);
+                "application/cbor"
+            }
+            Format::Lines | Format::Events => "application/x-ndjson",
+            Format::CborSequence => "application/cbor-seq",
+            Format::Raw => "application/octet-stream",
+        }
+    }
+
+    /// Tags a closed range: a full page from a fixed offset, which later records cannot change. The tag is weak, because
+    /// it covers the records and not the high watermark.
+    fn entity_tag(&self) -> Option<String> {
+        if !matches!(self.question.start, Start::Offset(_)) || !self.is_full() {
+            return None;
+        }
+        let mut checksum = flate2::Crc::new();
+        checksum.update(&self.body);
+        self.headers.values().for_each(|value| checksum.update(value.as_bytes()));
+        Some(format!("{:x}-{:x}", self.body.len(), checksum.sum()))
+    }
+}
+
+/// Deletion and compaction can still change a closed range, so caches revalidate it after a minute. `Up-To-Date: true`
+/// can become wrong at any moment.
+fn cache_control(bridge: &Bridge, up_to_date: bool) -> &'static str {
+    match (&*bridge.principal != ANONYMOUS, up_to_date) {
+        (false, false) => "max-age=60",
+        (false, true) => "no-cache",
+        (true, false) => "private, max-age=60",
+        (true, true) => "private, no-cache",
     }
 }

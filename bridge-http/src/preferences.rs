@@ -60,6 +60,10 @@ pub(crate) enum Format {
     Json,
     /// One line a record.
     Lines,
+    /// One CBOR map with all records.
+    Cbor,
+    /// One CBOR item for each record.
+    CborSequence,
     /// The value of one record as it is.
     Raw,
     /// Server-sent events that do not end.
@@ -79,13 +83,15 @@ impl Format {
             Some(match range {
                 "application/json" | "application/*" | "*/*" => Self::Json,
                 "application/x-ndjson" => Self::Lines,
+                "application/cbor" => Self::Cbor,
+                "application/cbor-seq" => Self::CborSequence,
                 "application/octet-stream" => Self::Raw,
                 "text/event-stream" => Self::Events,
                 _ => return None,
             })
         });
-        let detail =
-            "application/json, application/x-ndjson, application/octet-stream and text/event-stream are served";
+        let detail = "Accept must allow application/json, application/x-ndjson, application/cbor, \
+                      application/cbor-seq, application/octet-stream or text/event-stream";
         best.ok_or_else(|| Problem::new(Kind::NotAcceptable, detail))
     }
 }

@@ -1,20 +1,20 @@
-//! `POST /v1/streams/{topic}/records`: one record, its value the body as it is.
+//! `POST /v1/streams/{topic}/records`: writes one record. `bulk` writes many.
 
 use std::sync::Arc;
 
 use axum::{
-    body::Body,
     extract::{Path, Request, State},
     http::{
         HeaderMap, HeaderName, HeaderValue, Method, StatusCode,
         header::{CONTENT_TYPE, LOCATION},
+        request::Parts,
     },
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use serde_json::json;
-use tidemark_client::{ProducerRecord, RecordPosition};
+use tidemark_client::{ClientError, IdempotentWriter, KafkaError, ProducerRecord, RecordPosition};
+use tidemark_record::dedup::{Gaps, Sequence, Verdict};
 use tokio::time::Instant;
 
 use crate::{
@@ -22,12 +22,15 @@ use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
     headers::{
-        PREFERENCE_APPLIED, RECORD_HEADER, RECORD_KEY, RECORD_KEY_BASE64, RECORD_POSITION, RECORD_TIMESTAMP,
-        RECORD_TOMBSTONE,
+        IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_HEADER, RECORD_KEY, RECORD_KEY_BASE64, RECORD_POSITION,
+        RECORD_TIMESTAMP, RECORD_TOMBSTONE, single,
     },
+    identity::{self, Identity, Name, Stored},
+    input::{self, Input, ItemFormat, Syntax, set_content_type},
     json_body,
-    media_type::MediaType,
+    media_type::{self, MediaType},
     path, percent, preferences,
+    producers::Progress,
     proxy::Asked,
     query::Query,
     route::Route,
@@ -35,8 +38,9 @@ use crate::{
     timestamp,
 };
 
-/// The record header that keeps the request's Content-Type.
-const CONTENT_TYPE_HEADER: &str = "content-type";
+const JSON_ENVELOPE: &str = "application/vnd.tidemark.record+json";
+const CBOR_ENVELOPE: &str = "application/vnd.tidemark.record+cbor";
+const CLOUD_EVENT: &str = "application/cloudevents+json";
 
 pub(crate) fn routes() -> Vec<Route> {
     let position = object(&[
@@ -45,76 +49,170 @@ pub(crate) fn routes() -> Vec<Route> {
         ("offset", nullable(integer())),
         ("timestamp", integer()),
     ]);
-    vec![
-        Route::new(Method::POST, "/v1/streams/{topic}/records", "writeRecord", produce)
-            .summary("Writes one record.")
-            .query("partition", unsigned(), "The partition. By default, the key determines it.")
-            .header("Record-Key", string(), "The key, percent-encoded.")
-            .header("Record-Key-Base64", string(), "The key in Base64.")
-            .header("Record-Timestamp", string(), "Milliseconds since 1970, or RFC 3339.")
-            .header("Record-Tombstone", one_of(&["true"]), "Writes a null value.")
-            .body("application/json", any())
-            .body("application/octet-stream", bytes())
-            .response(201, "application/json", position)
-            .status(204, "The record is written, and the request had `Prefer: return=minimal`."),
-    ]
+    let route = Route::new(Method::POST, "/v1/streams/{topic}/records", "writeRecord", produce)
+        .summary("Writes one record.")
+        .header("Record-Tombstone", one_of(&["true"]), "Writes a null value.")
+        .body("application/json", any())
+        .body("application/octet-stream", bytes())
+        .body(JSON_ENVELOPE, input::envelope_schema())
+        .body(CBOR_ENVELOPE, bytes())
+        .body(CLOUD_EVENT, object(&[("id", string()), ("source", string())]))
+        .status(200, "An earlier request has written the record.")
+        .response(200, "application/json", position.clone())
+        .response(201, "application/json", position)
+        .status(204, "The record is written, and the request had `Prefer: return=minimal`.");
+    vec![identity::describe(describe_record_headers(route))]
 }
 
-/// Writes one record and answers with its position.
-pub(crate) async fn produce(
+/// Describes what [`record_from_request`] reads.
+pub(crate) fn describe_record_headers(route: Route) -> Route {
+    route
+        .query("partition", unsigned(), "The partition. By default, the key determines it.")
+        .header("Record-Key", string(), "The key, percent-encoded.")
+        .header("Record-Key-Base64", string(), "The key in Base64.")
+        .header("Record-Timestamp", string(), "Milliseconds since 1970, or RFC 3339.")
+}
+
+async fn produce(
     State(bridge): State<Bridge>,
     Path(topic): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
     path::topic(&topic)?;
     let (parts, body) = request.into_parts();
-    let query = Query::parse(parts.uri.query(), &["partition"])?;
-    let minimal = preferences::minimal(&parts.headers);
-    let mut record = ProducerRecord::new(topic.clone());
-    record.partition = query.text("partition").map(partition).transpose()?;
-    describe(&mut record, &parts.headers)?;
-    let (value, _room) = take_value(&bridge, &parts.headers, body).await?;
-    let bytes = value.as_ref().map_or(0, Bytes::len);
-    record.value = value;
-    let started = Instant::now();
-    let position = bridge.producer.send(record).await?;
-    bridge.counters.written(bytes, started.elapsed());
-    Ok(written(parts.extensions.get::<Arc<Asked>>(), &topic, &position, minimal))
-}
-
-fn partition(text: &str) -> Result<i32, Problem> {
-    path::partition(text).map_err(|_| crate::query::invalid("a partition is a number from 0 on".to_owned()))
-}
-
-/// The value, None for a tombstone; and the body's share of the common room, to be held until it is sent.
-async fn take_value(
-    bridge: &Bridge,
-    headers: &HeaderMap,
-    body: Body,
-) -> Result<(Option<Bytes>, crate::body::TakenBody), Problem> {
-    let media_type = MediaType::of(headers)?;
-    let tombstone = one(headers, &RECORD_TOMBSTONE)?;
-    if tombstone.is_none() {
+    let headers = &parts.headers;
+    let mut record = record_from_request(&parts)?;
+    let event = input::event_from_headers(&mut record, headers)?;
+    let (identity, media_type) = (Identity::of(headers)?, MediaType::of(headers)?);
+    if !headers.contains_key(RECORD_TOMBSTONE) {
         must_have_length(headers)?;
     }
-    let taken = bridge.bodies.take(headers, body).await?;
-    if let Some(value) = tombstone {
-        if value != "true" || !taken.bytes.is_empty() {
-            let detail = "record-tombstone is true or not there, and a tombstone has no body";
-            return Err(Problem::new(Kind::InvalidHeader, detail));
+    // The body counts against the memory budget until the record is acknowledged.
+    let body = bridge.bodies.take(headers, body).await?;
+    let mut input = decode(record, headers, media_type, &body.bytes)?;
+    let event = input.event.take().or(event);
+    let (bytes, started) = (input.record.value.as_ref().map_or(0, Bytes::len), Instant::now());
+    let stored = match name_and_sequence(identity, event.as_ref())? {
+        Some((name, sequence)) => Box::pin(write_once(&bridge, &topic, input, name, sequence)).await?,
+        None => {
+            let position = bridge.producer.send(ProducerRecord { topic: topic.clone(), ..input.record }).await?;
+            Stored { position, is_repeat: false }
         }
-        return Ok((None, taken));
-    }
-    let value = match media_type {
-        MediaType::Json(charset) => json_body::text(&taken.bytes, charset)?,
-        MediaType::Other => taken.bytes.clone(),
     };
-    Ok((Some(value), taken))
+    if !stored.is_repeat {
+        bridge.counters.written(bytes, started.elapsed());
+    }
+    Ok(written(parts.extensions.get::<Arc<Asked>>(), &topic, &stored, preferences::minimal(headers)))
+}
+
+fn decode(
+    mut record: ProducerRecord,
+    headers: &HeaderMap,
+    media_type: MediaType,
+    body: &Bytes,
+) -> Result<Input, Problem> {
+    let format = match media_type::essence(headers).as_deref() {
+        Some(JSON_ENVELOPE) => ItemFormat::Envelope(Syntax::Json),
+        Some(CBOR_ENVELOPE) => ItemFormat::Envelope(Syntax::Cbor),
+        Some(CLOUD_EVENT) => ItemFormat::CloudEvent,
+        Some(other) if other.contains("/vnd.tidemark.") => {
+            let detail = format!("an envelope is {JSON_ENVELOPE} or {CBOR_ENVELOPE}; send several to records:bulk");
+            return Err(Problem::new(Kind::UnsupportedMediaType, detail));
+        }
+        _ => ItemFormat::Value,
+    };
+    if let Some(content_type) = headers.get(CONTENT_TYPE).filter(|_| !matches!(format, ItemFormat::Envelope(_))) {
+        set_content_type(&mut record, Bytes::copy_from_slice(content_type.as_bytes()));
+    }
+    match (single(headers, &RECORD_TOMBSTONE)?, media_type) {
+        (Some("true"), _) if body.is_empty() => {
+            let mut input = Input::decode(ItemFormat::Value, record, Bytes::new())?;
+            input.record.value = None;
+            Ok(input)
+        }
+        (Some(_), _) => {
+            Err(Problem::new(Kind::InvalidHeader, "record-tombstone must be true, and the body must be empty"))
+        }
+        (None, MediaType::Json(charset)) => Input::decode(format, record, json_body::text(body, charset)?),
+        (None, MediaType::Other) => Input::decode(format, record, body.clone()),
+    }
+}
+
+/// The identity in the headers takes precedence over that of a CloudEvent.
+fn name_and_sequence<'a>(
+    identity: Option<Identity<'a>>,
+    event: Option<&'a (String, String)>,
+) -> Result<Option<(Name<'a>, Option<Sequence>)>, Problem> {
+    match identity {
+        Some(Identity::Key(key)) => Ok(Some((Name::Key(key), None))),
+        Some(Identity::Producer { name, epoch, number: Some(number) }) => {
+            Ok(Some((Name::Producer(name), Some(Sequence { epoch, number, resume_at: number + 1 }))))
+        }
+        Some(Identity::Producer { .. }) => Err(Problem::new(Kind::InvalidHeader, "Producer-Id needs a Producer-Seq")),
+        None => Ok(event.map(|event| (Name::Event(event), None))),
+    }
+}
+
+/// Writes a record unless its partition already has it.
+async fn write_once(
+    bridge: &Bridge,
+    topic: &str,
+    input: Input,
+    name: Name<'_>,
+    sequence: Option<Sequence>,
+) -> Result<Stored, Problem> {
+    let writer = &bridge.idempotent;
+    let mut partition_count = writer.partition_count(topic, false).await?;
+    if check_partition(&input.record, partition_count).is_err() {
+        partition_count = writer.partition_count(topic, true).await?;
+        check_partition(&input.record, partition_count)?;
+    }
+    let id = name.id(bridge, topic);
+    let records = &[identity::stamp(input, id, sequence)];
+    let partition = IdempotentWriter::partition_of(&records[0], partition_count);
+    let append = |gaps| async move {
+        let verdicts = writer.append(topic, partition, records, gaps).await;
+        verdicts.map(|mut verdicts| verdicts.pop().unwrap_or(Verdict::Aborted)).map_err(|error| write_failed(&error))
+    };
+    let mut verdict = append(Gaps::Reject).await?;
+    if let (Verdict::Gap, Some(Sequence { epoch, number, .. })) = (verdict, sequence) {
+        // The preceding record may be in another partition.
+        let progress = Progress::load(bridge, topic, id).await?;
+        if progress.check(epoch, number)? >= Some(number) && !progress.has_reached(partition, epoch, number) {
+            return Err(identity::mismatch());
+        }
+        verdict = append(Gaps::Allow).await?;
+    }
+    Stored::of(verdict, partition)
+}
+
+/// The problem for an idempotent write that failed.
+pub(crate) fn write_failed(error: &ClientError) -> Problem {
+    let problem = Problem::from(error);
+    if error.retryable() { problem.member("maybe_written", true) } else { problem }
+}
+
+/// Checks the partition that a record names, if it names one.
+pub(crate) fn check_partition(record: &ProducerRecord, count: i32) -> Result<(), Problem> {
+    let Some(partition) = record.partition.filter(|partition| *partition >= count) else { return Ok(()) };
+    let detail = format!("there is no partition {partition}: the topic has {count}");
+    Err(Problem::new(Kind::UnknownPartition, detail).member("kafka_error", KafkaError::UNKNOWN_TOPIC_OR_PARTITION))
+}
+
+/// Reads `?partition` and the `Record-` headers into a record without topic and value.
+pub(crate) fn record_from_request(parts: &Parts) -> Result<ProducerRecord, Problem> {
+    let query = Query::parse(parts.uri.query(), &["partition"])?;
+    let partition = query.text("partition").map(path::partition).transpose();
+    let partition =
+        partition.map_err(|_| crate::query::invalid("partition must be a non-negative integer".to_owned()))?;
+    let mut record = ProducerRecord { partition, ..ProducerRecord::default() };
+    describe(&mut record, &parts.headers)?;
+    Ok(record)
 }
 
 /// Key, timestamp and headers of a record.
 fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Problem> {
-    record.key = match (one(headers, &RECORD_KEY)?, one(headers, &RECORD_KEY_BASE64)?) {
+    record.key = match (single(headers, &RECORD_KEY)?, single(headers, &RECORD_KEY_BASE64)?) {
         (None, None) => None,
         (Some(text), None) => Some(decoded(&RECORD_KEY, text.as_bytes())?),
         (None, Some(text)) => {
@@ -125,7 +223,7 @@ fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Prob
             return Err(Problem::new(Kind::InvalidHeader, "a record has one key: record-key or record-key-base64"));
         }
     };
-    if let Some(text) = one(headers, &RECORD_TIMESTAMP)? {
+    if let Some(text) = single(headers, &RECORD_TIMESTAMP)? {
         let wrong = |cause| Problem::new(Kind::InvalidHeader, format!("record-timestamp: {cause}"));
         record.timestamp_ms = Some(timestamp::for_record(text).map_err(wrong)?);
     }
@@ -138,23 +236,7 @@ fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Prob
             record.headers.push(tidemark_client::Header::new(name.clone(), decoded(http_name, value.as_bytes())?));
         }
     }
-    let named = record.headers.iter().any(|header| *header.name == *CONTENT_TYPE_HEADER.as_bytes());
-    if let Some(value) = headers.get(CONTENT_TYPE).filter(|_| !named) {
-        let value = Bytes::copy_from_slice(value.as_bytes());
-        record.headers.insert(0, tidemark_client::Header::new(CONTENT_TYPE_HEADER, value));
-    }
     Ok(())
-}
-
-/// A header that may stand once, as text.
-fn one<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
-    let mut values = headers.get_all(name).iter();
-    let first = values.next().map(|value| str::from_utf8(value.as_bytes())).transpose();
-    match (first, values.next()) {
-        (Ok(value), None) => Ok(value),
-        (Err(_), _) => Err(Problem::new(Kind::InvalidHeader, format!("{name} is no UTF-8; percent-encode its bytes"))),
-        (_, Some(_)) => Err(Problem::new(Kind::InvalidHeader, format!("{name} stands there twice"))),
-    }
 }
 
 fn decoded(name: &HeaderName, text: &[u8]) -> Result<Bytes, Problem> {
@@ -164,9 +246,12 @@ fn decoded(name: &HeaderName, text: &[u8]) -> Result<Bytes, Problem> {
 }
 
 /// The answer for a record that is stored.
-fn written(asked: Option<&Arc<Asked>>, topic: &str, position: &RecordPosition, minimal: bool) -> Response {
+fn written(asked: Option<&Arc<Asked>>, topic: &str, stored: &Stored, minimal: bool) -> Response {
     let mut headers = HeaderMap::new();
-    let &RecordPosition { partition, offset, timestamp_ms } = position;
+    let RecordPosition { partition, offset, timestamp_ms } = stored.position;
+    if stored.is_repeat {
+        headers.insert(IDEMPOTENCY_REPLAYED, HeaderValue::from_static("true"));
+    }
     if let Some(offset) = offset {
         let prefix = asked.map_or("", |asked| asked.prefix.as_str());
         let location = format!("{prefix}/v1/streams/{topic}/partitions/{partition}/records?offset={offset}&limit=1");
@@ -177,9 +262,11 @@ fn written(asked: Option<&Arc<Asked>>, topic: &str, position: &RecordPosition, m
         headers.insert(PREFERENCE_APPLIED, HeaderValue::from_static("return=minimal"));
         return (StatusCode::NO_CONTENT, headers).into_response();
     }
-    let body = json!({"topic": topic, "partition": partition, "offset": offset, "timestamp": timestamp_ms});
+    // A topic's name needs no escaping.
+    let offset = serde_json::Value::from(offset);
+    let body = format!(r#"{{"topic":"{topic}","partition":{partition},"offset":{offset},"timestamp":{timestamp_ms}}}"#);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    (StatusCode::CREATED, headers, body.to_string()).into_response()
+    (if stored.is_repeat { StatusCode::OK } else { StatusCode::CREATED }, headers, body).into_response()
 }
 
 fn insert(headers: &mut HeaderMap, name: HeaderName, value: String) {
@@ -199,7 +286,7 @@ mod tests {
         }
         let mut record = ProducerRecord::new("t");
         match describe(&mut record, &headers) {
-            Ok(()) => Ok(record),
+            Ok(()) => Ok(decode(record, &headers, MediaType::Other, &Bytes::new()).unwrap().record),
             Err(problem) => Err(problem.into_response().status().as_u16()),
         }
     }
@@ -228,7 +315,7 @@ mod tests {
         assert_eq!(names, expected);
         assert_eq!(described(&[("record-key-base64", "AP8=")]).unwrap().key.as_deref(), Some(b"\0\xff".as_slice()));
         assert_eq!(described(&[("record-key", "")]).unwrap().key.as_deref(), Some(b"".as_slice()));
-        assert_eq!(described(&[]).unwrap(), ProducerRecord::new("t"));
+        assert_eq!(described(&[]).unwrap(), ProducerRecord::new("t").value(""));
     }
 
     #[test]
@@ -257,6 +344,7 @@ mod tests {
     #[test]
     fn the_answer_says_where_the_record_is() {
         let position = RecordPosition { partition: 2, offset: Some(7), timestamp_ms: 9 };
+        let position = Stored { position, is_repeat: false };
         let full = written(None, "t", &position, false);
         assert_eq!(full.status(), 201);
         assert_eq!(full.headers()["record-position"], "2:7");

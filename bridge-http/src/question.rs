@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::{
     extract::Request,
-    http::{HeaderMap, HeaderValue},
+    http::{HeaderMap, HeaderValue, header::IF_NONE_MATCH},
 };
 use tidemark_client::{ClientError, Compression, FetchLimits, Fetched, Isolation, admin::OffsetSpec};
 
@@ -24,7 +24,8 @@ use crate::{
 const LIMIT_DEFAULT: usize = 100;
 const BYTES_DEFAULT: usize = 1024 * 1024;
 /// What every reader may say.
-const PARAMETERS: [&str; 8] = ["offset", "timestamp", "tail", "limit", "max_bytes", "max_wait", "isolation", "format"];
+const PARAMETERS: [&str; 9] =
+    ["offset", "timestamp", "tail", "limit", "max_bytes", "max_wait", "isolation", "format", "key"];
 
 /// Where a read starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +55,10 @@ pub(crate) struct Question {
     pub(crate) format: Format,
     /// How the answer's body may be compressed.
     pub(crate) codec: Compression,
+    /// An event stream only delivers the records with this key.
+    pub(crate) key: Option<String>,
+    /// The request's `If-None-Match` headers.
+    pub(crate) preconditions: HeaderMap,
 }
 
 impl Question {
@@ -94,6 +99,10 @@ impl Question {
                 "a stream of events goes on for ever: max_bytes and max_wait are for other formats".to_owned(),
             ));
         }
+        if format != Format::Events && query.text("key").is_some() {
+            return Err(invalid("key filters an event stream; send Accept: text/event-stream".to_owned()));
+        }
+        let tags = request.headers().get_all(IF_NONE_MATCH).iter();
         let start = match request.headers().get(&LAST_EVENT_ID).filter(|_| format == Format::Events) {
             Some(id) => Start::behind_event(id)?,
             None => Start::parse(&query)?,
@@ -108,6 +117,8 @@ impl Question {
             isolation,
             encoding: encoding.ok_or_else(|| invalid("format is json, text or base64".to_owned()))?,
             format,
+            key: query.text("key").map(str::to_owned),
+            preconditions: tags.map(|tag| (IF_NONE_MATCH, tag.clone())).collect(),
             codec: coding::accepted(request.headers()),
         })
     }

@@ -53,11 +53,16 @@ fn describe_replay(route: Route) -> Route {
         .query("max_wait", unsigned(), "Milliseconds to wait for new records.")
         .query("isolation", one_of(&["read_uncommitted", "read_committed"]), "The isolation level.")
         .query("format", one_of(&["json", "text", "base64"]), "The encoding of keys and values in JSON.")
+        .query("key", string(), "Restricts an event stream to the records with this key.")
+        .header("If-None-Match", string(), "The `ETag` of an earlier response.")
         .header("Last-Event-ID", string(), "Continues an event stream after this event.")
         .response(200, "application/json", object(&[("records", array(any()))]))
         .response(200, "application/x-ndjson", string())
         .response(200, "application/octet-stream", bytes())
         .response(200, "text/event-stream", string())
+        .response(200, "application/cbor", bytes())
+        .response(200, "application/cbor-seq", bytes())
+        .status(304, "The records have not changed.")
         .status(204, "No record arrived in time.")
 }
 

@@ -22,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Room {
     bytes: u32,
+    /// The size up to which no reservation is needed.
+    exempt_bytes: usize,
     free: Arc<Semaphore>,
 }
 
@@ -32,7 +34,12 @@ pub(crate) struct Share(Option<OwnedSemaphorePermit>);
 impl Room {
     pub(crate) fn new(bytes: usize) -> Self {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Self { bytes, free: Arc::new(Semaphore::new(bytes as usize)) }
+        Self { bytes, exempt_bytes: FREE_BYTES, free: Arc::new(Semaphore::new(bytes as usize)) }
+    }
+
+    /// Changes the size up to which no reservation is needed.
+    pub(crate) fn exempting(self, exempt_bytes: usize) -> Self {
+        Self { exempt_bytes, ..self }
     }
 
     /// A share for making an answer of `bytes`, or the whole room where that is less; waits a while for it.
@@ -40,7 +47,7 @@ impl Room {
     /// # Errors
     /// None was given back in time.
     pub(crate) async fn share(&self, bytes: usize) -> Result<Share, Problem> {
-        if bytes <= FREE_BYTES {
+        if bytes <= self.exempt_bytes {
             return Ok(Share(None));
         }
         let bytes = u32::try_from(bytes.saturating_mul(COPIES)).unwrap_or(u32::MAX).min(self.bytes);
@@ -57,7 +64,20 @@ impl Share {
     /// # Errors
     /// They need more than the share, and there is no more.
     pub(crate) fn hold(mut self, room: &Room, bytes: Vec<u8>) -> Result<Bytes, Problem> {
-        let needed = if bytes.len() <= FREE_BYTES { 0 } else { bytes.len().min(room.bytes as usize) };
+        self.resize(room, bytes.len())?;
+        Ok(if bytes.len() <= room.exempt_bytes {
+            bytes.into()
+        } else {
+            Bytes::from_owner(Held { bytes, _share: self })
+        })
+    }
+
+    /// Grows or shrinks the reservation without waiting. It never needs more than the whole budget.
+    ///
+    /// # Errors
+    /// The budget is used up. The reservation keeps its size.
+    pub(crate) fn resize(&mut self, room: &Room, bytes: usize) -> Result<(), Problem> {
+        let needed = if bytes <= room.exempt_bytes { 0 } else { bytes.min(room.bytes as usize) };
         let held = self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         if held < needed {
             let more = u32::try_from(needed - held).map_err(|_| full())?;
@@ -69,12 +89,12 @@ impl Share {
         } else if let Some(permit) = &mut self.0 {
             drop(permit.split(held - needed));
         }
-        Ok(if needed == 0 { bytes.into() } else { Bytes::from_owner(Held { bytes, _share: self }) })
+        Ok(())
     }
 }
 
 fn full() -> Problem {
-    Problem::new(Kind::Overloaded, "too many large answers are under way; ask for less")
+    Problem::new(Kind::Overloaded, "too many large requests or responses are in flight; retry, or use smaller ones")
 }
 
 struct Held {

@@ -22,6 +22,9 @@ pub(crate) fn table() -> Vec<Route> {
         crate::streams::routes(),
         crate::replay::routes(),
         crate::produce::routes(),
+        crate::bulk::routes(),
+        crate::producers::routes(),
+        crate::group_offsets::routes(),
         crate::durable::routes(),
         crate::rest::routes(),
         crate::console::routes(),
@@ -39,9 +42,12 @@ pub(crate) fn router(bridge: Bridge) -> Router {
             if is_public {
                 return handler(request, bridge).await;
             }
-            let (head, body) = request.into_parts();
+            let (mut head, body) = request.into_parts();
             match access::admit(&bridge, &head, path).await {
                 Ok((session, expires_ms)) => {
+                    if let Some(expires_ms) = expires_ms {
+                        head.extensions.insert(access::Expiry(expires_ms));
+                    }
                     access::end_at_expiry(handler(Request::from_parts(head, body), session).await, expires_ms)
                 }
                 Err(problem) => render_problem(problem, &bridge.config),

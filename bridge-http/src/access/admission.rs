@@ -81,6 +81,17 @@ pub(crate) fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Resp
     })
 }
 
+/// A request extension with the time at which the caller's credential expires, for requests that can run for long.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Expiry(pub(crate) i64);
+
+impl Expiry {
+    /// Fails with 401 once the credential has expired.
+    pub(crate) fn check(self) -> Result<(), Problem> {
+        if time_until(self.0).is_zero() { Err(unauthorized()) } else { Ok(()) }
+    }
+}
+
 fn time_until(time_ms: i64) -> Duration {
     Duration::from_millis(time_ms.saturating_sub(jiff::Timestamp::now().as_millisecond()).try_into().unwrap_or(0))
 }

@@ -17,6 +17,7 @@ use super::Refusal;
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
     busy: AtomicBool,
+    long_body: AtomicBool,
     /// The guard, where it was asked for more while an answer was under way.
     waits: AtomicWaker,
     refusal: OnceLock<Refusal>,
@@ -28,7 +29,17 @@ pub(crate) struct Exchange {
 impl Exchange {
     /// A head was handed on: no other one follows before [`Self::answered`].
     pub(super) fn begin(&self) {
+        self.long_body.store(false, Ordering::Relaxed);
         self.busy.store(true, Ordering::Release);
+    }
+
+    /// Lets the body of the current request take any time. The timeouts then only limit pauses.
+    pub(crate) fn allow_long_body(&self) {
+        self.long_body.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_long_body(&self) -> bool {
+        self.long_body.load(Ordering::Relaxed)
     }
 
     /// Whether an answer is under way.

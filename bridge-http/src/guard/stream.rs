@@ -27,8 +27,10 @@ const REFUSED: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\n\r\n";
 /// Read at a time.
 const READ_BYTES: usize = 8 * 1024;
 /// Bytes and time for what a client still sends after its last answer: without it, the answer could be lost in a reset.
-const LINGER_BYTES: usize = 512 * 1024;
-const LINGER: Duration = Duration::from_secs(1);
+const LINGER_BYTES: usize = 64 * 1024 * 1024;
+const LINGER_MAX: Duration = Duration::from_secs(10);
+/// A pause of the client that ends the lingering early.
+const LINGER_PAUSE: Duration = Duration::from_secs(1);
 
 /// What the next bytes are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +76,7 @@ pub(crate) struct Guarded<S> {
     read_by: Pin<Box<Sleep>>,
     /// Runs while the client takes nothing.
     write_by: Option<Pin<Box<Sleep>>>,
-    linger: Option<(Pin<Box<Sleep>>, usize)>,
+    linger: Option<(Pin<Box<Sleep>>, usize, Instant)>,
 }
 
 impl<S> Guarded<S> {
@@ -169,7 +171,18 @@ impl<S> Guarded<S> {
         if matches!(self.phase, Phase::Head { .. }) {
             self.wait = Wait::Nothing;
         }
+        self.note_body_progress();
         Ok(())
+    }
+
+    /// Restarts both timeouts of a long body. Its client may not read the response before it has sent everything.
+    fn note_body_progress(&mut self) {
+        if self.exchange.has_long_body() {
+            self.wait = Wait::Nothing;
+            if let Some(deadline) = &mut self.write_by {
+                deadline.as_mut().reset(Instant::now() + self.write_timeout);
+            }
+        }
     }
 
     fn hand_on(&mut self, into: &mut ReadBuf<'_>) {
@@ -274,6 +287,18 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
             if !this.has_room() {
                 return Poll::Pending;
             }
+            // The middle of a body needs no validation, so it goes straight into hyper's buffer.
+            if let Phase::Body(Framing::Length(left)) = this.phase
+                && left > into.remaining() as u64
+            {
+                let before = into.filled().len();
+                if Pin::new(&mut this.stream).poll_read(context, into)?.is_pending() {
+                    return this.poll_deadline(context);
+                }
+                this.phase = Phase::Body(Framing::Length(left - (into.filled().len() - before) as u64));
+                this.note_body_progress();
+                return Poll::Ready(Ok(()));
+            }
             match read_more(&mut this.stream, context, &mut this.buffer) {
                 Poll::Ready(Ok(0)) => this.peer_ended = true,
                 Poll::Ready(Ok(_)) => {}
@@ -311,12 +336,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Guarded<S> {
 
     /// Reads and forgets what still comes, until the client ends too.
     fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some((deadline, left)) = &mut self.linger else { return Poll::Ready(Ok(())) };
+        let Some((deadline, left, end)) = &mut self.linger else { return Poll::Ready(Ok(())) };
         let mut piece = [0; READ_BYTES];
-        while *left > 0 && !self.peer_ended {
+        while *left > 0 && !self.peer_ended && Instant::now() < *end {
             let mut read = ReadBuf::new(&mut piece);
             match Pin::new(&mut self.stream).poll_read(context, &mut read) {
-                Poll::Ready(Ok(())) if !read.filled().is_empty() => *left = left.saturating_sub(read.filled().len()),
+                Poll::Ready(Ok(())) if !read.filled().is_empty() => {
+                    *left = left.saturating_sub(read.filled().len());
+                    deadline.as_mut().reset(Instant::now() + LINGER_PAUSE);
+                }
                 Poll::Ready(_) => self.peer_ended = true,
                 Poll::Pending => return deadline.as_mut().poll(context).map(Ok),
             }
@@ -358,7 +386,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
             std::task::ready!(Pin::new(&mut this.stream).poll_shutdown(context))?;
             let expects_more = this.unsaid || !matches!(this.phase, Phase::Head { .. }) || !this.buffer.is_empty();
             let bytes = if expects_more { LINGER_BYTES } else { 0 };
-            this.linger = Some((Box::pin(tokio::time::sleep(LINGER)), bytes));
+            this.linger = Some((Box::pin(tokio::time::sleep(LINGER_PAUSE)), bytes, Instant::now() + LINGER_MAX));
         }
         this.poll_linger(context)
     }

@@ -300,7 +300,7 @@ async fn bodies_are_judged_before_anything_is_stored() {
         (body("Content-Encoding: gzip, gzip\r\n", b"x"), 415, true),
         (body("Content-Type: nonsense\r\n", b"x"), 415, false),
         (body("Content-Type: application/json; charset=utf-16\r\n", b"x"), 415, false),
-        (body("Content-Type: application/vnd.tidemark.record+json\r\n", b"{}"), 415, false),
+        (body("Content-Type: application/vnd.tidemark.record+xml\r\n", b"{}"), 415, false),
         (body("Content-Encoding: gzip\r\n", b"no gzip"), 400, false),
         // H3
         (body("Content-Type: application/json\r\n", b"{]"), 400, false),
@@ -329,6 +329,16 @@ async fn bodies_are_judged_before_anything_is_stored() {
         answer.problem();
         unaffected(&mut other).await;
     }
+    bridge.stop().await;
+}
+
+#[tokio::test]
+async fn a_client_can_finish_sending_an_oversized_body_before_it_reads_the_413() {
+    let bridge = start(BridgeConfig::default()).await;
+    let (mut stream, body) = (bridge.connect().await, vec![b'x'; 20 << 20]);
+    stream.write_all(format!("{POST}Content-Length: {}\r\n\r\n", body.len()).as_bytes()).await.unwrap();
+    stream.write_all(&body).await.unwrap();
+    assert_eq!(read_answer(&mut stream).await.unwrap().status, 413);
     bridge.stop().await;
 }
 
