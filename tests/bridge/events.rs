@@ -63,6 +63,25 @@ fn post(http: &mut Http, partition: usize, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn idle_streams_share_a_fetch_and_each_applies_its_own_key_filter() {
+    let (broker, mut http) = with_topic(2).await;
+    let mut streams: Vec<_> =
+        (0..40).map(|at| Events::open(&broker, &format!("{RECORDS}?key=k{}", at % 2), "")).collect();
+    let metrics = broker.metrics();
+    let connections = metrics.lines().find_map(|line| line.strip_prefix("tidemark_connections ")).unwrap();
+    assert!(connections.parse::<u32>().unwrap() < 20, "{connections} connections to the broker");
+    // The fetch outlives the stream that started it.
+    streams.drain(..2);
+    for (key, value) in [("k0", "a"), ("k1", "b"), ("other", "x"), ("k0", "c"), ("k1", "d")] {
+        assert_eq!(http.post("t", &[("Record-Key", key)], value.as_bytes()).status, 201);
+    }
+    for (at, stream) in streams.iter_mut().enumerate() {
+        assert_eq!(stream.values(2), [["a", "c"], ["b", "d"]][at % 2]);
+    }
+    assert_eq!(http.get(&format!("{RECORDS}?key=k0")).status, 400);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_was_comes_first_and_what_comes_follows() {
     let (broker, mut http) = with_topic(3).await;
     let expected: Vec<_> = (0..30).map(|at| format!("value {at}")).collect();

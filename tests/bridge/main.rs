@@ -8,13 +8,18 @@
     reason = "a test stands outside the seams"
 )]
 
+mod bulk;
 mod clients;
 mod durable_streams;
 mod events;
+mod formats;
 mod metrics;
 mod origins;
+mod preconditions;
 mod produce;
+mod readiness;
 mod replay;
+mod retries;
 mod survive;
 mod topic_replay;
 

@@ -22,6 +22,7 @@ pub mod connection;
 pub mod documented;
 pub mod files;
 pub mod http;
+pub mod http_retries;
 pub mod process;
 #[path = "../rig/mod.rs"]
 pub mod rig;

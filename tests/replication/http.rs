@@ -1,10 +1,33 @@
 //! HTTP at any broker of a cluster, whoever leads the partition. Not here: what HTTP says (`bridge`).
 
-use harness::{eventually, http::Http, wait::PATIENCE};
+use harness::{
+    eventually,
+    http::Http,
+    http_retries::{PARTITIONS, write_through_failure},
+    wait::PATIENCE,
+};
 
 use crate::brokers::Three;
 
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";
+
+#[test]
+fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
+    let mut three = Three::start_with(|_, options| options.http());
+    three.run(&["topic", "create", "t", "--partitions", &PARTITIONS.to_string(), "--replication-factor", "3"]).fine();
+    let bridges = |three: &Three| three.all_running().map(|broker| broker.http().unwrap()).collect();
+    let leader = three.leader("t");
+    write_through_failure(bridges(&three), || {
+        three.kill(leader);
+        (bridges(&three), three.all_running().next().unwrap().kafka())
+    });
+    // Two of three brokers can commit a write, and one cannot.
+    let (second, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let mut http = Http::open(three.broker(last));
+    eventually("the bridge is ready", PATIENCE, || (http.get("/ready").status == 200).then_some(()));
+    three.kill(second);
+    eventually("the bridge is not ready", PATIENCE, || (http.get("/ready").status == 503).then_some(()));
+}
 
 #[test]
 fn each_broker_takes_and_gives_records_of_a_partition_that_one_leads() {
