@@ -79,14 +79,19 @@ fn main() -> ExitCode {
 fn run(options: &Options) -> Result<(), Failure> {
     let copiers = [Copier::Exact, Copier::Relay, Copier::Plain, Copier::MirrorMaker];
     let copiers = &copiers[..if options.kafka { 4 } else { 3 }];
-    println!("| scenario | copier | CPU s/GB | × plain | MM2 ÷ this | records/s | × MM2 | peak MB | MM2 ÷ this | brokers' CPU s/GB |");
+    println!(
+        "| scenario | copier | CPU s/GB | × plain | MM2 ÷ this | records/s | × MM2 | peak MB | MM2 ÷ this | brokers' CPU s/GB |"
+    );
     println!("|{}", " --- |".repeat(10));
     for shape in SHAPES.iter().filter(|shape| options.wants(shape.name)) {
         let shape = Shape { mb: options.mb.unwrap_or(shape.mb), ..*shape };
         let all = copiers.iter().map(|copier| measure(*copier, &shape, options)).collect::<Result<Vec<_>, _>>()?;
         let (plain, mirror_maker) = (&all[Copier::Plain as usize], all.get(Copier::MirrorMaker as usize));
-        let ratio = |of: &dyn Fn(&Figures) -> f64| mirror_maker.map_or("–".to_owned(), |other| format!("{:.1}", of(other)));
-        for (copier, Figures { cpu_s_per_gb, broker_cpu_s_per_gb, records_per_s, memory_mb }) in copiers.iter().zip(&all) {
+        let ratio =
+            |of: &dyn Fn(&Figures) -> f64| mirror_maker.map_or("–".to_owned(), |other| format!("{:.1}", of(other)));
+        for (copier, Figures { cpu_s_per_gb, broker_cpu_s_per_gb, records_per_s, memory_mb }) in
+            copiers.iter().zip(&all)
+        {
             println!(
                 "| {} | {copier:?} | {cpu_s_per_gb:.2} | {:.2} | {} | {records_per_s:.0} | {} | {memory_mb:.0} | {} | {broker_cpu_s_per_gb:.2} |",
                 shape.name,
@@ -154,7 +159,10 @@ fn command(copier: Copier, source: &str, target: &str, dir: &Path, options: &Opt
         }
         Copier::MirrorMaker => {
             let file = dir.join("mm2.properties");
-            std::fs::write(&file, format!("{MIRROR_MAKER}a.bootstrap.servers={source}\nb.bootstrap.servers={target}\n"))?;
+            std::fs::write(
+                &file,
+                format!("{MIRROR_MAKER}a.bootstrap.servers={source}\nb.bootstrap.servers={target}\n"),
+            )?;
             let jars = harness::apache::tool(Path::new(env!("CARGO_MANIFEST_DIR")), &["classpath"]).stdout;
             command = Command::new("java");
             command.args(["-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-cp", String::from_utf8(jars)?.trim()]);
@@ -174,8 +182,10 @@ async fn mark_end(source: &Client, shape: &Shape, marker: &str) -> Result<(), Fa
 }
 
 async fn has_marker(target: &Client, partition: i32, offset_min: i64, marker: &str) -> Option<bool> {
-    let end = target.list_offset(COPY, partition, OffsetSpec::Latest).await.ok()?.offset.filter(|end| *end > offset_min)?;
-    let limits = FetchLimits { isolation: Isolation::ReadCommitted, wait_max: Duration::ZERO, ..FetchLimits::default() };
+    let end =
+        target.list_offset(COPY, partition, OffsetSpec::Latest).await.ok()?.offset.filter(|end| *end > offset_min)?;
+    let limits =
+        FetchLimits { isolation: Isolation::ReadCommitted, wait_max: Duration::ZERO, ..FetchLimits::default() };
     let records = target.fetch_once(COPY, partition, end - 2, &limits).await.ok()?.into_records().ok()?;
     Some(records.last()?.value.as_deref() == Some(marker.as_bytes()))
 }

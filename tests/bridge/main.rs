@@ -13,6 +13,7 @@ mod clients;
 mod durable_streams;
 mod events;
 mod formats;
+mod kafka_rest;
 mod metrics;
 mod origins;
 mod preconditions;

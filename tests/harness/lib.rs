@@ -24,6 +24,7 @@ pub mod files;
 pub mod http;
 pub mod http_retries;
 pub mod process;
+pub mod rest;
 #[path = "../rig/mod.rs"]
 pub mod rig;
 pub mod transactions;

@@ -18,7 +18,9 @@ fn crashed(copied: impl Iterator<Item = usize>) -> Setup {
     tidemark(&["mirror", "adopt", &setup.file("")]).failed_with("no topic mm2-offsets.a-t.internal");
     target.create(copy, 1, &[]);
     let records = source.records("t", 0);
-    target.send(copied.map(|index| numbered(copy, 0, number_of(&records[index])).timestamp_ms(records[index].timestamp_ms)));
+    target.send(
+        copied.map(|index| numbered(copy, 0, number_of(&records[index])).timestamp_ms(records[index].timestamp_ms)),
+    );
     target.create("mm2-offsets.a-t.internal", 3, &[]);
     let key = json!(["MirrorSourceConnector", { "cluster": "a-t", "partition": 0, "topic": "t" }]);
     target.send([ProducerRecord::new("mm2-offsets.a-t.internal").key(key.to_string()).value(r#"{"offset":19}"#)]);

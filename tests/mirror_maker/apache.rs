@@ -63,7 +63,14 @@ fn remote_cluster_utils_reads_heartbeats_and_checkpoints() {
     let output = java(&[&program, &setup.source.address, &setup.target.address]).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     let offset = format!("offset a-t.t-0 {downstream}");
-    for line in ["upstream [a-t]", "hops 1", "checkpoints [a-t.checkpoints.internal]", &offset, "heartbeat b-t a-t", "sync t-0 10 0"] {
+    for line in [
+        "upstream [a-t]",
+        "hops 1",
+        "checkpoints [a-t.checkpoints.internal]",
+        &offset,
+        "heartbeat b-t a-t",
+        "sync t-0 10 0",
+    ] {
         assert!(printed.lines().any(|one| one == line), "{line}: {output:?}");
     }
 }

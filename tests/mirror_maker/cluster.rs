@@ -1,14 +1,11 @@
 //! Blocking access to one cluster through the client library.
 
-use std::{
-    ops::Range,
-    sync::LazyLock,
-    time::Duration,
-};
+use std::{ops::Range, sync::LazyLock, time::Duration};
 
 use harness::{eventually, wait::PATIENCE};
 use tidemark_client::{
-    Admin, Client, ClientConfig, Compression, FetchLimits, Fetched, Isolation, Producer, ProducerConfig, ProducerRecord, Record,
+    Admin, Client, ClientConfig, Compression, FetchLimits, Fetched, Isolation, Producer, ProducerConfig,
+    ProducerRecord, Record,
     admin::{ConfigChange, ConfigOp, ConfigResource, ConfigSource, NewTopic, OffsetSpec},
 };
 use tokio::runtime::Runtime;
@@ -87,7 +84,11 @@ impl Cluster {
 
     /// Returns 0 for a topic that does not exist.
     pub fn partitions(&self, topic: &str) -> i32 {
-        block_on(self.admin.describe_topics(&[topic])).unwrap().remove(0).1.map_or(0, |topic| topic.partitions.len() as i32)
+        block_on(self.admin.describe_topics(&[topic]))
+            .unwrap()
+            .remove(0)
+            .1
+            .map_or(0, |topic| topic.partitions.len() as i32)
     }
 
     /// Returns a value that is set on the topic itself.
@@ -118,7 +119,8 @@ impl Cluster {
 
     /// Fetches the committed batches of a partition. Returns `None` if it cannot be read at the moment.
     pub fn fetch(&self, topic: &str, partition: i32) -> Option<Vec<Fetched>> {
-        let limits = FetchLimits { isolation: Isolation::ReadCommitted, wait_max: Duration::ZERO, ..FetchLimits::default() };
+        let limits =
+            FetchLimits { isolation: Isolation::ReadCommitted, wait_max: Duration::ZERO, ..FetchLimits::default() };
         block_on(async {
             let mut offset = self.client.list_offset(topic, partition, OffsetSpec::Earliest).await.ok()?.offset?;
             let mut all = Vec::new();
@@ -146,7 +148,11 @@ impl Cluster {
         });
         let numbers: Vec<i64> = records.iter().map(number_of).collect();
         let difference = (0..numbers.len()).find(|index| numbers.get(*index) != expected.get(*index));
-        assert_eq!(difference.map(|index| (index, numbers[index])), None, "{topic}-{partition} has an unexpected record");
+        assert_eq!(
+            difference.map(|index| (index, numbers[index])),
+            None,
+            "{topic}-{partition} has an unexpected record"
+        );
         records
     }
 

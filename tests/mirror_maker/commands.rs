@@ -9,7 +9,8 @@ use crate::{
 
 #[test]
 fn check_explains_keys_resolves_providers_and_prints_no_secret() {
-    tidemark(&["mirror", "check", concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mirror-maker.properties")]).succeeded();
+    tidemark(&["mirror", "check", concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mirror-maker.properties")])
+        .succeeded();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
@@ -28,7 +29,8 @@ fn check_explains_keys_resolves_providers_and_prints_no_secret() {
     assert!(checked.out.contains("flows: A->B") && !checked.out.contains("hunter2"), "{checked:?}");
     let checked = tidemark(&["mirror", "check", &write("typo", &format!("{text}topcs=a")), "--json"]);
     assert!(checked.code == 1 && checked.out.contains(r#"{"line":11,"key":"topcs","status":"unknown""#), "{checked:?}");
-    tidemark(&["mirror", "run", &write("regex", &format!("{text}topics=a(b"))]).failed_with("regex:11: topics: \"a(b\"");
+    tidemark(&["mirror", "run", &write("regex", &format!("{text}topics=a(b"))])
+        .failed_with("regex:11: topics: \"a(b\"");
     tidemark(&["mirror", "run", &write("secret", &text.replace(":port", ":other"))]).failed_with("has no key other");
     tidemark(&["mirror", "run", &write("empty", "")]).failed_with("clusters: the key is missing");
 }

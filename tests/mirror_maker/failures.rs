@@ -31,7 +31,10 @@ fn survive_kills(kills: usize) {
         let writer = scope.spawn(|| {
             let (mut written, deadline) = (0, std::time::Instant::now() + PATIENCE * (4 + kills as u32 / 10));
             while !is_done.load(Ordering::Relaxed) && std::time::Instant::now() < deadline {
-                send(&producer, (written..written + 10).flat_map(|number| [0, 1].map(|index| numbered("t", index, number))));
+                send(
+                    &producer,
+                    (written..written + 10).flat_map(|number| [0, 1].map(|index| numbered("t", index, number))),
+                );
                 written += 10;
                 std::thread::sleep(Duration::from_millis(20));
             }
@@ -118,7 +121,8 @@ fn records_that_the_source_deleted_are_declared_as_a_gap() {
     target.await_numbers(copy, 0, (0..10).chain(30..50));
     assert_eq!(setup.await_equal()["gaps"], json!([{ "topic": copy, "partition": 0, "from": 10, "to": 30 }]));
     assert_eq!(setup.status(copy)["gaps"][0]["to"], 30);
-    let address = mirror.await_line(PATIENCE, |line| line.split_once("http://")?.1.split('/').next()?.parse().ok()).unwrap();
+    let address =
+        mirror.await_line(PATIENCE, |line| line.split_once("http://")?.1.split('/').next()?.parse().ok()).unwrap();
     let labels = r#"{source="a-t",target="b-t",topic="a-t.t",partition="0"} 20"#;
     for name in ["gap_offsets", "record_count"] {
         until(name, || {

@@ -18,6 +18,6 @@ mod failures;
 #[path = "../security/fixture.rs"]
 mod fixture;
 mod formats;
-mod secured;
 mod scenarios;
+mod secured;
 mod setup;

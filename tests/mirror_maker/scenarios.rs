@@ -61,7 +61,9 @@ fn both_directions_copy_records_and_heartbeats_without_a_loop(setup: &Setup) {
         let key = [string(&far), string(&near)].concat();
         until("three heartbeats were copied", || {
             let heartbeats = to.records(&format!("{near}.heartbeats"), 0);
-            assert!(heartbeats.iter().flat_map(|one| &one.value).all(|value| value.len() == 10 && value[..2] == [0, 0]));
+            assert!(
+                heartbeats.iter().flat_map(|one| &one.value).all(|value| value.len() == 10 && value[..2] == [0, 0])
+            );
             heartbeats.iter().filter(|record| record.key.as_deref() == Some(&key)).count() >= 3
         });
         assert_eq!(from.topics().iter().find(|name| name.starts_with(&format!("{far}.{near}."))), None);
@@ -75,17 +77,29 @@ fn batches_keep_their_compressed_bytes(setup: &Setup) {
     for (partition, compression) in (0..).zip(Compression::ALL) {
         // Compressing again at the default level would give other bytes.
         let compression_level = matches!(compression, Compression::Gzip | Compression::Zstd).then_some(1);
-        let config = ProducerConfig { compression, compression_level, linger: Duration::from_millis(200), ..ProducerConfig::default() };
+        let config = ProducerConfig {
+            compression,
+            compression_level,
+            linger: Duration::from_millis(200),
+            ..ProducerConfig::default()
+        };
         send(&source.producer(config), (0..500).map(|number| numbered(topic, partition, number)));
     }
     let _mirror = setup.mirror("");
     for partition in 0..5 {
         target.await_numbers(copy, partition, 0..500);
         let first = |cluster: &Cluster, topic| {
-            cluster.fetch(topic, partition).unwrap().iter().find_map(|fetched| fetched.batches().first().cloned()).unwrap()
+            cluster
+                .fetch(topic, partition)
+                .unwrap()
+                .iter()
+                .find_map(|fetched| fetched.batches().first().cloned())
+                .unwrap()
         };
         let (original, copied) = (first(source, topic), first(target, copy));
-        assert!(original.bytes[HEADER_LEN..] == copied.bytes[HEADER_LEN..] && copied.header.attributes.is_transactional());
+        assert!(
+            original.bytes[HEADER_LEN..] == copied.bytes[HEADER_LEN..] && copied.header.attributes.is_transactional()
+        );
     }
 }
 
@@ -93,7 +107,8 @@ fn only_committed_records_are_copied(setup: &Setup) {
     let Setup { source, target, topic, copy, .. } = setup;
     source.create(topic, 1, &[("message.timestamp.type", "LogAppendTime")]);
     let _mirror = setup.mirror("");
-    let producer = source.producer(ProducerConfig { transactional_id: Some(topic.clone()), ..ProducerConfig::default() });
+    let producer =
+        source.producer(ProducerConfig { transactional_id: Some(topic.clone()), ..ProducerConfig::default() });
     for (first, commits) in [(0, true), (100, false), (10, true), (200, false)] {
         block_on(producer.begin()).unwrap();
         send(&producer, (first..first + 10).map(|number| numbered(topic, 0, number).timestamp_ms(5)));

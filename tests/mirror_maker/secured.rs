@@ -17,7 +17,8 @@ fn with_alias(alias: &str, broker: &SecureBroker, file: &str) -> String {
 #[test]
 fn a_flow_logs_in_names_missing_permissions_and_copies_acls_without_write_access() {
     let (a, b) = (SecureBroker::start(""), SecureBroker::start(""));
-    let [source, target] = [&a, &b].map(|broker| Cluster::connect(broker.workspace.load("certs/admin/client.properties")));
+    let [source, target] =
+        [&a, &b].map(|broker| Cluster::connect(broker.workspace.load("certs/admin/client.properties")));
     let setup = Setup::between(&source, &target, "t");
     let acl = |broker: &SecureBroker, line: &str| drop(broker.run(&format!("acl {line}")).success());
     for topic in ["t", "t2"] {

@@ -108,7 +108,8 @@ impl Setup {
 
     /// Writes the properties file with further lines, and returns its path.
     pub fn file(&self, lines: &str) -> String {
-        let (path, source, target) = (self.dir.path().join("mm2.properties"), &self.source.address, &self.target.address);
+        let (path, source, target) =
+            (self.dir.path().join("mm2.properties"), &self.source.address, &self.target.address);
         let text = format!("{FILE}{{a}}.bootstrap.servers = {source}\n{{b}}.bootstrap.servers = {target}\n{lines}\n");
         std::fs::write(&path, self.name(&text)).unwrap();
         path.to_str().unwrap().to_owned()

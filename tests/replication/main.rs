@@ -26,6 +26,7 @@ mod power;
 mod quiet;
 mod raft_port;
 mod recover;
+mod rest_consumers;
 mod retention;
 mod rot;
 mod taken_back;
