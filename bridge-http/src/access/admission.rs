@@ -4,36 +4,58 @@ use std::{io, time::Duration};
 
 use axum::{
     body::{Body, HttpBody},
+    extract::Request,
     http::{HeaderValue, Method, header::RETRY_AFTER, request::Parts},
     response::Response,
 };
 use futures_util::{StreamExt, stream};
 use tidemark_client::Traffic;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::credential::{self, unauthorized};
 use crate::{
     LoginFailure,
     bridge::Bridge,
     error::{Kind, Problem},
+    route::BoxedHandler,
 };
 
 /// `Retry-After` counts whole seconds, so a request waits out a shorter throttle instead of failing.
 const THROTTLE_WAIT_MAX: Duration = Duration::from_millis(100);
+const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the session of the caller, and the time at which its credential expires. `path` is that of the route.
-pub(crate) async fn admit(bridge: &Bridge, head: &Parts, path: &str) -> Result<(Bridge, Option<i64>), Problem> {
-    let (session, expires_ms) = authenticate(bridge, head).await?;
-    match session.client.throttled_for(traffic(&head.method, path)) {
-        Some(wait) if wait > THROTTLE_WAIT_MAX => {
-            let seconds = wait.as_secs() + 1;
-            let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
-            Err(Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds)))
+/// Runs `handler` in the session of the caller. `path` is that of the route.
+pub(crate) async fn admit(
+    bridge: &Bridge,
+    request: Request,
+    path: &str,
+    handler: &BoxedHandler,
+) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let (session, expires_ms) = authenticate(bridge, &head).await?;
+    let traffic = traffic(&head.method, path);
+    check_quota(&session, traffic)?;
+    let mut handling = handler(Request::from_parts(head, body), session.clone());
+    // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
+    while traffic == Traffic::Fetch && !path.starts_with("/consumers/") {
+        match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {
+            Ok(response) => return Ok(end_at_expiry(response, expires_ms)),
+            Err(_) => check_quota(&session, traffic)?,
         }
-        _ => Ok((session, expires_ms)),
     }
+    Ok(end_at_expiry(handling.await, expires_ms))
 }
 
+fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
+    let Some(wait) = session.client.throttled_for(traffic).filter(|wait| *wait > THROTTLE_WAIT_MAX) else {
+        return Ok(());
+    };
+    let seconds = wait.as_secs() + 1;
+    let detail = format!("{} has exceeded a quota; retry in {seconds} s", session.principal);
+    Err(Problem::new(Kind::Throttled, detail).header(RETRY_AFTER, HeaderValue::from(seconds)))
+}
+
+/// Returns the session of the caller, and the time at which its credential expires.
 async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i64>), Problem> {
     let Some(logins) = &bridge.host.logins else { return Ok((bridge.clone(), None)) };
     let (credential, address) = credential::read(head, &bridge.config.trusted_proxies, logins.checks_credentials())?;
@@ -63,7 +85,7 @@ fn traffic(method: &Method, path: &str) -> Traffic {
 }
 
 /// Cuts off a streamed response when the caller's credential expires. The client can resume with a new one.
-pub(crate) fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
+fn end_at_expiry(response: Response, expires_ms: Option<i64>) -> Response {
     let Some(expires_ms) = expires_ms.filter(|_| response.body().size_hint().exact().is_none()) else {
         return response;
     };
