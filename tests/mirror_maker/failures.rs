@@ -7,11 +7,12 @@ use std::{
 
 use harness::{copy_dir, wait::PATIENCE};
 use serde_json::json;
-use tidemark_client::{ProducerConfig, admin::OffsetSpec};
+use tidemark_client::{ClientConfig, ProducerConfig, admin::OffsetSpec};
 
 use crate::{
+    brokers::Three,
     cluster::{Cluster, block_on, numbered, send, until},
-    setup::{Setup, await_log, stop},
+    setup::{Setup, await_log, broker_options, start, stop, tidemark},
 };
 
 /// The end of partition 0 including uncommitted records.
@@ -116,7 +117,7 @@ fn records_that_the_source_deleted_are_declared_as_a_gap() {
     stop(mirror);
     source.write("t", 0, 10..50);
     source.delete_records("t", 30);
-    let mirror = crate::setup::start(&["mirror", "run", &setup.file(""), "--metrics", "127.0.0.1:0"]);
+    let mirror = start(&["mirror", "run", &setup.file(""), "--metrics", "127.0.0.1:0"]);
     await_log(&mirror, "deleted records before they were copied");
     target.await_numbers(copy, 0, (0..10).chain(30..50));
     assert_eq!(setup.await_equal()["gaps"], json!([{ "topic": copy, "partition": 0, "from": 10, "to": 30 }]));
@@ -178,4 +179,43 @@ fn a_source_that_lost_copied_records_stops_the_copy() {
     let _mirror = setup.mirror("");
     until("the copy has stopped", || setup.status(&setup.copy)["reason"].to_string().contains("lost its records"));
     setup.target.await_numbers(&setup.copy, 0, 0..20);
+}
+
+#[test]
+fn flows_into_and_out_of_a_cluster_continue_after_a_leader_is_killed() {
+    let mut three = Three::start_with(|_, options| options.set("transaction.state.log.num.partitions", "1"));
+    let single = broker_options().start();
+    let cluster = Cluster::connect(ClientConfig::new(three.all_running().map(|broker| broker.kafka().to_string())));
+    let setup = Setup::between(&Cluster::at(single.kafka()), &cluster, "t");
+    until("all brokers are up", || block_on(cluster.admin.describe_cluster()).unwrap().brokers.len() == 3);
+    three.run(&["topic", "create", "t", "--partitions", "3", "--replication-factor", "3"]).fine();
+    setup.source.create("t", 3, &[]);
+    let _mirror = setup.mirror("{b}->{a}.enabled=true\n{a}->{b}.replication.factor=3\nsession.timeout.ms=2000");
+    for end in [100, 200] {
+        for (from, to, copy) in [(&setup.source, &cluster, "a-t.t"), (&cluster, &setup.source, "b-t.t")] {
+            (0..3).for_each(|partition| from.write("t", partition, end - 100..end));
+            (0..3).for_each(|partition| drop(to.await_numbers(copy, partition, 0..end)));
+        }
+        if end == 100 {
+            three.kill(three.leader("a-t.t"));
+        }
+    }
+}
+
+#[test]
+fn held_records_are_released_once_the_bandwidth_limit_lets_them_be_copied() {
+    let brokers = [broker_options().set("log.retention.check.interval.ms", "100").start(), broker_options().start()];
+    let setup = Setup::between(&Cluster::at(brokers[0].kafka()), &Cluster::at(brokers[1].kafka()), "t");
+    let Setup { source, target, copy, .. } = &setup;
+    let log_start = || block_on(source.client.list_offset("t", 0, OffsetSpec::Earliest)).unwrap().offset.unwrap();
+    source.create("t", 1, &[("tidemark.hold.until.mirrored", "true"), ("retention.ms", "1")]);
+    source.write("t", 0, 0..100);
+    let _mirror = start(&["mirror", "run", &setup.file("config.properties.exclude=retention.ms"), "--bandwidth", "1"]);
+    until("the first records are released", || log_start() == 100);
+    source.write("t", 0, 100..200);
+    until("status shows the backlog", || setup.status(copy)["lag_records"].as_i64() > Some(0));
+    assert_eq!((log_start(), target.records(copy, 0).len()), (100, 100));
+    tidemark(&["mirror", "limit", "none", "--to", &target.address]).succeeded();
+    target.await_numbers(copy, 0, 0..200);
+    until("all records are released", || log_start() == 200);
 }

@@ -11,6 +11,9 @@
 mod adoption;
 #[cfg(feature = "differential")]
 mod apache;
+#[allow(dead_code, reason = "the replication suite uses the rest")]
+#[path = "../replication/brokers.rs"]
+mod brokers;
 mod cluster;
 mod commands;
 mod failures;

@@ -11,10 +11,13 @@ use crate::{
     setup::{Setup, await_log, start, stop},
 };
 
+#[cfg(feature = "differential")]
+type Scenario = fn(&Setup);
+
 macro_rules! scenarios {
     ($($name:ident),* $(,)?) => {
         #[cfg(feature = "differential")]
-        pub const ALL: &[(&str, fn(&Setup))] = &[$((stringify!($name), $name)),*];
+        pub const ALL: &[(&str, Scenario)] = &[$((stringify!($name), $name)),*];
 
         mod between_tidemarks {
             $(#[test] fn $name() { super::$name(&super::Setup::start()) })*
@@ -64,7 +67,7 @@ fn both_directions_copy_records_and_heartbeats_without_a_loop(setup: &Setup) {
             assert!(
                 heartbeats.iter().flat_map(|one| &one.value).all(|value| value.len() == 10 && value[..2] == [0, 0])
             );
-            heartbeats.iter().filter(|record| record.key.as_deref() == Some(&key)).count() >= 3
+            heartbeats.iter().filter(|record| record.key.as_deref() == Some(&key[..])).count() >= 3
         });
         assert_eq!(from.topics().iter().find(|name| name.starts_with(&format!("{far}.{near}."))), None);
     }

@@ -85,6 +85,12 @@ async fn fetch(session: &Session<'_>, leader: i32, request: Request) -> i32 {
     let response =
         session.source.consumer.fetch_from_leader(leader, &request.places, &limits, config.partition_bytes_max);
     let results = response.await.unwrap_or_else(|error| vec![Err(error.into()); request.places.len()]);
+    // The lag is updated first, because the bandwidth limit may hold the records back for long.
+    for ((key, _), result) in request.keys.iter().zip(&results) {
+        if let (Some(partition), Ok(fetched)) = (session.table.lock().get_mut(key), result) {
+            partition.source_end = fetched.last_stable_offset.max(fetched.next_offset);
+        }
+    }
     for (((key, previous), place), result) in request.keys.iter().zip(&request.places).zip(results) {
         let mut truncation = Ok(None);
         if let Ok(fetched) = &result {
@@ -143,7 +149,6 @@ async fn find_truncation(
 }
 
 fn enqueue(key: &PartitionKey, partition: &mut Partition, fetched: &Fetched) {
-    partition.source_end = fetched.last_stable_offset.max(fetched.next_offset);
     match prepare(fetched.batches(), fetched.offset, partition.batch_bytes_max) {
         Ok(batches) => partition.queue.extend(batches),
         Err(error) => {

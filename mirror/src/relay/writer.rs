@@ -97,7 +97,8 @@ impl Writer<'_> {
                 Some(error) => {
                     if has_code(&error, KafkaError::MESSAGE_TOO_LARGE) {
                         // The limit is lower than assumed, for example because the target recompresses batches.
-                        partition.batch_bytes_max = (rejected_bytes / 2).max(SPLIT_BYTES_MIN);
+                        partition.batch_bytes_max =
+                            (rejected_bytes / 2).max(SPLIT_BYTES_MIN).min(partition.batch_bytes_max);
                     }
                     partition.rewind();
                     partition.pause(&key, format!("target: {error}"), REJECTION_PAUSE);
