@@ -1,5 +1,4 @@
-//! What is run for each kind of server: ours, the floor, Apache Kafka through `kafka.sh`. Not here: its life
-//! (`server`).
+//! The commands that start Tidemark, the floor and Apache Kafka. `server` manages the processes.
 
 use std::{
     fs,
@@ -50,7 +49,7 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
     if !kind.is_floor() {
         command.args(["server", "--no-http", "--listen", &listeners(node)]);
         command.args(node.keystore.iter().map(|path| format!("--set=ssl.keystore.location={}", path.display())));
-        // As `kafka.sh` has it.
+        // Match the setting in `kafka.sh`.
         command.arg("--data").arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
         if nodes.len() > 1 {
             let voter = |(place, node): (usize, &Node)| format!("{}@127.0.0.1:{}", place + 1, node.peer_port);

@@ -1,5 +1,4 @@
-//! A server under test: one process, or three that replicate, killed and removed at its end. Not here: what is run for
-//! each kind (`program`).
+//! A server under test, made of one process or three replicating ones. `program` builds their commands.
 
 use std::{
     fs,
@@ -39,7 +38,7 @@ pub(super) struct Node {
 /// A running server; it is killed and its data removed when this is dropped.
 #[derive(Debug)]
 pub struct Server {
-    /// The one it is.
+    /// The kind of server.
     pub kind: Kind,
     /// From the start of the processes until their ports were open.
     pub started_in: Duration,
@@ -219,7 +218,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Its last words, if it ended by itself.
+        // Print the output of a server that has exited unexpectedly.
         if let Err(error) = self.has_ended() {
             eprintln!("bench: {}: {error}", self.kind.name());
         }

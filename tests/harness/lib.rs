@@ -1,8 +1,7 @@
-//! What every suite stands on: the real binary as a process, Apache Kafka beside it, raw connections, bounded waits.
+//! The harness for all test suites: broker processes, Apache Kafka, raw connections and bounded waits.
 //!
-//! Nothing here knows how the broker works inside; it is driven through its command line, its sockets and signals.
-//! Everything that waits has a limit, everything that is started ends when its value is dropped, and a failing test
-//! prints what its broker said.
+//! It drives the broker only through its command line, sockets and signals. Every wait has a timeout, every process is
+//! stopped when its handle is dropped, and a failing test prints its broker's output.
 #![allow(
     clippy::disallowed_methods,
     reason = "a test stands outside the seams: real clock, real files, real processes"

@@ -1,4 +1,4 @@
-//! HTTP at any broker of a cluster, whoever leads the partition. Not here: what HTTP says (`bridge`).
+//! HTTP requests work on any broker of a cluster, regardless of the partition's leader.
 
 use harness::{
     eventually,

@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_record::{BatchHeader, Records, TimestampType, builder, compression::INFLATED_BYTES_MAX};
-use tidemark_server::log::{FrameScan, InternalKind, Scanned, SegmentHeader, segments_in};
+use tidemark_server::log::{FrameScan, InternalKind, ScanItem, SegmentHeader, segments_in};
 
 use super::directory::{Directory, name};
 use crate::{
@@ -89,7 +89,7 @@ impl Dump {
         let (mut next_index, mut whole) = (None, true);
         while let Some(scanned) = scan.next_scanned().map_err(Failure::new)? {
             match scanned {
-                Scanned::Frame { position, header, bytes } => {
+                ScanItem::Frame { position, header, bytes } => {
                     let parsed = SegmentHeader::parse(&bytes).filter(|_| position == 0);
                     let index = if position == 0 { None } else { next_index };
                     // The frames of a compacted segment have no Raft index.
@@ -98,7 +98,7 @@ impl Dump {
                     let frame = Frame { segment: &segment, position, index, header: &header, bytes: &bytes };
                     self.frame(out, &mut page, &frame)?;
                 }
-                Scanned::Bad { from, to, cause } => {
+                ScanItem::Bad { from, to, cause } => {
                     (next_index, whole) = (None, false);
                     page.print(out)?;
                     let to = to.map_or_else(|| "the end".to_owned(), |to| to.to_string());

@@ -223,7 +223,7 @@ fn recover(
     let config = StorageConfig::new(data_dir, node_id);
     let storage = Storage::open(disk, &config, &Random::os()).map_err(Failure::new)?;
     for name in shortened {
-        match storage.reopen_as_it_lies(name).map_err(Failure::new)? {
+        match storage.reopen_as_found(name).map_err(Failure::new)? {
             Some(end) => say(&format!("{name} ends at offset {end} now"))?,
             None => output::note(&format!("{name} is in no checkpoint: the next start sets it aside")),
         }

@@ -7,9 +7,9 @@ use tidemark_record::{BatchHeader, Records, builder, compression::INFLATED_BYTES
 use super::{
     config::LogConfig,
     error::{LogError, at},
-    frame::{Compacted, HEADER_FRAME_LEN, SEGMENT_FORMAT, SegmentHeader},
+    frame::{CompactionTrailer, HEADER_FRAME_LEN, SEGMENT_FORMAT, SegmentHeader},
     index::{COMPACTED, Row, SegmentIndex},
-    scan::{FrameScan, Scanned},
+    scan::{FrameScan, ScanItem},
     segment::{Segment, file_name, records_timestamp},
 };
 use crate::os::{checksum, disk::Disk};
@@ -54,7 +54,7 @@ pub struct SegmentCheck {
     /// The header frame, if intact.
     pub header: Option<SegmentHeader>,
     /// The trailer of a compacted segment, if intact.
-    pub compacted: Option<Compacted>,
+    pub compacted: Option<CompactionTrailer>,
     /// Good batches.
     pub batches: u64,
     /// The records in the good batches.
@@ -109,8 +109,8 @@ pub fn check_segment(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool
     let mut checker = Checker { check, rows: Rows::open(disk, dir, base_offset)?, running_crc: 0, max_timestamp: -1 };
     while let Some(scanned) = scan.next_scanned()? {
         match scanned {
-            Scanned::Frame { position, header, bytes } => checker.frame(position, &header, &bytes),
-            Scanned::Bad { from, to, cause } => checker.bad(from, to, &cause.to_string()),
+            ScanItem::Frame { position, header, bytes } => checker.frame(position, &header, &bytes),
+            ScanItem::Bad { from, to, cause } => checker.bad(from, to, &cause.to_string()),
         }
     }
     checker.finish(active);
@@ -133,12 +133,12 @@ pub fn rebuild_index(disk: &dyn Disk, dir: &Path, base_offset: i64, active: bool
     let interval = LogConfig::default().index_interval_bytes;
     let (mut index, mut next_offset, mut whole) = (header.first_index, base_offset, true);
     while let Some(scanned) = scan.next_scanned()? {
-        let Scanned::Frame { position, header, bytes } = scanned else {
+        let ScanItem::Frame { position, header, bytes } = scanned else {
             whole = false;
             break;
         };
         let full = segment.note_frame(&header, index, checksum::crc32c(&bytes), interval);
-        match Compacted::parse(&bytes) {
+        match CompactionTrailer::parse(&bytes) {
             Some(compacted) => (segment.compacted, index) = (Some(compacted), compacted.next_index),
             None => index += u64::from(position > 0 && !is_compacted),
         }
@@ -198,7 +198,7 @@ impl Checker {
         let compacted = check.header.is_some_and(|header| header.is_compacted());
         // Frames of a compacted segment have no index of their own.
         check.next_index = if position == 0 || compacted { index } else { index.map(|index| index + 1) };
-        check.compacted = Compacted::parse(bytes).filter(|_| compacted && header.is_internal());
+        check.compacted = CompactionTrailer::parse(bytes).filter(|_| compacted && header.is_internal());
         check.last_leader_epoch = header.partition_leader_epoch;
         check.good_end = position + bytes.len() as u64;
         if !header.is_internal() && !header.attributes.is_control() {

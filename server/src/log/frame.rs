@@ -18,7 +18,7 @@ use crate::os::disk::SharedFile;
 
 /// The format of a segment whose frames have consecutive Raft indexes.
 const PLAIN_FORMAT: u16 = 1;
-/// The format of a compacted segment, which has gaps and ends with a [`Compacted`] trailer.
+/// The format of a compacted segment, which has gaps and ends with a [`CompactionTrailer`] trailer.
 const COMPACTED_FORMAT: u16 = 2;
 /// The newest segment format there is.
 pub(super) const SEGMENT_FORMAT: u16 = COMPACTED_FORMAT;
@@ -147,7 +147,7 @@ impl SegmentHeader {
 /// The trailer of a compacted segment. It records the range of original frames that the segment covers. It is the last
 /// frame, so that a truncated segment is detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Compacted {
+pub struct CompactionTrailer {
     /// The byte position of the trailer itself.
     pub position: u64,
     /// The Raft index that follows the last original frame.
@@ -162,7 +162,7 @@ pub struct Compacted {
     pub horizon_ms: i64,
 }
 
-impl Compacted {
+impl CompactionTrailer {
     /// The last frame of a compacted segment.
     pub(super) fn frame(&self) -> Bytes {
         let mut payload = Vec::with_capacity(COMPACTED_PAYLOAD_LEN);
@@ -236,14 +236,20 @@ mod tests {
     #[test]
     fn a_compacted_segments_last_frame_reads_back_and_is_internal() {
         let (next_index, next_offset, last_epoch) = (12, 90, 4);
-        let known =
-            Compacted { position: 777, next_index, next_offset, last_epoch, clean_offset: 50, horizon_ms: i64::MAX };
+        let known = CompactionTrailer {
+            position: 777,
+            next_index,
+            next_offset,
+            last_epoch,
+            clean_offset: 50,
+            horizon_ms: i64::MAX,
+        };
         let frame = known.frame();
         let header = tidemark_record::batch::verify(&frame).unwrap();
         assert!(header.is_internal() && header.attributes.is_control());
         assert_eq!((header.base_offset, header.partition_leader_epoch, frame.len()), (90, 4, COMPACTED_FRAME_LEN));
-        assert_eq!(Compacted::parse(&frame), Some(known));
+        assert_eq!(CompactionTrailer::parse(&frame), Some(known));
         assert_eq!(SegmentHeader::parse(&frame), None);
-        assert_eq!(Compacted::parse(&internal(InternalKind::Compacted, &[0; 60], 0, 0)), None);
+        assert_eq!(CompactionTrailer::parse(&internal(InternalKind::Compacted, &[0; 60], 0, 0)), None);
     }
 }

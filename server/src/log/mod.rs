@@ -63,13 +63,13 @@ pub use compact::{
 pub use config::{LogConfig, LogIdentity};
 pub use copy::PinnedFile;
 pub use error::{AppendError, LogError, ReadError, SequenceError};
-pub use frame::{Compacted, InternalKind, SegmentHeader};
+pub use frame::{CompactionTrailer, InternalKind, SegmentHeader};
 pub use leader_epoch::EpochEntry;
 pub use log::{ALONE, Capture, Log};
 pub use open::{Extent, OpenReport};
 pub use producer_state::{ProducerInfo, ProducerTerms, SequenceCheck, VerifiedAt};
 pub use read::{FileSlice, ReadSlices};
-pub use scan::{FrameScan, Scanned};
+pub use scan::{FrameScan, ScanItem};
 pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};
 pub use timestamp::TimestampOffset;
 pub use txn_index::AbortedTransaction;

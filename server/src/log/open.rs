@@ -7,7 +7,7 @@ use super::{
     LogEnd,
     config::{LogConfig, LogIdentity},
     error::{LogError, at},
-    frame::{Compacted, HEADER_FRAME_LEN, SegmentHeader},
+    frame::{CompactionTrailer, HEADER_FRAME_LEN, SegmentHeader},
     log::Log,
     segment::Segment,
     txn_index::TxnIndex,
@@ -240,11 +240,11 @@ impl Log {
     }
 
     /// Reconstructs a damaged trailer from the header of the next segment.
-    fn compacted_by_next(&self, place: usize) -> Result<Compacted, LogError> {
+    fn compacted_by_next(&self, place: usize) -> Result<CompactionTrailer, LogError> {
         let (segment, next) = (&self.segments[place], self.segments.get(place + 1));
         let next = next.ok_or_else(|| self.damaged("no active segment follows the compacted segments"))?;
         let header = next.read_header(&*self.disk, &self.dir)?;
-        Ok(Compacted {
+        Ok(CompactionTrailer {
             position: segment.size.into(),
             next_index: header.first_index,
             next_offset: next.base_offset,

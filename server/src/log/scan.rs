@@ -14,7 +14,7 @@ const WINDOW: usize = 1 << 20;
 
 /// A frame or a damaged range in a segment.
 #[derive(Debug, Clone)]
-pub enum Scanned {
+pub enum ScanItem {
     /// A complete frame with a valid checksum.
     Frame {
         /// The byte position in the segment.
@@ -64,7 +64,7 @@ impl FrameScan {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn next_scanned(&mut self) -> Result<Option<Scanned>, LogError> {
+    pub fn next_scanned(&mut self) -> Result<Option<ScanItem>, LogError> {
         if self.position >= self.end {
             return Ok(None);
         }
@@ -72,12 +72,12 @@ impl FrameScan {
         match self.frame_at(from)? {
             Ok((header, bytes)) => {
                 self.position += bytes.len() as u64;
-                Ok(Some(Scanned::Frame { position: from, header, bytes }))
+                Ok(Some(ScanItem::Frame { position: from, header, bytes }))
             }
             Err(cause) => {
                 let to = self.next_good_behind(from)?;
                 self.position = to.unwrap_or(self.end);
-                Ok(Some(Scanned::Bad { from, to, cause }))
+                Ok(Some(ScanItem::Bad { from, to, cause }))
             }
         }
     }

@@ -12,7 +12,7 @@ use tidemark_record::BatchHeader;
 
 use super::{
     error::{LogError, at},
-    frame::{Compacted, HEADER_FRAME_LEN, SegmentHeader},
+    frame::{CompactionTrailer, HEADER_FRAME_LEN, SegmentHeader},
     index::{BadIndex, COMPACTED, ROW_LEN, Row, SegmentIndex},
     txn_index::{self, TxnIndex},
     walk::FrameWalk,
@@ -47,7 +47,7 @@ pub(super) struct Segment {
     pub running_crc: u32,
     pub bytes_since_row: u32,
     /// The trailer of a compacted segment, whose frames no longer have Raft indexes.
-    pub compacted: Option<Compacted>,
+    pub compacted: Option<CompactionTrailer>,
     pub index: SegmentIndex,
     pub txn_index: TxnIndex,
     /// The index file cannot be trusted: reads walk from the start until it is rebuilt.
@@ -362,8 +362,8 @@ impl Segment {
     }
 
     /// Reads and checks the last frame of a compacted segment.
-    pub fn read_compacted(&self, disk: &dyn Disk, dir: &Path) -> Result<Compacted, LogError> {
-        Compacted::read(&self.file(disk, dir)?, &self.path(dir), self.size.into())
+    pub fn read_compacted(&self, disk: &dyn Disk, dir: &Path) -> Result<CompactionTrailer, LogError> {
+        CompactionTrailer::read(&self.file(disk, dir)?, &self.path(dir), self.size.into())
     }
 
     /// Reads and checks the header frame.

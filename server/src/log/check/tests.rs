@@ -71,7 +71,7 @@ fn damage_is_located_and_later_frames_are_still_counted() {
     let whole = check_segment(&*disk, Path::new(DIR), base, false).unwrap();
     let mut scan = FrameScan::open(&*disk, &Path::new(DIR).join(file_name(base, "log"))).unwrap();
     let mut positions = Vec::new();
-    while let Some(Scanned::Frame { position, .. }) = scan.next_scanned().unwrap() {
+    while let Some(ScanItem::Frame { position, .. }) = scan.next_scanned().unwrap() {
         positions.push(position);
     }
     // Corrupt a payload byte and the length field.

@@ -10,7 +10,7 @@ use tidemark_record::BatchHeader;
 use super::{
     super::{
         error::{LogError, at},
-        frame::Compacted,
+        frame::CompactionTrailer,
         segment::{Segment, file_name},
     },
     error::CompactionError,
@@ -106,7 +106,8 @@ impl Output {
         clean_offset: i64,
         replaced: Vec<(i64, u32)>,
     ) -> Result<CleanedSegment, CompactionError> {
-        let compacted = Compacted { position: self.segment.size.into(), ..last.reach(clean_offset, self.horizon_ms) };
+        let compacted =
+            CompactionTrailer { position: self.segment.size.into(), ..last.reach(clean_offset, self.horizon_ms) };
         self.segment.compacted = Some(compacted);
         self.push(&compacted.frame())?;
         self.write()?;
@@ -132,8 +133,8 @@ impl Output {
 
 impl Source {
     /// The trailer for a compacted segment that ends where this source ends.
-    fn reach(&self, clean_offset: i64, horizon_ms: i64) -> Compacted {
+    fn reach(&self, clean_offset: i64, horizon_ms: i64) -> CompactionTrailer {
         let (next_index, next_offset, last_epoch) = (self.next_index, self.next_offset, self.last_epoch);
-        Compacted { position: 0, next_index, next_offset, last_epoch, clean_offset, horizon_ms }
+        CompactionTrailer { position: 0, next_index, next_offset, last_epoch, clean_offset, horizon_ms }
     }
 }

@@ -7,7 +7,7 @@ use tidemark_record::{BatchHeader, HEADER_LEN, batch};
 use super::{
     super::{
         error::at,
-        frame::{Compacted, SegmentHeader},
+        frame::{CompactionTrailer, SegmentHeader},
     },
     error::CompactionError,
 };
@@ -28,7 +28,7 @@ pub(super) struct Source {
     pub crc: u32,
     pub path: PathBuf,
     pub header: SegmentHeader,
-    pub compacted: Option<Compacted>,
+    pub compacted: Option<CompactionTrailer>,
     /// The Raft index and offset that follow the segment, and the leader epoch of its last original frame.
     pub next_index: u64,
     pub next_offset: i64,

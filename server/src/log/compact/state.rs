@@ -43,7 +43,7 @@ impl Log {
         let first_dirty = self.first_dirty_place();
         let size = |from: usize, to: usize| self.segments.range(from..to).map(|one| u64::from(one.size)).sum::<u64>();
         let clean = first_dirty.min(end);
-        let expired = |compacted: super::super::Compacted| compacted.horizon_ms <= now_ms;
+        let expired = |compacted: super::super::CompactionTrailer| compacted.horizon_ms <= now_ms;
         let mut state = CompactionState {
             dirty_bytes: size(clean, end),
             clean_bytes: size(0, clean),

@@ -15,7 +15,7 @@ use std::{
 use super::{
     super::{
         error::{LogError, at},
-        frame::Compacted,
+        frame::CompactionTrailer,
         log::Log,
         segment::{Segment, file_name},
         txn_index,
@@ -157,7 +157,7 @@ impl Log {
             let path = path_of(&dir, first, "log", SWAP);
             let len = entries.iter().find(|entry| dir.join(&entry.name) == path).map_or(0, |entry| entry.len);
             let file = at(&path, disk.open(&path, OpenMode::Read))?;
-            let compacted = Compacted::read(&file, &path, len)?;
+            let compacted = CompactionTrailer::read(&file, &path, len)?;
             self.remove_derived(first)?;
             // The rename replaces the first segment's file.
             for base_offset in super::super::segments_in(&*disk, &dir)? {

@@ -14,7 +14,7 @@ impl Storage {
     ///
     /// # Errors
     /// Fails on an I/O error or if nothing intact is left.
-    pub fn reopen_as_it_lies(&self, name: &str) -> Result<Option<i64>, StorageError> {
+    pub fn reopen_as_found(&self, name: &str) -> Result<Option<i64>, StorageError> {
         let list = self.list();
         let Some(entry) = list.by_id.values().find(|entry| entry.dir == name) else { return Ok(None) };
         let identity = LogIdentity { topic_id: entry.key.0, partition: entry.key.1 };

@@ -121,7 +121,7 @@ fn a_read_detects_corruption_outside_the_batch_checksum() {
     for base in crate::log::segments_in(&disk, &Path::new(DIR).join("t-0")).unwrap() {
         let path = Path::new(DIR).join(format!("t-0/{base:020}.log"));
         let mut scan = crate::log::FrameScan::open(&disk, &path).unwrap();
-        while let Some(crate::log::Scanned::Frame { position, header, .. }) = scan.next_scanned().unwrap() {
+        while let Some(crate::log::ScanItem::Frame { position, header, .. }) = scan.next_scanned().unwrap() {
             for (byte, bit) in (0..16).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
                 disk.corrupt(&path, position as usize + byte, 1 << bit);
                 let found = served(&replica, 1, 63);
