@@ -1,4 +1,4 @@
-//! Takes in a request's body within its bounds, and inflates it. Not here: what it means.
+//! Reads and decompresses a request body within its limits. `input` interprets it.
 
 use axum::{
     body::{Body, HttpBody},
@@ -17,19 +17,19 @@ use crate::{
     room::{Room, Share},
 };
 
-/// What a body may have without a share of the common room: small records pass however many large ones are stuck.
+/// Bodies up to this size need no reservation, so small records get through even if large ones have used up the budget.
 const FREE_BYTES: usize = 32 * 1024;
-/// Bytes that are inflated at once, before there must be room for more.
+/// The number of bytes that are decompressed before the reservation grows.
 const PIECE_BYTES: usize = 8 * 1024;
 
-/// Bounds of bodies: of each, and of all large ones together.
+/// Enforces the size limit of each body and the memory budget of all large bodies.
 #[derive(Debug)]
 pub(crate) struct BodyRoom {
     bytes_max: usize,
     pub(crate) budget: Room,
 }
 
-/// A body and its share of the common room.
+/// A body with its memory reservation.
 #[derive(Debug)]
 pub(crate) struct TakenBody {
     pub(crate) bytes: Bytes,
@@ -41,10 +41,10 @@ impl BodyRoom {
         Self { bytes_max, budget: Room::new(together_bytes_max).exempting(FREE_BYTES) }
     }
 
-    /// Reads a body to its end and inflates it.
+    /// Reads a body to its end and decompresses it.
     ///
     /// # Errors
-    /// Too large, too slow, malformed, an encoding that is not known; or no room at the moment.
+    /// The body is too large, too slow, malformed or in an unknown encoding, or the memory budget is used up.
     pub(crate) async fn take(&self, headers: &HeaderMap, body: Body) -> Result<TakenBody, Problem> {
         let codec = encoding(headers)?;
         let taken = self.collect(body).await?;
@@ -54,7 +54,7 @@ impl BodyRoom {
         self.inflate(codec, &taken.bytes)
     }
 
-    /// What comes out takes a share of its own, as it comes.
+    /// The output has its own reservation, which grows with it.
     fn inflate(&self, codec: Compression, bytes: &[u8]) -> Result<TakenBody, Problem> {
         let refused = |error| match error {
             CompressionError::TooLarge { .. } => too_large(self.bytes_max),
@@ -97,7 +97,7 @@ impl BodyRoom {
         }
     }
 
-    /// Makes sure that a body may have `bytes` by now.
+    /// Checks that a body may grow to `bytes`.
     fn admit(&self, bytes: usize, share: &mut Share) -> Result<(), Problem> {
         if bytes > self.bytes_max {
             return Err(too_large(self.bytes_max));
@@ -113,7 +113,7 @@ pub(crate) fn too_large(bytes_max: usize) -> Problem {
     Problem::new(Kind::TooLarge, detail).member("bytes_max", bytes_max).closing()
 }
 
-/// Refuses a body whose end is not announced: by HTTP there is none, and an empty one would be taken for it.
+/// Rejects a request without a length. HTTP treats its body as empty, which would silently write an empty record.
 ///
 /// # Errors
 /// The request has neither a length nor chunks.
@@ -139,7 +139,7 @@ pub(crate) fn encoding(headers: &HeaderMap) -> Result<Compression, Problem> {
     }
 }
 
-/// The body ended before its end: late, malformed, or the client went away.
+/// The problem for a body that timed out, is malformed, or whose client disconnected.
 pub(crate) fn failed(error: &axum::Error) -> Problem {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     let mut kind = None;

@@ -1,5 +1,5 @@
-//! Content codings (RFC 9110 section 8.4): their names, and answers that are compressed for who understands it. Not here: how a body
-//! is taken in. Streams of events are never compressed: each quiet one would keep the memory of a codec.
+//! Parses content codings (RFC 9110, section 8.4) and compresses responses. `body` decompresses requests. Event streams
+//! are never compressed, because each idle stream would hold the memory of a codec.
 
 use axum::http::{
     HeaderMap, HeaderValue,
@@ -10,12 +10,12 @@ use tokio::task::yield_now;
 
 /// A smaller body is sent in one packet either way.
 const BYTES_MIN: usize = 1024;
-/// What is compressed before others have their turn: about a millisecond's work.
+/// The number of bytes that are compressed before the task yields, which takes about a millisecond.
 const PIECE_BYTES: usize = 64 * 1024;
 /// Both codecs gain little above it, and gzip takes twice the time.
 const LEVEL: i32 = 3;
 
-/// A coding by its name. Character sets stand there by a common mistake, and say that nothing is encoded.
+/// Parses the name of a coding. Clients often send a character set here by mistake; it counts as no coding.
 pub(crate) fn by_name(name: &str) -> Option<Compression> {
     match name.trim().to_ascii_lowercase().as_str() {
         "identity" | "none" | "utf-8" | "utf8" => Some(Compression::None),
@@ -25,7 +25,7 @@ pub(crate) fn by_name(name: &str) -> Option<Compression> {
     }
 }
 
-/// The coding that a client likes best; of those it likes alike, the one that costs least.
+/// Returns the client's preferred coding. On a tie, the faster codec wins.
 pub(crate) fn accepted(headers: &HeaderMap) -> Compression {
     let lines = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|line| line.to_str().ok());
     let (mut gzip, mut zstd) = (0.0, 0.0);
@@ -46,7 +46,7 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Compression {
     }
 }
 
-/// Compresses the body of an answer where that helps, and says so in its headers.
+/// Compresses a response body if that makes it smaller, and sets the headers accordingly.
 pub(crate) async fn encode(codec: Compression, headers: &mut HeaderMap, body: Vec<u8>) -> Vec<u8> {
     headers.append(VARY, HeaderValue::from_static("accept-encoding"));
     if codec == Compression::None || body.len() < BYTES_MIN {
@@ -61,7 +61,7 @@ pub(crate) async fn encode(codec: Compression, headers: &mut HeaderMap, body: Ve
     }
 }
 
-/// None: it would not be smaller.
+/// Returns `None` if the result would not be smaller.
 async fn deflated(codec: Compression, body: &[u8]) -> Option<Vec<u8>> {
     let mut deflater = Deflater::new(codec, Some(LEVEL), body.len()).ok()?;
     for piece in body.chunks(PIECE_BYTES) {
@@ -98,7 +98,7 @@ mod tests {
     async fn only_what_gets_smaller_is_compressed() {
         let mut state = 1_u64;
         let noise: Vec<u8> = std::iter::repeat_with(|| {
-            // xorshift: what it gives has no pattern that a codec could find
+            // The output of xorshift is incompressible.
             state ^= state << 13;
             state ^= state >> 7;
             state ^= state << 17;

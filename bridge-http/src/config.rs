@@ -1,4 +1,4 @@
-//! What the bridge is told when it starts: bounds of every request, and how long it waits for whom.
+//! The limits and timeouts of the bridge.
 
 use std::time::Duration;
 
@@ -7,27 +7,28 @@ use crate::{AllowedOrigin, Dialect, TrustedProxy};
 /// Settings of the bridge. Start from the default and change fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BridgeConfig {
-    /// The most bytes of a body, as sent and as inflated. Default 1 MiB.
+    /// The maximum size of a body, before and after decompression. Default 1 MiB.
     pub body_bytes_max: usize,
-    /// Bytes that bodies above 32 KiB, as sent or as inflated, may take together until they are written; beyond that they are
-    /// refused. Default 16 MiB.
+    /// The memory for all uploads and bodies above 32 KiB until they are written. Further ones are rejected. Default 16
+    /// MiB.
     pub bodies_bytes_max: usize,
-    /// Bytes that answers above 64 KiB may take together until they are sent; more wait, then are refused. Default 16 MiB.
+    /// The memory for all responses above 64 KiB until they are sent. Further ones wait briefly and are then rejected.
+    /// Default 16 MiB.
     pub answers_bytes_max: usize,
-    /// The most bytes of a request line and its headers. Default 16 KiB.
+    /// The maximum size of a request line with its headers. Default 16 KiB.
     pub head_bytes_max: usize,
-    /// The most bytes of a request target. Default 4 KiB.
+    /// The maximum size of a request target. Default 4 KiB.
     pub target_bytes_max: usize,
-    /// The most header lines. Default 100.
+    /// The maximum number of header lines. Default 100.
     pub headers_max: usize,
-    /// Open connections; further ones are answered 503 and closed. Default 1,024.
+    /// The maximum number of open connections. Further ones get a 503 and are closed. Default 1,024.
     pub connections_max: usize,
-    /// From the first byte of a head to its last, and from the opening of a connection to the first byte. Default 10 s.
+    /// The time to receive a request's headers, and for a new connection to send its first byte. Default 10 s.
     pub head_timeout: Duration,
-    /// From the end of a head to the end of its body. Default 30 s.
+    /// The time to receive a body. In a bulk upload it limits each pause. Default 30 s.
     pub body_timeout: Duration,
-    /// Between an answer and the next request, as it is announced. Default 75 s: many devices send once a minute, and a limit of a
-    /// minute would end their connections just as they send.
+    /// The announced time between a response and the next request. Default 75 s, because many devices send once a
+    /// minute and a timeout of 60 s would close their connections just as they send.
     pub idle_timeout: Duration,
     /// How long a client may read nothing of its answer. Default 30 s.
     pub write_timeout: Duration,
@@ -35,15 +36,15 @@ pub struct BridgeConfig {
     pub delivery_timeout: Duration,
     /// The longest that a reader may wait for records. Default 60 s.
     pub wait_max: Duration,
-    /// The most bytes of records in one answer; the first record is always given whole. Default 4 MiB.
+    /// The maximum size of the records in one response. The first record is always complete. Default 4 MiB.
     pub read_bytes_max: usize,
-    /// The most records in one answer. Default 10,000.
+    /// The maximum number of records in one response. Default 10,000.
     pub read_records_max: usize,
     /// Origins of pages that may use the bridge, beside those of its own site. Default none.
     pub allowed_origins: Vec<AllowedOrigin>,
-    /// Proxies whose `Forwarded` and `X-Forwarded-` headers say how the client asked. Default none.
+    /// Proxies whose `Forwarded` and `X-Forwarded-` headers are trusted. Default none.
     pub trusted_proxies: Vec<TrustedProxy>,
-    /// How long answers under way may take once the bridge is told to stop. Default 5 s.
+    /// How long running requests may take during a shutdown. Default 5 s.
     pub shutdown_timeout: Duration,
     /// The dialect of the routes below `/topics` and `/consumers`. Default Strimzi.
     pub rest_dialect: Dialect,

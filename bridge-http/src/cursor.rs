@@ -1,15 +1,14 @@
-//! Where somebody is in a topic: the last record that was had of each partition, `0:15,1:7`. Of one partition it is the record's
-//! position. Callers keep it as it is; the bridge keeps nothing.
+//! A reader's position in a topic: the last offset that it has received from each partition, as in `0:15,1:7`. For a
+//! single partition this equals the record's position. The client stores the cursor, and the bridge keeps no state.
 
 use std::{collections::BTreeMap, fmt};
 
-/// Partitions by number, each with the offset of the last record that was had; -1 before the first. Those that are absent were not
-/// begun.
+/// The last received offset by partition. It is -1 or absent if the reader has received nothing from a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Cursor(BTreeMap<i32, i64>);
 
 impl Cursor {
-    /// None: the text is none.
+    /// Returns `None` if the text is not a cursor.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut seen = BTreeMap::new();
         for place in text.split(',') {
@@ -23,7 +22,7 @@ impl Cursor {
         Some(Self(seen))
     }
 
-    /// The offset to go on at; None in a partition that was not begun.
+    /// The offset at which to continue, or `None` if the cursor does not have the partition.
     pub(crate) fn next_offset(&self, partition: i32) -> Option<i64> {
         self.0.get(&partition).map(|seen| seen + 1)
     }
@@ -35,7 +34,7 @@ impl Cursor {
 }
 
 impl FromIterator<(i32, i64)> for Cursor {
-    /// From partitions and the offsets to go on at.
+    /// Takes partitions with the offsets at which to continue.
     fn from_iter<I: IntoIterator<Item = (i32, i64)>>(next_offsets: I) -> Self {
         Self(next_offsets.into_iter().map(|(partition, next)| (partition, next - 1)).collect())
     }
@@ -43,7 +42,7 @@ impl FromIterator<(i32, i64)> for Cursor {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // one that was not begun needs no place, but an empty text would be no cursor
+        // Unread partitions are omitted, but a cursor needs at least one entry.
         let begun = self.0.iter().filter(|(_, seen)| **seen >= 0);
         let first = self.0.iter().take(usize::from(self.0.values().all(|seen| *seen < 0)));
         for (at, (partition, seen)) in first.chain(begun).enumerate() {

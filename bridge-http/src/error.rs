@@ -1,8 +1,8 @@
-//! The one mapping from what went wrong to a status: `application/problem+json` (RFC 9457). Not here: the wrong things.
+//! Maps errors to HTTP responses of the type `application/problem+json` (RFC 9457).
 //!
-//! `type` is stable and relative, `/problems/NAME`; `title` and `status` follow from it, and so does `retryable`: whether
-//! the same request may succeed later. `kafka_error` is the broker's code where it gave one. No text of ours or of a broker
-//! above 499 is passed on: it goes to the log.
+//! `type` is a stable relative URI, `/problems/NAME`. It determines `title`, `status` and `retryable`, which says
+//! whether the same request may succeed later. `kafka_error` is the broker's error code, if there is one. With a 5xx
+//! status, the underlying message is logged and not sent to the client.
 
 use axum::{
     http::{
@@ -123,7 +123,7 @@ impl Kind {
     }
 }
 
-/// An answer that says what went wrong.
+/// An error response.
 #[derive(Debug, Clone)]
 pub(crate) struct Problem(Box<Parts>);
 
@@ -142,7 +142,7 @@ impl Problem {
         Self(Box::new(Parts { kind, detail: detail.into(), kafka_error: None, members, headers }))
     }
 
-    /// The connection ends with the answer.
+    /// Closes the connection after the response.
     pub(crate) fn closing(self) -> Self {
         self.header(CONNECTION, HeaderValue::from_static("close"))
     }
@@ -164,7 +164,7 @@ impl Problem {
         self
     }
 
-    /// What a broker refused; `partition` where the request was about one.
+    /// Converts a broker's error. `partition` is set if the request was about one partition.
     fn from_kafka(error: &KafkaError, partition: Option<i32>) -> Self {
         let kind = match error.code {
             KafkaError::UNKNOWN_TOPIC_OR_PARTITION if partition.is_some() => Kind::UnknownPartition,
@@ -233,7 +233,7 @@ impl From<ProduceError> for Problem {
             ProduceError::Client(error) => Self::from(error),
             ProduceError::Closed => Self::new(Kind::BrokerUnavailable, "the bridge is stopping"),
         };
-        // a device must know that sending again could store the record twice
+        // The client must know that a retry could store the record twice.
         if error.maybe_written() { problem.member("maybe_written", true) } else { problem }
     }
 }
@@ -279,7 +279,7 @@ impl From<Refusal> for Problem {
 }
 
 impl Problem {
-    /// The object that says it.
+    /// Returns the response body.
     pub(crate) fn to_json(&self) -> Value {
         let Parts { kind, detail, kafka_error, members, .. } = self.0.as_ref();
         let (name, status, title) = kind.row();
@@ -356,7 +356,7 @@ mod tests {
             assert_eq!(body["kafka_error"], code);
             assert_eq!(body["retryable"], retry_after.is_some());
             assert_eq!(headers.get(RETRY_AFTER).map(|value| value.to_str().unwrap()), retry_after, "{code}");
-            // above 499 nothing of the machine behind is told
+            // A 5xx response reveals nothing about the server.
             assert_eq!(body["detail"].as_str().unwrap().contains("secret"), status < 500, "{code}");
         }
     }

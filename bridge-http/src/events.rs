@@ -1,5 +1,5 @@
-//! Records as server-sent events (the HTML standard): first those that are there, then each as it is committed. Every event has an id
-//! from which a client goes on after a cut, at any bridge.
+//! Sends records as server-sent events: first the stored ones, and then each new one when it is committed. With the id
+//! of an event, a client can resume at any bridge.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -29,18 +29,19 @@ use crate::{
 
 /// Sent first: how long a browser waits before it connects again.
 const OPENING: &[u8] = b"retry: 1000\n\n";
-/// A comment, which clients leave out. It keeps proxies from closing a quiet stream, and shows that a client is gone.
+/// A comment, which clients ignore. It keeps proxies from closing an idle stream, and detects clients that have gone.
 const HEARTBEAT: &[u8] = b":\n\n";
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(15);
-/// How long a broker holds a question for the next record.
+/// How long a fetch waits at the broker for the next record.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// What is sent at a time.
+/// The number of bytes that are sent at a time.
 const PIECE_BYTES: usize = 32 * 1024;
 
-/// Answers with events that end only with the connection, the bridge, a problem or the limit.
+/// Responds with a stream that runs until the client disconnects, the bridge stops, an error occurs or the limit is
+/// reached.
 ///
 /// # Errors
-/// The first records cannot be read: what comes later is told as an event.
+/// The first fetch fails. Later errors are sent as an event.
 pub(crate) async fn follow(bridge: Bridge, question: Question, mut lanes: Lanes) -> Result<Response, Problem> {
     lanes.fetch(&bridge.client, &question, FREE_BYTES).await?;
     let open = Held::new(&bridge.counters.event_streams);
@@ -65,7 +66,7 @@ struct Stream {
     bridge: Bridge,
     question: Question,
     lanes: Lanes,
-    /// For records that are held beyond what everybody may hold.
+    /// Covers the fetched records that have not been sent.
     share: Share,
     /// How many more events are wanted.
     left: usize,
@@ -126,7 +127,7 @@ impl Stream {
         piece.extend_from_slice(b"\n\n");
     }
 
-    /// Fetches what is there, or waits for what comes.
+    /// Fetches stored records, or waits for new ones.
     async fn find_more(&mut self) -> Result<(), Problem> {
         self.share = Share::default();
         if self.lanes.is_up_to_date() {

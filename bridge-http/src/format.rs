@@ -1,4 +1,4 @@
-//! Writes records as JSON or as one raw body, so that every byte can be had back. Not here: which records.
+//! Writes records as JSON or as a raw body, without losing any byte. `cbor` writes them as CBOR.
 
 use axum::http::{
     HeaderMap, HeaderName, HeaderValue,
@@ -16,10 +16,10 @@ use crate::{
     percent, strict_json, timestamp,
 };
 
-/// What a raw record's headers may have together; most clients take no more.
+/// The total size of a raw record's HTTP headers. Most clients accept no more.
 const RAW_HEADERS_BYTES_MAX: usize = 16 * 1024;
 
-/// How values stand in JSON.
+/// How keys and values are represented in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Encoding {
     /// JSON as JSON where the record's content type says so, other UTF-8 as text, the rest as Base64.
@@ -31,7 +31,7 @@ pub(crate) enum Encoding {
 }
 
 impl Encoding {
-    /// By its name in a query.
+    /// Parses the query parameter `format`.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         match name {
             "json" => Some(Self::Json),
@@ -42,7 +42,8 @@ impl Encoding {
     }
 }
 
-/// Writes one record as a JSON object, with its partition where that is not said elsewhere. On one line if `line`.
+/// Writes a record as a JSON object, with the partition if one is given. If `line` is set, the output has no line
+/// breaks.
 pub(crate) fn write_record(out: &mut Vec<u8>, partition: Option<i32>, record: &Record, encoding: Encoding, line: bool) {
     out.push(b'{');
     if let Some(partition) = partition {
@@ -79,7 +80,7 @@ pub(crate) fn visible_headers(record: &Record) -> impl Iterator<Item = &Header> 
     record.headers.iter().filter(|header| header.name != STAMP_HEADER)
 }
 
-/// Whether a value may stand in JSON as it is.
+/// Whether the value can be embedded in JSON unchanged.
 fn embeds(record: &Record, value: &Bytes, line: bool) -> bool {
     let content_type = record.headers.iter().find(|header| header.name.eq_ignore_ascii_case(b"content-type"));
     let content_type = content_type.and_then(|header| header.value.as_ref());
@@ -129,7 +130,7 @@ fn write_bytes(out: &mut Vec<u8>, name: &str, bytes: Option<&Bytes>, encoding: E
 
 /// Writes a JSON string.
 pub(crate) fn write_text(out: &mut Vec<u8>, text: &str) {
-    // writing to a Vec cannot fail, and a str is always a JSON string
+    // Writing a string to a `Vec` cannot fail.
     let _ = serde_json::to_writer(out, text);
 }
 
@@ -138,11 +139,11 @@ pub(crate) fn write_number(out: &mut Vec<u8>, number: i64) {
     let _ = serde_json::to_writer(out, &number);
 }
 
-/// The headers that go with one raw value. Sent back with the value, they make the same record again. The content type
-/// is always that of plain bytes, so that no stored page is ever shown as one of ours.
+/// Returns the HTTP headers for a raw value. Posting them with the value writes the same record again. The content type
+/// is always `application/octet-stream`, so that browsers never render stored HTML under the bridge's origin.
 ///
 /// # Errors
-/// Key and headers are too large for a head.
+/// The key and the headers are too large for HTTP headers.
 pub(crate) fn raw_headers(partition: i32, record: &Record) -> Result<HeaderMap, Problem> {
     let mut headers = HeaderMap::new();
     let mut left = RAW_HEADERS_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! Names of the headers that are ours. Those of HTTP come from its library.
+//! The names of the headers that the `http` crate does not define.
 
 use axum::http::{HeaderMap, HeaderName};
 
@@ -19,12 +19,12 @@ pub(crate) const RECORD_KEY_BASE64: HeaderName = HeaderName::from_static("record
 pub(crate) const RECORD_TIMESTAMP: HeaderName = HeaderName::from_static("record-timestamp");
 /// `true`: the record has no value (Kafka's null), which is not the same as an empty one.
 pub(crate) const RECORD_TOMBSTONE: HeaderName = HeaderName::from_static("record-tombstone");
-/// What the names of a record's own headers begin with.
+/// The prefix of the HTTP headers that carry record headers.
 pub(crate) const RECORD_HEADER: &str = "record-header-";
 
 /// Request: the id of the last event that came (server-sent events).
 pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-/// Answer: a proxy is to pass on events as they come (nginx).
+/// Response: tells nginx not to buffer the body.
 pub(crate) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Answer to a read: the offset to ask for next.

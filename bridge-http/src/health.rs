@@ -1,4 +1,4 @@
-//! `/`, `/healthy`, `/ready`, `/metrics`: what those ask who run the bridge.
+//! The routes for operators: `/`, `/healthy`, `/ready` and `/metrics`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ use crate::{
     schema::{any, boolean, object, string, unsigned},
 };
 
-/// How long a broker may take to answer before the bridge is not ready.
+/// The bridge is not ready if the brokers take longer than this to respond.
 const READY_IN: Duration = Duration::from_secs(2);
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -76,7 +76,7 @@ fn index(asked: Option<&Extension<Arc<Asked>>>) -> Json<Value> {
     }))
 }
 
-/// The process answers.
+/// Succeeds while the process is running.
 pub(crate) async fn healthy() -> Json<Value> {
     Json(json!({"healthy": true}))
 }

@@ -1,4 +1,4 @@
-//! A body that is called JSON: the text as it was sent, if every reader can understand it. Not here: what JSON is (`strict_json`).
+//! Checks the text encoding of a body that is declared as JSON. `strict_json` checks the syntax.
 
 use bytes::Bytes;
 
@@ -11,10 +11,10 @@ use crate::{
 /// Windows writes it at the beginning of UTF-8 text; JSON must not have it (RFC 8259).
 pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// The text, without a byte-order mark.
+/// Returns the validated text without a byte-order mark.
 ///
 /// # Errors
-/// It is no JSON, or in another character set than UTF-8.
+/// The body is not JSON, or not UTF-8.
 pub(crate) fn text(body: &Bytes, charset: Charset) -> Result<Bytes, Problem> {
     if charset == Charset::ExtendsAscii && !body.is_ascii() {
         let detail = "JSON is UTF-8, and the content type names another character set; leave the charset out";
@@ -32,7 +32,7 @@ pub(crate) fn text(body: &Bytes, charset: Charset) -> Result<Bytes, Problem> {
     Ok(text)
 }
 
-/// By its byte-order mark, or by the zero beside the first character, which is ASCII in every JSON text.
+/// Detects UTF-16 by its byte-order mark or by the zero byte in its first character, which is always ASCII in JSON.
 pub(crate) fn is_utf16(text: &[u8]) -> bool {
     matches!(text, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..])
 }

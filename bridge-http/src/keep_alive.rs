@@ -8,7 +8,7 @@ use hyper::{
 };
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-/// What is waited beyond the announced time: a request that was sent within it may still be on its way.
+/// Added to the announced timeout, because a request that was sent in time may still be in transit.
 pub(crate) const GRACE: Duration = Duration::from_secs(2);
 
 /// Whether the client would send another request on this connection.

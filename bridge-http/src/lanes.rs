@@ -1,4 +1,5 @@
-//! The partitions of a topic as one reader reads them together: in each its own order, and between them the oldest record next.
+//! Reads several partitions of a topic as one sequence. Each partition keeps its order, and the partitions are merged
+//! by timestamp.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -17,45 +18,44 @@ use crate::{
     shared_fetch::{self, FetchResults, SharedFetch},
 };
 
-/// The place of one reader in all partitions.
+/// A reader's position and buffered records in each of its partitions.
 pub(crate) struct Lanes {
     topic: Arc<str>,
     lanes: Vec<Lane>,
-    /// Whether these are all partitions, and those that are added belong to them.
+    /// Whether the reader covers the whole topic, including partitions that are added later.
     whole: bool,
-    /// Fetches that wait at brokers for what comes next, one for each that leads some of the partitions.
+    /// The fetches that wait for new records, one for each leader.
     waits: FuturesUnordered<SharedFetch>,
 }
 
-/// One partition.
 struct Lane {
     partition: i32,
-    /// Behind what was fetched.
+    /// The offset of the next fetch.
     next: i64,
-    /// Where this reader's records ended when it was last asked; None: it was not yet.
+    /// The end of the readable records at the last fetch. `None` before the first fetch.
     end: Option<i64>,
-    /// Fetched and not taken.
+    /// Records that have been fetched but not returned.
     records: VecDeque<Record>,
-    /// Memory that they keep.
+    /// The memory that `records` holds.
     bytes: usize,
     /// Whether a fetch waits for more.
     waits: bool,
 }
 
-/// What comes next.
+/// The result of [`Lanes::next`].
 pub(crate) enum Next {
     Record(i32, Record),
-    /// A partition has more, which was not fetched yet.
+    /// A partition must be fetched before the next record is known.
     Unknown,
-    /// Nothing, for now.
+    /// The reader has caught up.
     Nothing,
 }
 
 impl Lanes {
-    /// Finds the start in every partition; reads nothing yet.
+    /// Looks up the start offset of every partition, without fetching.
     ///
     /// # Errors
-    /// The topic is unknown, or has no such place.
+    /// The topic is unknown, or the start position does not fit it.
     pub(crate) async fn open(bridge: &Bridge, question: &Question) -> Result<Self, Problem> {
         let count = bridge.client.topic(&question.topic).await?.partitions.len();
         question.start.check(count)?;
@@ -63,10 +63,10 @@ impl Lanes {
         Self::of(bridge, question, &partitions, true).await
     }
 
-    /// The same for one partition alone.
+    /// Like [`Self::open`], for a single partition.
     ///
     /// # Errors
-    /// The partition is unknown, or has no such place.
+    /// The partition is unknown, or the start position does not fit it.
     pub(crate) async fn open_one(bridge: &Bridge, question: &Question, partition: i32) -> Result<Self, Problem> {
         question.start.check_one(partition)?;
         Self::of(bridge, question, &[partition], false).await
@@ -78,22 +78,22 @@ impl Lanes {
         Ok(Self { topic: question.topic.as_str().into(), lanes, whole, waits: FuturesUnordered::new() })
     }
 
-    /// Where to go on behind what was taken.
+    /// The position after the records that have been returned.
     pub(crate) fn cursor(&self) -> Cursor {
         self.lanes.iter().map(|lane| (lane.partition, lane.position())).collect()
     }
 
-    /// Whether everything was taken that was there when it was last asked.
+    /// Whether all records that existed at the last fetch have been returned.
     pub(crate) fn is_up_to_date(&self) -> bool {
         self.lanes.iter().all(|lane| lane.records.is_empty() && !lane.is_dry())
     }
 
-    /// Memory that records keep which were fetched and not taken.
+    /// The memory of the buffered records.
     pub(crate) fn held_bytes(&self) -> usize {
         self.lanes.iter().map(|lane| lane.bytes).sum()
     }
 
-    /// The next record, by time. Once `bytes_max` are held, it is only the next of those that are known.
+    /// Returns the oldest record. Once `bytes_max` are buffered, only buffered records are considered.
     pub(crate) fn next(&mut self, bytes_max: usize) -> Next {
         let dry = self.lanes.iter().any(Lane::is_dry);
         if dry && self.held_bytes() < bytes_max {
@@ -107,10 +107,10 @@ impl Lanes {
         }
     }
 
-    /// Fetches for all partitions whose next record is unknown.
+    /// Fetches all partitions whose next record is unknown.
     ///
     /// # Errors
-    /// A place is outside of the log, a batch is damaged, or no broker answers.
+    /// An offset is out of range, a batch is damaged, or no broker responds.
     pub(crate) async fn fetch(
         &mut self,
         client: &Client,
@@ -178,7 +178,7 @@ impl Lanes {
             }
         }
         match gone {
-            // with the rest of the topic as it is
+            // The cursor skips only the deleted records.
             Some(problem) => Err(problem.member("next_cursor", self.cursor().to_string())),
             None => Ok(()),
         }
@@ -190,12 +190,12 @@ impl Lane {
         Self { partition, next, end: None, records: VecDeque::new(), bytes: 0, waits: false }
     }
 
-    /// Whether the next record is unknown, and may be there.
+    /// Whether the buffer is empty and the partition may have more records.
     fn is_dry(&self) -> bool {
         self.records.is_empty() && !self.waits && self.end.is_none_or(|end| self.next < end)
     }
 
-    /// Behind what was taken.
+    /// The offset of the next record to return.
     fn position(&self) -> i64 {
         self.records.front().map_or(self.next, |record| record.offset)
     }
@@ -215,7 +215,7 @@ impl Lane {
         for record in fetched.records() {
             match (record, self.records.back()) {
                 (Ok(record), _) => self.records.push_back(record),
-                // the next fetch starts with the damage and says so
+                // The next fetch starts at the damaged batch and reports it.
                 (Err(_), Some(last)) => self.next = last.offset + 1,
                 (Err(error), None) => return Err(Problem::from(error).member("partition", self.partition)),
             }

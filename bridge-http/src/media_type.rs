@@ -1,10 +1,10 @@
-//! What a Content-Type says, as far as the bridge cares. The header itself is kept with the record as it came.
+//! Parses `Content-Type`. The header itself is stored with the record unchanged.
 
 use axum::http::{HeaderMap, header::CONTENT_TYPE};
 
 use crate::error::{Kind, Problem};
 
-/// The types that make a difference.
+/// Distinguishes the bodies that are validated from all others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MediaType {
     /// `application/json` and all that end in `+json`.
@@ -13,17 +13,17 @@ pub(crate) enum MediaType {
     Other,
 }
 
-/// In which characters JSON is said to be.
+/// The declared character set of a JSON body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Charset {
-    /// UTF-8, as JSON is by its standard, or nothing is said.
+    /// UTF-8, which is also the default.
     Utf8,
-    /// One in which ASCII looks the same, and nothing else.
+    /// A character set that agrees with UTF-8 only on ASCII.
     ExtendsAscii,
 }
 
 impl Charset {
-    /// By one of its usual names (those of IANA, and how libraries and people write them).
+    /// Accepts the IANA names and their common spellings.
     fn from_name(name: &str) -> Option<Self> {
         let letters = name.bytes().filter(u8::is_ascii_alphanumeric).map(|byte| char::from(byte.to_ascii_lowercase()));
         match letters.collect::<String>().as_str() {
@@ -36,10 +36,10 @@ impl Charset {
 }
 
 impl MediaType {
-    /// That of a request.
+    /// Returns the media type of a request.
     ///
     /// # Errors
-    /// Text that is no media type, or JSON in another charset than UTF-8.
+    /// The header is not a media type, or declares JSON in an unsupported character set.
     pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Problem> {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
@@ -57,7 +57,7 @@ impl MediaType {
         Ok(Self::Other)
     }
 
-    /// Whether a stored record's type is one of JSON.
+    /// Whether a stored record's content type is JSON.
     pub(crate) fn is_json(value: &[u8]) -> bool {
         let parsed = str::from_utf8(value).ok().and_then(Parsed::parse);
         parsed.is_some_and(|parsed| parsed.is_json())

@@ -1,6 +1,6 @@
-//! Requests that browsers make for pages. Those of the bridge's own site may ask, and those that the settings allow (CORS, as
-//! the Fetch standard has it). All others are refused: a page that somebody looks at must not write to a bridge that only this
-//! machine, or only a plant's network, can reach.
+//! Checks the origin of browser requests (CORS). The bridge's own origin and the configured ones are allowed. All
+//! others are rejected, so that a foreign web page cannot write to a bridge that is only reachable on the local machine
+//! or network.
 
 use std::str::FromStr;
 
@@ -21,13 +21,13 @@ use crate::{
     proxy::Asked,
 };
 
-/// How long a browser need not ask again. Browsers keep it for two hours at most.
+/// How long a browser may cache a preflight response. Browsers limit this to two hours.
 const PREFLIGHT_AGE_S: u32 = 7200;
 
-/// Pages that may use the bridge beside those of its own site.
+/// An origin that may use the bridge in addition to its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AllowedOrigin {
-    /// All there are.
+    /// Every origin.
     Any,
     /// One, as browsers write it: `https://app.example`, `http://10.1.2.3:3000`.
     One(String),
@@ -54,20 +54,20 @@ impl FromStr for AllowedOrigin {
     }
 }
 
-/// Whose request it is.
+/// The permitted origin of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Page {
-    /// No page's, or that of a page of the bridge's own site.
+    /// The request has no origin, or the bridge's own.
     Own,
-    /// That of another page, which may see the answer: the value of `Access-Control-Allow-Origin`.
+    /// Another allowed origin, with the value for `Access-Control-Allow-Origin`.
     Allowed(HeaderValue),
 }
 
 impl Page {
-    /// By the `Origin` header, which browsers send and programs do not.
+    /// Checks the `Origin` header, which only browsers send.
     ///
     /// # Errors
-    /// It is neither that of the host that was asked nor an allowed one.
+    /// The origin is neither the requested host nor an allowed origin.
     pub(crate) fn judge(headers: &HeaderMap, asked: &Asked, allowed: &[AllowedOrigin]) -> Result<Self, Problem> {
         let mut origins = headers.get_all(ORIGIN).iter();
         let (first, second) = (origins.next(), origins.next());
@@ -90,7 +90,7 @@ impl Page {
         Err(Problem::new(Kind::Forbidden, detail).closing())
     }
 
-    /// The answer to a browser that asks first whether a page may send its request; None: this request is none of these.
+    /// Returns the response to a CORS preflight request, or `None` for any other request.
     pub(crate) fn preflight(&self, method: &Method, headers: &HeaderMap) -> Option<Response> {
         if *method != Method::OPTIONS || *self == Self::Own || !headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
             return None;
@@ -104,7 +104,7 @@ impl Page {
         Some((StatusCode::NO_CONTENT, answer).into_response())
     }
 
-    /// Lets the page see an answer.
+    /// Adds the CORS headers that let the page read the response.
     pub(crate) fn permit(&self, answer: &mut HeaderMap) {
         if let Self::Allowed(origin) = self {
             answer.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
@@ -114,7 +114,7 @@ impl Page {
     }
 }
 
-/// Whether a page comes from the host that was asked, and by the same scheme if that is known. `null` is no host at all.
+/// Whether the origin has the requested host, and the same scheme if that is known. The origin `null` never matches.
 fn is_own(origin: &str, asked: &Asked) -> bool {
     let (Some((scheme, site)), Some(host)) = (origin.split_once("://"), &asked.host) else { return false };
     asked.scheme.as_ref().is_none_or(|asked| asked.eq_ignore_ascii_case(scheme))

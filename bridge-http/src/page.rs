@@ -1,4 +1,4 @@
-//! Records as they go out: one object, lines, or one raw value. Not here: which records, and where to go on.
+//! Builds a response with records in the requested format. `replay` and `topic_replay` select the records.
 
 use axum::{
     body::Body,
@@ -26,7 +26,7 @@ use crate::{
 /// One answer with records.
 pub(crate) struct Page<'a> {
     question: &'a Question,
-    /// Whether each record says its partition, and not the page.
+    /// Whether the partition is written in each record instead of once for the page.
     mixed: bool,
     pub(crate) records: usize,
     headers: HeaderMap,
@@ -34,7 +34,7 @@ pub(crate) struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// A page of one partition, or of records that each name theirs.
+    /// Starts a page for one partition, or for a whole topic if `partition` is `None`.
     pub(crate) fn open(question: &'a Question, partition: Option<i32>) -> Self {
         let mut body = Vec::new();
         if question.format == Format::Json {
@@ -60,15 +60,15 @@ impl<'a> Page<'a> {
         Self { question, mixed: partition.is_none(), records: 0, headers: HeaderMap::new(), body }
     }
 
-    /// Whether another record would be too much; the first one never is.
+    /// Whether the page has reached a limit. The first record always fits.
     pub(crate) fn is_full(&self) -> bool {
         self.records >= self.question.limit || (self.records > 0 && self.body.len() >= self.question.bytes_max)
     }
 
-    /// Writes a record.
+    /// Adds a record.
     ///
     /// # Errors
-    /// It does not fit the headers that a raw value has it in.
+    /// In the raw format, the record's key and headers do not fit into HTTP headers.
     pub(crate) fn add(&mut self, partition: i32, record: &Record) -> Result<(), Problem> {
         let shown = self.mixed.then_some(partition);
         match self.question.format {
@@ -92,10 +92,11 @@ impl<'a> Page<'a> {
         Ok(())
     }
 
-    /// The answer; 204 without records. `places` say where to go on: in headers, and in an object also behind the records.
+    /// Returns the response, which is 204 without records. `places` has the next position as headers, and `members` has
+    /// it for the body.
     ///
     /// # Errors
-    /// There is no room for so large an answer at the moment.
+    /// The memory budget for responses is used up.
     pub(crate) async fn answer(
         mut self,
         bridge: &Bridge,

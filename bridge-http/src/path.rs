@@ -1,4 +1,4 @@
-//! Judges paths, topics and partitions as they stand in a request target, before any route is looked for.
+//! Validates request paths before routing, and the topics and partitions in them.
 
 use crate::{
     error::{Kind, Problem},
@@ -8,11 +8,10 @@ use crate::{
 /// Kafka's longest topic name.
 const TOPIC_BYTES_MAX: usize = 249;
 
-/// Refuses what no path of ours has: `.` and `..`, encoded or not, encoded slashes, control characters, text that is no
-/// UTF-8, and a second encoding below the first.
+/// Rejects `.` and `..` (also if encoded), encoded slashes, control characters, invalid UTF-8 and double encoding.
 ///
 /// # Errors
-/// The path is one of these.
+/// The path contains one of these.
 pub(crate) fn judge(path: &str) -> Result<(), Problem> {
     let invalid = |detail: &str| Err(Problem::new(Kind::InvalidPath, detail));
     for segment in path.split('/') {
@@ -38,10 +37,10 @@ pub(crate) fn judge(path: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-/// A topic's name by Kafka's rules.
+/// Checks a topic name against Kafka's rules.
 ///
 /// # Errors
-/// It breaks one.
+/// The name is invalid.
 pub(crate) fn topic(name: &str) -> Result<(), Problem> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     let invalid = |detail: String| Err(Problem::new(Kind::InvalidTopic, detail));
@@ -54,10 +53,10 @@ pub(crate) fn topic(name: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-/// A partition's number.
+/// Parses a partition number.
 ///
 /// # Errors
-/// The text is none.
+/// The text is not a non-negative 32-bit integer.
 pub(crate) fn partition(text: &str) -> Result<i32, Problem> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let number = if digits { text.parse().ok() } else { None };

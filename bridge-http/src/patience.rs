@@ -1,4 +1,4 @@
-//! How long a reader is kept waiting for records that are not there yet.
+//! Decides when a long poll stops waiting for new records.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,13 +7,14 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{bridge::Bridge, guard::Exchange};
 
-/// How much longer somebody is waited for who has closed the sending side: such a client may be gone.
+/// How long a poll continues after the client has closed its sending side, which may mean that it is gone.
 const CLOSED_WAIT: Duration = Duration::from_secs(5);
 
-/// What a broker has beyond the deadline to end a wait by itself, which keeps its connection.
+/// The time after the deadline in which the broker can end the fetch itself. Cancelling the fetch would close its
+/// connection.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
-/// One reader's patience.
+/// The deadline of one long poll.
 pub(crate) struct Patience {
     bridge: Bridge,
     client: Arc<Exchange>,
@@ -21,19 +22,18 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Begins now.
     pub(crate) fn new(bridge: &Bridge, request: &Request, wait: Duration) -> Self {
         let client = request.extensions().get::<Arc<Exchange>>().cloned().unwrap_or_default();
         Self { bridge: bridge.clone(), client, deadline: Instant::now() + wait }
     }
 
-    /// What is left of it; zero once the bridge is to stop.
+    /// The remaining time, which is zero during a shutdown.
     pub(crate) fn left(&self) -> Duration {
         let stops = *self.bridge.stopping.borrow();
         if stops { Duration::ZERO } else { self.deadline.saturating_duration_since(Instant::now()) }
     }
 
-    /// Done when nobody is to wait any more.
+    /// Resolves when the poll must end.
     pub(crate) async fn ended(&self) {
         let gone = async {
             self.client.client_ended().await;

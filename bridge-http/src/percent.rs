@@ -1,9 +1,9 @@
-//! Percent-encoding (RFC 3986) of bytes that stand in a path, a query or a header. Strict: a `%` is always followed by two
-//! hex digits, so what was meant is never guessed.
+//! Percent-encoding (RFC 3986) for paths, queries and headers. Decoding is strict: `%` must be followed by two hex
+//! digits.
 
 use std::borrow::Cow;
 
-/// Decodes; None: a `%` without two hex digits.
+/// Returns `None` if a `%` is not followed by two hex digits.
 pub(crate) fn decode(text: &[u8]) -> Option<Cow<'_, [u8]>> {
     if !text.contains(&b'%') {
         return Some(Cow::Borrowed(text));

@@ -1,4 +1,4 @@
-//! What a caller would like: `Prefer` (RFC 7240) and `Accept` (RFC 9110 section 12.5.1).
+//! Parses `Prefer` (RFC 7240) and `Accept` (RFC 9110, section 12.5.1).
 
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ fn best_accepted<T>(headers: &HeaderMap, offer: impl Fn(&str) -> Option<T>) -> O
 pub(crate) enum Format {
     /// One object with all records.
     Json,
-    /// One line a record.
+    /// One line of JSON for each record.
     Lines,
     /// One CBOR map with all records.
     Cbor,
@@ -71,10 +71,10 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    /// The best one that is accepted; JSON where nothing is said.
+    /// Returns the client's preferred format. The default is JSON.
     ///
     /// # Errors
-    /// None is accepted.
+    /// The client accepts none of the formats.
     pub(crate) fn accepted(headers: &HeaderMap) -> Result<Self, Problem> {
         if !headers.contains_key(ACCEPT) {
             return Ok(Self::Json);

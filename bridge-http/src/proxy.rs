@@ -1,5 +1,5 @@
-//! Proxies in front of the bridge: which ones are believed, and what they say about how a client asked (RFC 7239, and the
-//! `X-Forwarded-` headers that most send). Not here: what follows from it.
+//! Reconstructs the client's original request from the `Forwarded` (RFC 7239) and `X-Forwarded-` headers of trusted
+//! proxies.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -47,19 +47,19 @@ impl FromStr for TrustedProxy {
     }
 }
 
-/// How the client asked, before a proxy changed it.
+/// The bridge's address as the client sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Asked {
     /// Host and port, as in a `Host` header.
     pub(crate) host: Option<String>,
     /// `http` or `https`, if a proxy reported it or the connection uses TLS.
     pub(crate) scheme: Option<String>,
-    /// What stands before the bridge's own paths: empty, or a path without a slash at its end.
+    /// The prefix of the bridge's paths: empty, or a path without a trailing slash.
     pub(crate) prefix: String,
 }
 
 impl Asked {
-    /// By the request's own headers, and those that trusted proxies added.
+    /// Reads `Host` and the headers that trusted proxies have added.
     pub(crate) fn of(headers: &HeaderMap, peer: IpAddr, trusted: &[TrustedProxy]) -> Self {
         let is_trusted = |address: IpAddr| trusted.iter().any(|proxy| proxy.contains(address));
         let own_host = || headers.get(HOST).and_then(|host| host.to_str().ok()).map(str::to_owned);
@@ -98,7 +98,7 @@ pub(crate) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[Trust
     Some(node_address(client).map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.to_canonical()))
 }
 
-/// Each proxy adds an element at the end, which names who asked it: the elements that trusted proxies added.
+/// Returns the elements that trusted proxies have added. Each proxy appends one element, which names its client.
 fn said_by_trusted<'a, 'b>(
     elements: &'b [&'a str],
     client: impl Fn(&'a str) -> Option<&'a str>,
@@ -140,7 +140,7 @@ fn node_address(node: &str) -> Option<IpAddr> {
     node.parse().ok().or_else(|| node.split(':').next()?.parse().ok())
 }
 
-/// A path that may stand before ours. One that begins with two slashes would lead to another host.
+/// Validates a path prefix. Two leading slashes would make links point to another host.
 fn path(text: &str) -> Option<String> {
     let path = text.trim_end_matches('/');
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~%".contains(&byte);

@@ -1,4 +1,4 @@
-//! Query parameters, strictly: each is known, stands once and has a value that fits.
+//! Parses query parameters strictly: each must be known, occur once and have a valid value.
 
 use std::str::FromStr;
 
@@ -12,10 +12,10 @@ use crate::{
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// Splits a query; only `known` names may stand in it.
+    /// Parses a query that may only contain the `known` names.
     ///
     /// # Errors
-    /// Another name, the same name twice, or text that cannot be decoded.
+    /// A name is unknown or repeated, or the query cannot be decoded.
     pub(crate) fn parse(query: Option<&str>, known: &[&str]) -> Result<Self, Problem> {
         let mut parameters: Vec<(String, String)> = Vec::new();
         for part in query.unwrap_or_default().split('&').filter(|part| !part.is_empty()) {
@@ -38,10 +38,10 @@ impl Query {
         self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 
-    /// A parameter that is a number of at least 0 and at most `max`; above that it is `max`.
+    /// Returns a non-negative integer parameter, capped at `max`.
     ///
     /// # Errors
-    /// It is none.
+    /// The value is not a non-negative integer.
     pub(crate) fn number<N>(&self, name: &str, max: N) -> Result<Option<N>, Problem>
     where
         N: FromStr + Ord,
@@ -50,24 +50,24 @@ impl Query {
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(invalid(format!("parameter {name:?} is a number from 0 on")));
         }
-        // digits that do not fit the type are above the bound too
+        // A number that overflows the type is capped as well.
         Ok(Some(match text.parse::<N>() {
             Ok(number) if number <= max => number,
             _ => max,
         }))
     }
 
-    /// A parameter that is a time, in milliseconds since 1970.
+    /// Returns a time parameter in milliseconds since 1970.
     ///
     /// # Errors
-    /// It is none.
+    /// The value is not a time.
     pub(crate) fn timestamp_ms(&self, name: &str) -> Result<Option<i64>, Problem> {
         let Some(text) = self.text(name) else { return Ok(None) };
         timestamp::for_search(text).map(Some).map_err(|cause| invalid(format!("parameter {name:?}: {cause}")))
     }
 }
 
-/// A parameter that does not fit.
+/// The problem for an invalid parameter.
 pub(crate) fn invalid(detail: String) -> Problem {
     Problem::new(Kind::InvalidParameter, detail)
 }

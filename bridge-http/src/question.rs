@@ -1,4 +1,4 @@
-//! What a reader asks for: from where, how much, and in which form. Not here: records.
+//! Parses a read request: its start position, limits and format.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::{
 
 const LIMIT_DEFAULT: usize = 100;
 const BYTES_DEFAULT: usize = 1024 * 1024;
-/// What every reader may say.
+/// The query parameters of both replay routes.
 const PARAMETERS: [&str; 9] =
     ["offset", "timestamp", "tail", "limit", "max_bytes", "max_wait", "isolation", "format", "key"];
 
@@ -36,11 +36,11 @@ pub(crate) enum Start {
     Timestamp(i64),
     /// This many offsets before the end.
     Tail(i64),
-    /// Behind what was had already.
+    /// After the records that the client has already received.
     Behind(Cursor),
 }
 
-/// What is asked for.
+/// The parameters of a read.
 #[derive(Debug)]
 pub(crate) struct Question {
     pub(crate) topic: String,
@@ -48,7 +48,7 @@ pub(crate) struct Question {
     pub(crate) limit: usize,
     pub(crate) bytes_max: usize,
     pub(crate) wait: Duration,
-    /// What `Prefer` asked for, if that was followed.
+    /// The wait from `Prefer`, if it was applied.
     preferred_wait_s: Option<u64>,
     pub(crate) isolation: Isolation,
     pub(crate) encoding: Encoding,
@@ -62,10 +62,10 @@ pub(crate) struct Question {
 }
 
 impl Question {
-    /// Reads a request; `own` are the parameters that only its path has.
+    /// Parses a request. `own` lists the additional parameters of its route.
     ///
     /// # Errors
-    /// Something in it is not valid.
+    /// A parameter or header is invalid.
     pub(crate) fn parse(
         config: &BridgeConfig,
         topic: String,
@@ -129,7 +129,7 @@ impl Question {
         FetchLimits { bytes_max, wait_max, isolation: self.isolation, ..FetchLimits::default() }
     }
 
-    /// Where this reader's records end for now.
+    /// The end of the records that are visible at this isolation level.
     pub(crate) fn end(&self, fetched: &Fetched) -> i64 {
         match self.isolation {
             Isolation::ReadCommitted if fetched.last_stable_offset >= 0 => fetched.last_stable_offset,
@@ -137,7 +137,7 @@ impl Question {
         }
     }
 
-    /// Says that `Prefer` was followed, if it was.
+    /// Adds `Preference-Applied` if `Prefer: wait` was applied.
     pub(crate) fn add_preference(&self, headers: &mut HeaderMap) {
         let applied = self.preferred_wait_s.map(|seconds| HeaderValue::try_from(format!("wait={seconds}")));
         if let Some(Ok(applied)) = applied {
@@ -164,17 +164,17 @@ impl Start {
         }
     }
 
-    /// Behind the last event that a client had before its stream was cut.
+    /// Parses `Last-Event-ID`.
     fn behind_event(id: &HeaderValue) -> Result<Self, Problem> {
         let cursor = id.to_str().ok().and_then(Cursor::parse);
         let detail = "last-event-id is the id of an event of this stream, such as 0:15,1:7";
         cursor.map(Self::Behind).ok_or_else(|| Problem::new(Kind::InvalidHeader, detail))
     }
 
-    /// Whether one partition has such a place.
+    /// Checks that the position is valid for a single partition.
     ///
     /// # Errors
-    /// The place is in another one.
+    /// The cursor does not include the partition.
     pub(crate) fn check_one(&self, partition: i32) -> Result<(), Problem> {
         match self {
             Self::Behind(cursor) if cursor.next_offset(partition).is_none() => {
@@ -184,10 +184,10 @@ impl Start {
         }
     }
 
-    /// Whether a whole topic of this many partitions has such a place.
+    /// Checks that the position is valid for a whole topic with this many partitions.
     ///
     /// # Errors
-    /// It has none.
+    /// The position is a plain offset, or names a partition that does not exist.
     pub(crate) fn check(&self, partitions: usize) -> Result<(), Problem> {
         match self {
             Self::Offset(_) => {
@@ -205,10 +205,10 @@ impl Start {
         }
     }
 
-    /// The offsets that partitions start at, in the same order.
+    /// Returns the start offset of each partition, in the same order.
     ///
     /// # Errors
-    /// A partition is unknown, or no broker answers.
+    /// A partition is unknown, or no broker responds.
     pub(crate) async fn offsets(&self, bridge: &Bridge, topic: &str, partitions: &[i32]) -> Result<Vec<i64>, Problem> {
         let bounds = |spec| listed(bridge, topic, partitions, spec);
         let or = |offsets: Vec<Option<i64>>, other: Vec<Option<i64>>| {

@@ -1,5 +1,5 @@
-//! `GET /v1/streams/{topic}/partitions/{partition}/records`: records from an offset, a time or the tail on. Nothing is kept
-//! between two requests: the position is the caller's, and the answer says where to go on.
+//! `GET /v1/streams/{topic}/partitions/{partition}/records`: reads from an offset, a time or the end. The bridge keeps
+//! no state between requests; each response has the next offset.
 
 use std::{pin::pin, time::Duration};
 
@@ -29,7 +29,7 @@ use crate::{
     topic_replay,
 };
 
-/// A broker that answers a waiting fetch early with nothing is not asked again before this.
+/// The minimum duration of a fetch that returns nothing, in case a broker does not wait.
 const EARLY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -91,7 +91,7 @@ pub(crate) async fn replay(
             return reading.answer(&fetched, page, next_offset, share).await;
         }
         if fetched.next_offset > offset {
-            // control records only: what follows them may be there already
+            // The fetch had only control records, and data may follow them.
             offset = fetched.next_offset;
             continue;
         }
@@ -128,8 +128,8 @@ impl<'a> Reading<'a> {
         Ok(self.bridge.client.fetch_once(&self.question.topic, self.partition, offset, &limits).await?)
     }
 
-    /// Waits at the broker until there is more, and holds nothing meanwhile. What came is given only if it is small and
-    /// all there is; else it is fetched anew, with a share of the room.
+    /// Waits for new records without holding memory. Returns them only if they are small and reach the end of the
+    /// partition. Otherwise the caller fetches them again with a reservation.
     async fn wait_for_more(&self, offset: i64, left: Duration) -> Result<Option<Fetched>, Problem> {
         let asked = Instant::now();
         let _waiting = Held::new(&self.bridge.counters.readers_waiting);
@@ -143,14 +143,14 @@ impl<'a> Reading<'a> {
         Ok(is_all.then_some(fetched))
     }
 
-    /// Writes records up to the limits, the first one always; and says where to go on.
+    /// Writes records up to the limits, and returns the page with the next offset.
     fn render(&self, fetched: &Fetched) -> Result<(Page<'a>, i64), Problem> {
         let mut page = Page::open(self.question, Some(self.partition));
         let mut next_offset = fetched.next_offset;
         for record in fetched.records() {
             let record = match record {
                 Ok(record) => record,
-                // the next read starts with the damage and says so
+                // The next read starts at the damaged batch and reports it.
                 Err(_) if page.records > 0 => return Ok((page, next_offset)),
                 Err(error) => return Err(error.into()),
             };

@@ -1,5 +1,5 @@
-//! A common room of bytes for what is large: each takes a share for as long as it is held, and there is no more than the
-//! room. Small things need none, so they pass however many large ones are stuck.
+//! A memory budget for large requests or responses. Small ones need no reservation, so they get through even if large
+//! ones have used up the budget.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,14 +11,14 @@ use tokio::{
 
 use crate::error::{Kind, Problem};
 
-/// What needs no share.
+/// The default size up to which no reservation is needed.
 pub(crate) const FREE_BYTES: usize = 64 * 1024;
-/// An answer under way lies in memory twice: as it was fetched and as it is written out.
+/// While a response is built, it is in memory both as fetched and as encoded.
 const COPIES: usize = 2;
-/// How long somebody waits for a share.
+/// How long a request waits for a reservation.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The room; its size is fixed.
+/// A fixed number of bytes that requests reserve from.
 #[derive(Debug)]
 pub(crate) struct Room {
     bytes: u32,
@@ -27,7 +27,7 @@ pub(crate) struct Room {
     free: Arc<Semaphore>,
 }
 
-/// A share of it, given back when dropped.
+/// A part of the budget. It is released when dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Share(Option<OwnedSemaphorePermit>);
 
@@ -42,10 +42,10 @@ impl Room {
         Self { exempt_bytes, ..self }
     }
 
-    /// A share for making an answer of `bytes`, or the whole room where that is less; waits a while for it.
+    /// Reserves memory to build a response of `bytes`, but at most the whole budget.
     ///
     /// # Errors
-    /// None was given back in time.
+    /// Not enough memory was released in time.
     pub(crate) async fn share(&self, bytes: usize) -> Result<Share, Problem> {
         if bytes <= self.exempt_bytes {
             return Ok(Share(None));
@@ -59,10 +59,10 @@ impl Room {
 }
 
 impl Share {
-    /// Bytes that hold what they need of the room until the last of them is sent.
+    /// Attaches the reservation to `bytes` until the last of them has been sent.
     ///
     /// # Errors
-    /// They need more than the share, and there is no more.
+    /// The bytes exceed the reservation, and the budget is used up.
     pub(crate) fn hold(mut self, room: &Room, bytes: Vec<u8>) -> Result<Bytes, Problem> {
         self.resize(room, bytes.len())?;
         Ok(if bytes.len() <= room.exempt_bytes {
@@ -127,11 +127,11 @@ mod tests {
         assert!(room.share(100_000).await.is_err());
         drop(part);
         assert!(room.share(150_000).await.is_ok());
-        // a small body gives all of it back
+        // A small body releases the whole reservation.
         let small = other.hold(&room, vec![1; 10]).unwrap();
         assert!(room.share(5_000_000).await.is_ok());
         assert_eq!(small.len(), 10);
-        // one that outgrew its share takes more, if there is more
+        // A body that exceeds its reservation extends it if possible.
         let grown = Share::default().hold(&room, vec![1; 600_000]).unwrap();
         assert!(Share::default().hold(&room, vec![1; 600_000]).is_err());
         drop(grown);

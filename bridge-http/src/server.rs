@@ -1,7 +1,7 @@
-//! Accepts connections and answers what comes over them, until it is told to stop.
+//! Accepts connections and serves their requests until shutdown.
 //!
-//! Tasks: one per connection, in a set that ends with [`serve`]. A request runs in the task of its connection; only the
-//! producer's task is woken for it.
+//! Each connection has a task, which ends with [`serve`]. Requests run in the task of their connection, except for bulk
+//! uploads.
 
 use std::{future::Future, io, io::Write, net::IpAddr, sync::Arc, time::Duration};
 
@@ -31,18 +31,18 @@ use crate::{
     router,
 };
 
-/// What the HTTP library may hold of a request beyond what the guard lets through.
+/// The size limit of hyper's buffers for a connection.
 const HTTP_BUFFER_BYTES: usize = 32 * 1024;
-/// After a failed accept (most often: no file descriptors left).
+/// The pause after a failed accept, which usually means that no file descriptors are left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Serves HTTP on `listener` with the cluster that `client` knows, until `shutdown` is done: then no connection is
-/// accepted, waiting readers get what there is, and answers under way have [`BridgeConfig::shutdown_timeout`].
+/// Serves HTTP on `listener` for the cluster of `client` until `shutdown` resolves. It then accepts no more
+/// connections, ends long polls, and gives running requests [`BridgeConfig::shutdown_timeout`].
 ///
-/// `/metrics` answers `metrics_page()` and behind it the bridge's own counters. Must run inside a tokio runtime.
+/// `/metrics` returns `metrics_page()` followed by the bridge's own metrics. The function needs a tokio runtime.
 ///
 /// # Errors
-/// None at present: a failed accept is logged and tried again.
+/// None at present: a failed accept is logged and retried.
 pub async fn serve(
     listener: TcpListener,
     client: Client,
@@ -112,7 +112,7 @@ async fn accept_peer(bridge: &Bridge) -> Option<Accepted> {
     bridge.host.peers.as_ref()?.accept().await
 }
 
-/// Says that there are too many connections, as far as that goes without waiting.
+/// Sends a 503 to a connection above the limit, if that is possible without blocking.
 fn refuse(bridge: &Bridge, stream: TcpStream) {
     add(&bridge.counters.connections_refused, 1);
     const ANSWER: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
@@ -190,7 +190,7 @@ async fn answer(
     Ok(response.map(|body| AnswerBody::new(body, Arc::clone(exchange))))
 }
 
-/// Answers a sound request, if whoever sent it may ask.
+/// Checks the origin and the path of a well-formed request, and routes it.
 async fn judged(
     bridge: &Bridge,
     routes: &Router,

@@ -1,5 +1,5 @@
-//! `GET /v1/streams`, `/v1/streams/{topic}`, `/v1/streams/{topic}/partitions/{partition}`: what there is, and where it
-//! starts and ends. Topics are made and changed elsewhere.
+//! `GET /v1/streams`, `/v1/streams/{topic}` and `/v1/streams/{topic}/partitions/{partition}`: lists topics, partitions
+//! and offsets.
 
 use axum::{
     Json,
@@ -43,7 +43,7 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// All topics, the cluster's own ones marked.
+/// Lists all topics, and marks the internal ones.
 pub(crate) async fn list(State(bridge): State<Bridge>, request: Request) -> Result<Json<Value>, Problem> {
     Query::parse(request.uri().query(), &[])?;
     let topics = bridge.client.admin().list_topics().await?;

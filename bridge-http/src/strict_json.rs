@@ -1,5 +1,5 @@
-//! Whether bytes are JSON that every reader understands alike (I-JSON, RFC 7493): UTF-8, no name twice in one object, no
-//! lone surrogate, no number beyond a double, nesting of at most 64. Nothing is kept of what was read.
+//! Validates that JSON means the same to every parser (I-JSON, RFC 7493): it is UTF-8, and has no duplicate names, no
+//! lone surrogates, no numbers beyond the range of a double and at most 64 levels. The values are not stored.
 
 use std::{borrow::Cow, fmt};
 
@@ -8,10 +8,10 @@ use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, Se
 /// How deep arrays and objects may nest.
 const DEPTH_MAX: u8 = 64;
 
-/// Judges one whole JSON text.
+/// Validates a complete JSON text.
 ///
 /// # Errors
-/// What is wrong with it, and where.
+/// The cause and position of the first violation.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), String> {
     let text = str::from_utf8(bytes).map_err(|_| "JSON is UTF-8".to_owned())?;
     let mut parser = serde_json::Deserializer::from_str(text);

@@ -1,4 +1,5 @@
-//! Times as callers write them: milliseconds since 1970, or RFC 3339. The units of numbers are told apart in the client.
+//! Parses times given as milliseconds since 1970 or in RFC 3339. `tidemark_client::timestamp` detects numbers in other
+//! units.
 
 use tidemark_client::timestamp;
 

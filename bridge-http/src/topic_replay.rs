@@ -1,4 +1,4 @@
-//! `GET /v1/streams/{topic}/records`: records of all partitions, the oldest first, and a cursor to go on.
+//! `GET /v1/streams/{topic}/records`: reads all partitions, oldest record first, and returns a cursor to continue with.
 
 use std::pin::pin;
 
@@ -38,7 +38,7 @@ pub(crate) async fn replay(
     let mut lanes = Lanes::open(&bridge, &question).await?;
     let mut last = false;
     loop {
-        // what is fetched at a time: enough for the order between partitions where little is asked for
+        // Even a small page needs enough records of each partition to merge them by time.
         let bytes_max = question.bytes_max.max(FREE_BYTES);
         let share = bridge.answers.share(bytes_max).await?;
         let page = fill(&bridge, &question, &mut lanes, bytes_max).await?;
@@ -70,7 +70,7 @@ async fn fill<'a>(
             Next::Record(partition, record) => page.add(partition, &record)?,
             Next::Unknown => match lanes.fetch(&bridge.client, question, bytes_max).await {
                 Ok(()) => {}
-                // the next read starts with it
+                // The next read reports the error.
                 Err(_) if page.records > 0 => break,
                 Err(problem) => return Err(problem),
             },

@@ -40,7 +40,7 @@ fn a_client_that_closes_its_sending_side_is_answered() {
     let get = "GET /v1/streams/large/partitions/0/records?max_bytes=4194304 HTTP/1.1\r\nHost: x\r\n\r\n";
     let all = send_and_close(&broker, get);
     assert!(all.starts_with("HTTP/1.1 200 ") && all.ends_with("\"up_to_date\":true}\n"), "{} bytes", all.len());
-    // what is cut short is refused, and nothing of it is stored
+    // A truncated request is rejected and stores nothing.
     let short = send_and_close(&broker, &post.replace("hello", "hell"));
     assert!(short.starts_with("HTTP/1.1 400 "), "{short:?}");
     let headless = send_and_close(&broker, "GET /healthy HTTP/1.1\r\nHost: x\r\n");
@@ -66,7 +66,7 @@ fn a_body_without_a_length_is_refused() {
     }
     let mut http = Http::open(&broker);
     assert_eq!(http.get("/v1/streams").json()["streams"].as_array().unwrap().len(), 0);
-    // an empty record says that it is empty; a tombstone has no body by its nature, and `curl -X POST` says no length
+    // An empty record needs a length. A tombstone does not, because `curl -X POST` sends none.
     assert_eq!(http.post("t", &[], b"").status, 201);
     let tombstone = "POST /v1/streams/t/records HTTP/1.1\r\nHost: x\r\nRecord-Key: k\r\nRecord-Tombstone: true\r\n\r\n";
     let answer = send_and_close(&broker, tombstone);
@@ -158,7 +158,7 @@ fn a_time_in_seconds_is_not_stored_as_1970() {
     assert_eq!((since["records"].as_array().unwrap().len(), &since["records"][0]["value"]), (1, &"new".into()));
     let place = http.get(&format!("/v1/streams/t/partitions/0?timestamp={seconds}")).json();
     assert_eq!(place["at"]["offset"], 1);
-    // a record that is from 1970 indeed comes back as it was, and can be written again
+    // A timestamp that really is from 1970 is returned in a form that can be written again.
     assert_eq!(http.post("t", &[("Record-Timestamp", "1970-01-20T00:00:00Z")], b"x").status, 201);
     let raw = http.get_with("/v1/streams/t/partitions/0/records?offset=2", &[("Accept", "application/octet-stream")]);
     let timestamp = raw.header("record-timestamp").unwrap().to_owned();

@@ -1,4 +1,4 @@
-//! Following a topic live: every record once, before and after a cut, whatever partition it is in.
+//! Event streams deliver every record of every partition once, also across a disconnect.
 
 use std::{
     io::{BufRead, BufReader, Write},
@@ -15,7 +15,7 @@ const RECORDS: &str = "/v1/streams/t/records";
 /// One event: id, and the record.
 type Event = (String, Value);
 
-/// An open stream. HTTP/1.0 has no chunks, so what comes is what is read.
+/// An open stream. It uses HTTP/1.0, whose responses have no chunks to decode.
 struct Events(BufReader<TcpStream>);
 
 impl Events {
@@ -95,7 +95,7 @@ async fn what_was_comes_first_and_what_comes_follows() {
         post(&mut http, at % 3, value);
         assert_eq!((events.values(1), late.values(1)), (vec![value.clone()], vec![value.clone()]));
     }
-    // a stream that is cut goes on behind each of its events
+    // A stream can resume after any of its events.
     let (mut id, mut seen) = (String::new(), Vec::new());
     while seen.len() < 20 {
         let header = if id.is_empty() { String::new() } else { format!("Last-Event-ID: {id}\r\n") };

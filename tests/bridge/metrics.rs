@@ -1,4 +1,4 @@
-//! `/metrics`: every number has words, a name that says its kind, and moves when it should.
+//! `/metrics`: every metric has a help text and a name that fits its type, and changes when it should.
 
 use std::collections::BTreeMap;
 

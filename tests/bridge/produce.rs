@@ -1,4 +1,4 @@
-//! Writing: what is stored is what was sent, and what the broker refuses has a status of its own.
+//! Single writes: records are stored as sent, and each error of the broker has its own status.
 
 use harness::http::Http;
 use serde_json::json;

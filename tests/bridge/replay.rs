@@ -1,4 +1,5 @@
-//! Reading: every form gives the same bytes, every place can be named, and waiting costs nobody else anything.
+//! Replays: all formats return the same bytes, all kinds of start positions work, and long polls do not block other
+//! requests.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use crate::{broker, client};
 
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";
 
-/// Values, one of each kind, and whether they were called JSON.
+/// One value of each kind, and whether it is declared as JSON.
 const VALUES: [(&[u8], bool); 5] =
     [(b"{ \"t\":21.50 }", true), (b"plain", false), (b"{]\n", false), (b"\x00\xff\xfe", false), (b"[1,\n2]", true)];
 
@@ -64,7 +65,7 @@ fn every_form_gives_every_byte() {
         let raw = http.get_with(&format!("{RECORDS}?offset={at}"), &[("Accept", "application/octet-stream")]);
         assert_eq!((raw.status, raw.body.as_slice()), (200, *value));
         assert_eq!(raw.header("next-offset"), Some((at + 1).to_string().as_str()));
-        // what came raw makes the same record again
+        // Posting a raw response writes the same record again.
         let own = raw.headers.iter().filter(|(name, _)| name.starts_with("record-") && name != "record-position");
         let own: Vec<_> = own.map(|(name, value)| (name.as_str(), value.as_str())).collect();
         assert_eq!(http.post("copy", &own, &raw.body).status, 201);

@@ -1,4 +1,4 @@
-//! The process as a whole: stopped, killed, watched and fed with what is too large.
+//! The bridge during a shutdown, after a kill, and under oversized or stalled requests.
 
 use harness::{http::Http, wait::PATIENCE};
 
@@ -96,13 +96,13 @@ fn answers_that_nobody_takes_are_bounded_together() {
     assert_eq!(bystander.post("small", &[], b"x").status, 201);
     let before = broker.resident_bytes();
     let mut deaf: Vec<_> = (0..64).map(|_| Http::open(&broker)).collect();
-    // more than the sockets' own buffers take, or an answer that nobody reads would be gone from the broker all the same
+    // The responses must exceed the socket buffers, or they would leave the broker's memory without being read.
     for http in &mut deaf {
         for _ in 0..4 {
             http.send("GET", &format!("{RECORDS}?max_bytes=4194304"), &[], b"");
         }
     }
-    // those without room are refused; small readers pass
+    // Readers beyond the memory budget are rejected, and small ones get through.
     harness::eventually("what has no room is refused", PATIENCE, || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         page.contains("{method=\"GET\",status=\"503\"}").then_some(())

@@ -12,7 +12,7 @@ use hyper::body::{Frame, SizeHint};
 
 use super::Exchange;
 
-/// Says [`Exchange::answered`] when it is dropped, which the HTTP library does behind the last byte.
+/// Calls [`Exchange::answered`] when hyper drops it after the last byte.
 #[derive(Debug)]
 pub(crate) struct AnswerBody {
     body: Body,

@@ -1,10 +1,10 @@
 //! Finds the end of a chunked body (RFC 9112 section 7.1), byte by byte, without keeping any of it.
 
-/// Hex digits of a chunk's size that are believed.
+/// The maximum number of hex digits in a chunk size.
 const SIZE_DIGITS_MAX: u8 = 8;
-/// Bytes of one chunk's extensions, which nobody reads.
+/// The maximum size of a chunk's extensions, which are ignored.
 const EXTENSION_BYTES_MAX: u32 = 256;
-/// Bytes of all trailers, which nobody reads.
+/// The maximum size of all trailers, which are ignored.
 const TRAILER_BYTES_MAX: u32 = 4096;
 
 /// Where in a chunked body the next byte lies.
@@ -26,10 +26,10 @@ pub(super) enum Chunked {
 impl Chunked {
     pub(super) const START: Self = Self::Size { bytes: 0, digits: 0 };
 
-    /// Walks over bytes up to the end of the body; answers how many of them belong to it.
+    /// Returns how many of the bytes belong to the body.
     ///
     /// # Errors
-    /// Bytes that no chunked body has there.
+    /// The chunked encoding is malformed.
     pub(super) fn advance(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
         let mut at = 0;
         while at < bytes.len() && *self != Self::End {

@@ -1,4 +1,4 @@
-//! What the guard of a connection and the service behind it tell each other.
+//! The state that a connection's guard shares with the request handlers.
 
 use std::{
     future::poll_fn,
@@ -18,7 +18,7 @@ use super::Refusal;
 pub(crate) struct Exchange {
     busy: AtomicBool,
     long_body: AtomicBool,
-    /// The guard, where it was asked for more while an answer was under way.
+    /// Wakes the guard if it was polled during a response.
     waits: AtomicWaker,
     refusal: OnceLock<Refusal>,
     client_ended: AtomicBool,
@@ -27,7 +27,7 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    /// A head was handed on: no other one follows before [`Self::answered`].
+    /// Marks the start of a request. The next one is held back until [`Self::answered`].
     pub(super) fn begin(&self) {
         self.long_body.store(false, Ordering::Relaxed);
         self.busy.store(true, Ordering::Release);
@@ -42,7 +42,7 @@ impl Exchange {
         self.long_body.load(Ordering::Relaxed)
     }
 
-    /// Whether an answer is under way.
+    /// Whether a response is in progress.
     pub(super) fn is_busy(&self) -> bool {
         self.busy.load(Ordering::Acquire)
     }
@@ -56,31 +56,31 @@ impl Exchange {
         self.is_busy()
     }
 
-    /// The request that is handed on next stands for one that was refused.
+    /// Marks the next request as the placeholder for a rejected one.
     pub(super) fn refuse(&self, refusal: Refusal) {
         let _ = self.refusal.set(refusal);
         self.begin();
     }
 
-    /// Why the request at hand is refused, if it is. Nothing follows a refusal.
+    /// The reason why the current request is rejected, if it is. No request follows a rejected one.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         self.refusal.get().copied()
     }
 
-    /// The last byte of the answer's body was taken.
+    /// Marks the end of the response body.
     pub(crate) fn answered(&self) {
         self.busy.store(false, Ordering::Release);
         self.waits.wake();
     }
 
-    /// The client sends no more, while its answer is under way.
+    /// Records that the client has closed its sending side during a response.
     pub(super) fn end(&self) {
         if !self.client_ended.swap(true, Ordering::AcqRel) {
             self.handler.wake();
         }
     }
 
-    /// Done when the client has closed its sending side. It may still read its answer, or it may be gone: TCP shows both alike.
+    /// Resolves when the client has closed its sending side. TCP does not show whether it still reads the response.
     pub(crate) async fn client_ended(&self) {
         poll_fn(|context| {
             self.handler.register(context.waker());

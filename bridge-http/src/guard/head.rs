@@ -1,11 +1,11 @@
-//! Judges one whole head: request line and headers (RFC 9112), by rules that leave no room for a second reading.
+//! Validates a request head, which is the request line and the headers (RFC 9112), and rejects anything ambiguous.
 
 use super::chunked::Chunked;
 
-/// Why a request is refused before it is looked at. The connection ends with the answer.
+/// The reason why a request is rejected before routing. The connection is closed after the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// No HTTP, or HTTP that could be read in two ways; what is wrong.
+    /// The request is not HTTP, or is ambiguous.
     Malformed(&'static str),
     /// A method that is never served: TRACE, CONNECT.
     Method,
@@ -30,16 +30,16 @@ pub(super) struct HeadLimits {
 /// Where the body of a request ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {
-    /// A request that should have a body does not say how long it is. By RFC 9112 it has none; its client may think otherwise.
+    /// A POST, PUT or PATCH without a length. According to RFC 9112 it has no body, but the client may still send one.
     Unsaid,
     Length(u64),
     Chunked(Chunked),
 }
 
-/// Looks for the end of a head in what has come so far; `seen` bytes were looked at before. None: not there yet.
+/// Returns the length of the head, or `None` if it is incomplete. The first `seen` bytes have already been searched.
 ///
 /// # Errors
-/// What can be refused without the rest.
+/// The bytes so far are already invalid or too long.
 pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Option<usize>, Refusal> {
     for at in seen..bytes.len() {
         if bytes[at] == b'\n' {
@@ -54,17 +54,17 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Optio
         }
     }
     let line = bytes.len().min(limits.head_bytes_max);
-    // the method, the spaces and the version beside the target
+    // 64 bytes allow for the method, the spaces and the version.
     if bytes.len() > limits.target_bytes_max + 64 && !bytes[..line].contains(&b'\n') {
         return Err(Refusal::TargetTooLong);
     }
     if bytes.len() >= limits.head_bytes_max { Err(Refusal::HeadersTooLarge) } else { Ok(None) }
 }
 
-/// Judges a whole head, CRLFCRLF included.
+/// Validates a complete head, including the final empty line.
 ///
 /// # Errors
-/// Why it is refused.
+/// The reason for rejecting it.
 pub(super) fn judge(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal> {
     let text = &head[..head.len().saturating_sub(4)];
     let mut lines = Lines(Some(text));
@@ -103,7 +103,7 @@ pub(super) fn judge(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal>
     }
 }
 
-/// Judges the request line; answers the method, and whether it is of HTTP/1.0.
+/// Validates the request line. Returns the method, and whether the version is HTTP/1.0.
 fn request_line(line: &[u8], limits: HeadLimits) -> Result<(&[u8], bool), Refusal> {
     let mut parts = line.split(|byte| *byte == b' ');
     let (Some(method), Some(target), Some(version), None) = (parts.next(), parts.next(), parts.next(), parts.next())
@@ -156,7 +156,7 @@ fn is_token(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
 }
 
-/// What RFC 3986 allows in a path and a query.
+/// Whether RFC 3986 allows the byte in a path or query.
 fn is_target(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte)
 }

@@ -1,13 +1,16 @@
-//! Judges the bytes of a connection before the HTTP library sees them: strict where parsers differ, bounded in size and
-//! time. Not here: what requests mean.
+//! Validates the bytes of a connection before hyper parses them. The guard is strict where HTTP parsers differ, and
+//! enforces size limits and timeouts.
 //!
-//! A head is handed on only when it is whole and beyond doubt, and only when the answer to the one before it is ready. So
-//! two parsers in a row cannot disagree about where a request ends. A head that is refused is replaced by a harmless one,
-//! whose answer, by way of [`Exchange`], is the refusal: it has a body, a date and its turn like any other.
+//! A request head is passed on only when it is complete and unambiguous and the previous response has been sent. A
+//! proxy and the bridge therefore cannot disagree about where a request ends. A rejected head is replaced by a
+//! placeholder, and [`Exchange`] makes the service respond to it with the error, so that the error is an ordinary
+//! response in the right order.
 //!
-//! A client that has closed its sending side still gets its answer: the library learns of the end only behind it.
+//! A client that has closed its sending side still gets its response, because hyper sees the end of the stream only
+//! afterwards.
 //!
-//! Bodies pass through as they come; their end is found by their length or chunks. A fault there is an error of the read.
+//! Bodies pass through as they arrive. The guard tracks their length or chunks, and reports a malformed body as a read
+//! error.
 
 mod answer;
 mod chunked;

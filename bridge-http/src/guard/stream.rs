@@ -1,4 +1,4 @@
-//! The stream of one connection as the HTTP library gets it: judged, and with a deadline for every wait.
+//! Wraps the stream of a connection: validates what hyper reads, and puts a timeout on every wait.
 
 use std::{
     future::Future,
@@ -22,17 +22,17 @@ use super::{
 };
 use crate::{BridgeConfig, keep_alive::GRACE};
 
-/// Handed on in place of a head that was refused; [`Exchange`] says so to the service.
+/// The placeholder for a rejected head. [`Exchange`] carries the reason to the service.
 const REFUSED: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\n\r\n";
-/// Read at a time.
 const READ_BYTES: usize = 8 * 1024;
-/// Bytes and time for what a client still sends after its last answer: without it, the answer could be lost in a reset.
+/// How much input is discarded after the last response. Closing with unread input resets the connection, and the client
+/// could lose the response.
 const LINGER_BYTES: usize = 64 * 1024 * 1024;
 const LINGER_MAX: Duration = Duration::from_secs(10);
 /// A pause of the client that ends the lingering early.
 const LINGER_PAUSE: Duration = Duration::from_secs(1);
 
-/// What the next bytes are.
+/// The part of a request that the next bytes belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// A head, of which this many bytes were looked at.
@@ -44,7 +44,7 @@ enum Phase {
     Refused,
 }
 
-/// What is waited for, and since when the clock runs.
+/// The event that the read timeout is running for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Wait {
     Nothing,
@@ -53,7 +53,7 @@ enum Wait {
     Body,
 }
 
-/// A stream behind its guard.
+/// A stream whose input is validated.
 #[derive(Debug)]
 pub(crate) struct Guarded<S> {
     stream: S,
@@ -64,17 +64,17 @@ pub(crate) struct Guarded<S> {
     idle_timeout: Duration,
     write_timeout: Duration,
     buffer: BytesMut,
-    /// How many bytes of `buffer` may be handed on.
+    /// How many bytes of `buffer` are validated and may be passed to hyper.
     cleared: usize,
     phase: Phase,
-    /// Whether a request was handed on already.
+    /// Whether the connection has had a request.
     served: bool,
-    /// Whether bytes may follow that no length announced.
+    /// Whether the client may send a body that it did not announce.
     unsaid: bool,
     peer_ended: bool,
     wait: Wait,
     read_by: Pin<Box<Sleep>>,
-    /// Runs while the client takes nothing.
+    /// The write timeout, which runs while the client reads nothing.
     write_by: Option<Pin<Box<Sleep>>>,
     linger: Option<(Pin<Box<Sleep>>, usize, Instant)>,
 }
@@ -106,7 +106,7 @@ impl<S> Guarded<S> {
         }
     }
 
-    /// Judges what has come; afterwards either bytes are cleared, or more are needed.
+    /// Validates the buffer. Afterwards either `cleared` is positive, or more input is needed.
     fn judge(&mut self, context: &Context<'_>) -> io::Result<()> {
         match self.phase {
             Phase::Head { .. } if self.exchange.is_busy_until(context) => {}
@@ -119,7 +119,8 @@ impl<S> Guarded<S> {
 
     fn judge_head(&mut self, seen: usize) {
         if seen == 0 {
-            // an empty line before a request is ignored (RFC 9112 section 2.2), also the newline that `echo` adds to a body
+            // Empty lines before a request are ignored (RFC 9112, section 2.2), such as the newline that `echo` adds to
+            // a body.
             while let Some(bytes) = empty_line(&self.buffer) {
                 self.buffer.advance(bytes);
             }
@@ -196,7 +197,7 @@ impl<S> Guarded<S> {
         }
     }
 
-    /// Whether more may be read: a client that sends ahead of its answers is held back.
+    /// Whether more input may be buffered. This limits clients that pipeline requests.
     fn has_room(&self) -> bool {
         match self.phase {
             Phase::Head { .. } if self.exchange.is_busy() => self.buffer.len() < READ_BYTES,
@@ -205,12 +206,12 @@ impl<S> Guarded<S> {
         }
     }
 
-    /// The client sends no more. Ready where the HTTP library may know it, or where there is something new to hand on.
+    /// Handles the end of the input. It is ready when hyper may see the end, or when there is a placeholder to pass on.
     fn poll_end(&mut self, context: &Context<'_>) -> Poll<()> {
         if matches!(self.phase, Phase::Body(_)) {
             return Poll::Ready(());
         }
-        // the library would take the end for a broken connection, and give up the answer
+        // hyper would treat the end as a broken connection and drop the response.
         if self.exchange.is_busy_until(context) {
             self.exchange.end();
             return Poll::Pending;
@@ -221,7 +222,7 @@ impl<S> Guarded<S> {
         Poll::Ready(())
     }
 
-    /// Nothing came: is it time to give up? Answers whether there is something new to hand on.
+    /// Polls the read timeout. `Ok` means that there is a placeholder or the end of the stream to pass on.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let (wait, timeout) = match self.phase {
             Phase::Refused => return Poll::Pending,
@@ -334,7 +335,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Guarded<S> {
         deadline.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 
-    /// Reads and forgets what still comes, until the client ends too.
+    /// Discards input until the client closes the connection or a limit is reached.
     fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some((deadline, left, end)) = &mut self.linger else { return Poll::Ready(Ok(())) };
         let mut piece = [0; READ_BYTES];

@@ -1,4 +1,4 @@
-//! Whatever is sent and however it is cut: what passes is what was sent, or nothing.
+//! Property tests: however the input is split, the guard passes it on unchanged or rejects it.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::BridgeConfig;
 
 const REFUSED: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\n\r\n";
 
-/// Sends pieces through a guard whose service answers at once; gives what passed.
+/// Sends pieces through a guard whose service responds at once, and returns the bytes that passed.
 fn passed(pieces: &[Vec<u8>]) -> (Vec<u8>, bool) {
     let runtime: Runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {

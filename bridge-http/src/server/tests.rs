@@ -21,7 +21,7 @@ use tokio::{
 
 use crate::{BridgeConfig, serve};
 
-/// Far beyond anything that is awaited here.
+/// A timeout that no passing test comes near.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A bridge under test.
@@ -87,7 +87,7 @@ async fn stub_broker(mut stream: DuplexStream, up: Arc<AtomicBool>) {
     }
 }
 
-/// An answer as it came.
+/// A received response.
 #[derive(Debug)]
 struct Answer {
     status: u16,
@@ -101,7 +101,7 @@ impl Answer {
         lines.into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
     }
 
-    /// What every error says.
+    /// Checks the members that every error has, and returns the body.
     fn problem(&self) -> Value {
         assert_eq!(self.header("content-type"), Some("application/problem+json"), "{self:?}");
         let problem: Value = serde_json::from_str(&self.body).unwrap();
@@ -124,7 +124,7 @@ impl Running {
     }
 }
 
-/// Reads one answer; None: the connection ended instead.
+/// Reads one response, or returns `None` if the connection ends first.
 async fn read_answer(stream: &mut TcpStream) -> Option<Answer> {
     let reading = async {
         let mut bytes = Vec::new();
@@ -147,7 +147,7 @@ async fn read_answer(stream: &mut TcpStream) -> Option<Answer> {
     timeout(PATIENCE, reading).await.unwrap()
 }
 
-/// Sends bytes on a connection of their own; answers what came, and whether the bridge ended the connection then.
+/// Sends bytes on a new connection. Returns the response, and whether the bridge then closed the connection.
 async fn exchange(bridge: &Running, bytes: &[u8]) -> (Option<Answer>, bool) {
     let mut stream = bridge.connect().await;
     // the bridge may well refuse before it has read all
@@ -164,7 +164,7 @@ async fn exchange(bridge: &Running, bytes: &[u8]) -> (Option<Answer>, bool) {
     (answer, closes)
 }
 
-/// A connection that must not notice any of it.
+/// Checks that another connection still works.
 async fn unaffected(stream: &mut TcpStream) {
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     assert_eq!(read_answer(stream).await.unwrap().status, 200);
@@ -466,7 +466,7 @@ async fn connections_beyond_the_limit_are_told_so() {
     assert!(said.starts_with(b"HTTP/1.1 503 "), "{}", said.escape_ascii());
     unaffected(&mut first).await;
     drop(second);
-    // the place is free once the bridge has noticed
+    // The slot is free once the bridge has noticed the disconnect.
     timeout(PATIENCE, async {
         loop {
             let mut again = bridge.connect().await;
@@ -496,7 +496,7 @@ async fn a_client_that_reads_nothing_is_cut() {
     let write_timeout = Duration::from_millis(100);
     let config = BridgeConfig { write_timeout, shutdown_timeout: PATIENCE * 2, ..BridgeConfig::default() };
     let bridge = start_with_page(config, "x 1\n".repeat(8 << 20)).await;
-    // H14: more than socket buffers hold, and nobody takes it
+    // H14: the response exceeds the socket buffers, and the client does not read it.
     let mut deaf = bridge.connect().await;
     deaf.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     timeout(PATIENCE, deaf.readable()).await.unwrap().unwrap();
@@ -516,7 +516,7 @@ async fn a_client_that_asks_first_is_told_to_go_on() {
     assert_eq!(&said, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"hello").await.unwrap();
     assert_eq!(read_answer(&mut stream).await.unwrap().status, 404);
-    // one that is too large is told before it is sent
+    // An oversized body is rejected before it is sent.
     let head = format!("{POST}Content-Length: 1001\r\nExpect: 100-continue\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
     assert_eq!(read_answer(&mut stream).await.unwrap().status, 413);
