@@ -29,10 +29,8 @@ fn request() -> impl Strategy<Value = Request> {
         (any::<i32>(), (uuid(), uuid()), "[a-z]{0,9}", endpoint(), endpoint(), proptest::option::of("[a-z]{0,5}"));
     prop_oneof![
         registration.prop_map(|(broker_id, (incarnation, directory_id), cluster_id, client, raft, rack)| {
-            let listeners = rack
-                .iter()
-                .map(|name| crate::metadata::ListenerEndpoint { name: name.clone(), host: "h".into(), port: 7 })
-                .collect();
+            let listeners =
+                rack.iter().map(|name| ListenerEndpoint { name: name.clone(), host: "h".into(), port: 7 }).collect();
             Request::Register(Registration {
                 broker_id,
                 incarnation,

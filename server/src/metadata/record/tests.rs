@@ -120,10 +120,8 @@ fn of_brokers() -> impl Strategy<Value = MetadataRecord> {
         text().prop_map(|cluster_id| MetadataRecord::Cluster { cluster_id }),
         (0..5, (id(), id()), address, any::<bool>()).prop_map(|(broker_id, ids, (host, port, rack, raft), fenced)| {
             let (incarnation, directory_id) = ids;
-            let listeners = rack
-                .iter()
-                .map(|name| crate::metadata::ListenerEndpoint { name: name.clone(), host: "h".into(), port: 7 })
-                .collect();
+            let listeners =
+                rack.iter().map(|name| ListenerEndpoint { name: name.clone(), host: "h".into(), port: 7 }).collect();
             MetadataRecord::RegisterBroker {
                 broker_id,
                 incarnation,

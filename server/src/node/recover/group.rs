@@ -1,4 +1,4 @@
-//! One group as the directories show it, and what becomes of it. Pure.
+//! Decides the outcome for one Raft group from its surviving logs. This module does no I/O.
 
 use std::cmp::Reverse;
 
@@ -7,32 +7,32 @@ use crate::raft::{NodeId, ReplicaKey, ReplicaSummary};
 /// One of a group's logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// Whose directory it is in.
+    /// The broker whose directory holds the log.
     pub broker_id: i32,
-    /// How it stands.
+    /// The state of the log.
     pub remains: ReplicaSummary,
 }
 
-/// What becomes of a group.
+/// The outcome of the recovery for a Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It can elect a leader, or needs none: it stays as it is.
+    /// The group can elect a leader or needs none, so it is unchanged.
     Well,
     /// The log of this broker becomes its only voter.
     Survives {
-        /// Whose.
+        /// The broker.
         broker_id: i32,
-        /// From this epoch on.
+        /// The new leader epoch.
         epoch: i32,
     },
-    /// None of its logs is left, or can be read.
+    /// No readable log is left.
     Gone,
 }
 
-/// A group.
+/// The findings for one Raft group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftGroupReport {
-    /// Which.
+    /// The partition.
     pub key: ReplicaKey,
     /// Its topic's name.
     pub topic: String,
@@ -40,18 +40,18 @@ pub struct RaftGroupReport {
     pub brokers: Vec<i32>,
     /// Its logs, by broker.
     pub found: Vec<Found>,
-    /// What becomes of it.
+    /// The outcome of the recovery for a Raft group.
     pub fate: Fate,
 }
 
 impl RaftGroupReport {
-    /// The log that survives alone.
+    /// Returns the log that becomes the only voter.
     pub fn survivor(&self) -> Option<&Found> {
         let Fate::Survives { broker_id, .. } = self.fate else { return None };
         self.found.iter().find(|found| found.broker_id == broker_id)
     }
 
-    /// Offsets that are known to have been committed, and lie in no log that is left: the first, and the first behind.
+    /// Returns the start and the exclusive end of the committed offsets that no surviving log holds.
     pub fn lost(&self) -> Option<(i64, i64)> {
         let end = longest(&self.found).map_or(0, |longest| longest.remains.log_end_offset);
         let known = self.found.iter().map(|found| found.remains.high_watermark).max()?;
@@ -59,7 +59,7 @@ impl RaftGroupReport {
     }
 }
 
-/// The log with the newest last frame; of equal ones one that votes and keeps its name, then one without damage.
+/// Returns the log with the newest last frame. Ties go to a voter that keeps its id, and then to an undamaged log.
 pub(super) fn longest(found: &[Found]) -> Option<&Found> {
     let usable = found.iter().filter(|found| found.remains.failure.is_none() && found.remains.last.is_some());
     usable.max_by_key(|found| {
@@ -69,8 +69,8 @@ pub(super) fn longest(found: &[Found]) -> Option<&Found> {
     })
 }
 
-/// Judges a group by its logs. `stays` says of one whether its broker will go on with it; `known_epoch` is what the metadata know
-/// of the group.
+/// Decides the outcome for a group. `stays` tells whether a log's broker keeps using it, and `known_epoch` is the epoch
+/// in the metadata.
 pub(super) fn judge(found: &[Found], stays: impl Fn(&Found) -> bool, known_epoch: i32) -> Fate {
     let Some(longest) = longest(found) else { return Fate::Gone };
     if longest.remains.node.is_none() && stays(longest) {
@@ -90,11 +90,11 @@ pub(super) fn judge(found: &[Found], stays: impl Fn(&Found) -> bool, known_epoch
     Fate::Survives { broker_id: longest.broker_id, epoch: epoch_above(found, known_epoch) }
 }
 
-/// An epoch that no member of the group has seen, as far as is known; those that are lost may have tried a few more.
+/// Returns an epoch above all known ones, with a margin for elections that lost members may have started.
 pub(super) fn epoch_above(found: &[Found], known_epoch: i32) -> i32 {
     let seen = found.iter().map(|found| found.remains.epoch).fold(known_epoch.max(0), i32::max);
     seen.saturating_add(EPOCHS_APART)
 }
 
-/// More elections than a member can have held in vain while others did not hear of them.
+/// More than the number of elections that an isolated member can have started.
 const EPOCHS_APART: i32 = 100;

@@ -1,4 +1,5 @@
-//! The directories, opened and surveyed; and carrying out what was shown. Nothing of it is decided here but the order of the steps.
+//! Opens and inspects the directories, and runs the steps of a recovery in order. `group` and `plan` make the
+//! decisions.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
@@ -27,11 +28,11 @@ struct Opened {
     remains: BTreeMap<ReplicaKey, ReplicaSummary>,
 }
 
-/// A cluster's directories, held so that no broker starts over them.
+/// The directories of a cluster, locked so that no broker can start on them.
 #[derive(Debug)]
 pub struct Recovery {
     opened: Vec<Opened>,
-    /// How often the cluster was recovered, the last time perhaps not to its end.
+    /// The number of recoveries of the cluster. The last one may be incomplete.
     recovery: u32,
     image: Image,
     random: Random,
@@ -44,10 +45,10 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Opens the directories as a start would, and looks at what they have. Blocks on the disk.
+    /// Opens the directories as a starting broker would, and inspects them. Blocks on the disk.
     ///
     /// # Errors
-    /// They do not belong together, one is in use or cannot be read, or no metadata are left.
+    /// The directories conflict, one is in use or unreadable, or no metadata log is left.
     pub fn open(disk: &SharedDisk, dirs: &[PathBuf], random: &Random) -> Result<Self, RecoverError> {
         Self::open_as(disk, dirs, random, StorageConfig::new)
     }
@@ -98,12 +99,12 @@ impl Recovery {
         &self.image
     }
 
-    /// Brokers whose directories these are.
+    /// Returns the brokers that own the directories.
     pub fn brokers(&self) -> Vec<i32> {
         self.opened.iter().map(|opened| opened.broker_id).collect()
     }
 
-    /// Brokers that the metadata know, and whose directories are not among these: they have to start with empty ones.
+    /// Returns the registered brokers whose directories are absent. They must start with empty ones.
     pub fn missing(&self) -> Vec<i32> {
         let known = self.image.brokers().map(|broker| broker.id);
         known.filter(|id| self.opened.iter().all(|opened| opened.broker_id != *id)).collect()
@@ -129,10 +130,10 @@ impl Recovery {
         properties.recovering.is_some() || properties.recovery < self.recovery
     }
 
-    /// Does it. Interrupted, it is to be done again over the same directories.
+    /// Performs the recovery. If it is interrupted, it must be repeated with the same directories.
     ///
     /// # Errors
-    /// The disk's.
+    /// The disk failed.
     pub fn carry_out(self) -> Result<(), RecoverError> {
         let forces = self.forces();
         let recovery = self.recovery + u32::from(forces);
@@ -145,7 +146,7 @@ impl Recovery {
             opened.storage.begin_recovery(recovery)?;
         }
         if forces {
-            // the metadata say what is to be done with the others: they come first
+            // The metadata log comes first, because it records the plan for the other logs.
             keeper.storage.make_sole(&[self.sole_metadata(node)?])?;
             for opened in &self.opened {
                 opened.storage.make_sole(&self.soles_on(opened.broker_id))?;
@@ -154,7 +155,7 @@ impl Recovery {
         for opened in pending {
             let mut incarnation = node.incarnation();
             if opened.broker_id != keeper.broker_id {
-                // its broker asks to be let in again, and is filled
+                // This broker later joins again and copies the log.
                 let mut replicas = opened.storage.replicas().into_iter();
                 if let Some((_, replica)) = replicas.find(|(key, _)| *key == METADATA_LOG) {
                     opened.storage.abandon_replica(&replica)?;
@@ -166,10 +167,10 @@ impl Recovery {
         self.close()
     }
 
-    /// Lets go of the directories.
+    /// Closes and unlocks the directories.
     ///
     /// # Errors
-    /// The disk's.
+    /// The disk failed.
     pub fn close(self) -> Result<(), RecoverError> {
         for opened in &self.opened {
             opened.storage.close()?;
@@ -177,13 +178,13 @@ impl Recovery {
         Ok(())
     }
 
-    /// Whose metadata log goes on.
+    /// Returns the directory whose metadata log survives.
     fn keeper(&self) -> Option<&Opened> {
         let longest = longest(&self.metadata.found)?;
         self.opened.iter().find(|opened| opened.broker_id == longest.broker_id)
     }
 
-    /// What the replica that keeps the metadata is called: as before, unless it lost that name, or had none.
+    /// Returns the id of the surviving metadata replica. It is new only if the replica gave up its id or had none.
     fn metadata_node(&self, keeper: &Opened) -> NodeId {
         let remains = keeper.remains.get(&METADATA_LOG).filter(|remains| !remains.given_up);
         let other = || NodeId::new(keeper.broker_id, random_incarnation(&self.random));
@@ -215,7 +216,7 @@ impl Recovery {
     }
 }
 
-/// How often their cluster was recovered.
+/// Checks that the directories belong together, and returns the number of recoveries of their cluster.
 fn belong_together(found: &[(PathBuf, MetaProperties)]) -> Result<u32, RecoverError> {
     let Some((one, first)) = found.first() else { return Err(RecoverError::NoMetadata) };
     let recovery = found.iter().map(|(_, properties)| properties.recovery).max().unwrap_or(0);
@@ -250,7 +251,7 @@ fn metadata_group(opened: &[Opened]) -> RaftGroupReport {
     let mut brokers: Vec<i32> = voters.into_iter().map(NodeId::broker).collect();
     brokers.sort_unstable();
     brokers.dedup();
-    // a log without a group is none that brokers could go on with
+    // Brokers cannot continue with a log that is in no Raft group.
     let fate = judge(&found, |found| found.remains.node.is_some(), 0);
     RaftGroupReport { key: METADATA_LOG, topic: METADATA_TOPIC.to_owned(), brokers, found, fate }
 }
@@ -272,7 +273,7 @@ fn partitions_of(topic: &Topic, opened: &[Opened]) -> Vec<RaftGroupReport> {
     (0..).zip(&topic.partitions).map(group).collect()
 }
 
-/// What all records of a broker's metadata log add up to, committed or not: all of them will be.
+/// Returns the image of all records in a broker's metadata log. The recovery commits them all.
 fn image_of(opened: &[Opened], broker_id: i32) -> Result<Image, RecoverError> {
     let storage = opened.iter().find(|opened| opened.broker_id == broker_id).map(|opened| &opened.storage);
     let replicas = storage.map(|storage| storage.replicas()).unwrap_or_default();

@@ -45,7 +45,7 @@ fn dir(broker: i32) -> PathBuf {
     format!("/d{broker}").into()
 }
 
-/// Groups of brokers in one process.
+/// Connects the Raft groups of several brokers in one process.
 #[derive(Clone, Default)]
 struct Wire(Arc<Mutex<BTreeMap<i32, RaftGroups>>>, i32);
 
@@ -92,7 +92,7 @@ fn batch_of(values: &[Vec<u8>]) -> Bytes {
     builder.build().unwrap()
 }
 
-/// Three brokers, perhaps of more, that know a topic with one partition, which holds 40 records; all their directories.
+/// Returns the directories of three out of `of` brokers, with one partition that holds 40 records.
 async fn cluster(of: i32) -> SimDisk {
     let disk = SimDisk::new();
     let wire = Wire::default();
@@ -148,7 +148,7 @@ fn open(disk: &SimDisk, brokers: &[i32]) -> Result<Recovery, RecoverError> {
     Recovery::open_as(&disk, &dirs, &Random::os(), config)
 }
 
-/// That the directories are recovered, and on the log of broker 1.
+/// Asserts that the directories were recovered from the log of broker 1.
 fn check(disk: &SimDisk, (brokers, of): (&[i32], i32), about: &str) {
     let found = open(disk, brokers).unwrap_or_else(|error| panic!("{about}: {error}"));
     assert!(!found.is_needed(), "{about}");
@@ -168,7 +168,7 @@ fn check(disk: &SimDisk, (brokers, of): (&[i32], i32), about: &str) {
     }
 }
 
-/// No broker starts in the middle; and whatever was done, the rest can be.
+/// Asserts that no broker starts during an interrupted recovery, and that the recovery can be completed.
 fn go_on(left: &SimDisk, (brokers, of): (&[i32], i32), about: &str) {
     let started = Storage::open(Arc::new(left.clone()), &config(dir(1), 1), &Random::os());
     match started {
