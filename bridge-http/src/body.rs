@@ -14,7 +14,7 @@ use tidemark_record::{Compression, compression::CompressionError, inflate::Infla
 use crate::{
     coding,
     error::{Kind, Problem},
-    room::{Room, Share},
+    memory_budget::{MemoryBudget, Reservation},
 };
 
 /// Bodies up to this size need no reservation, so small records get through even if large ones have used up the budget.
@@ -24,28 +24,28 @@ const PIECE_BYTES: usize = 8 * 1024;
 
 /// Enforces the size limit of each body and the memory budget of all large bodies.
 #[derive(Debug)]
-pub(crate) struct BodyRoom {
+pub(crate) struct BodyLimits {
     bytes_max: usize,
-    pub(crate) budget: Room,
+    pub(crate) budget: MemoryBudget,
 }
 
 /// A body with its memory reservation.
 #[derive(Debug)]
-pub(crate) struct TakenBody {
+pub(crate) struct RequestBody {
     pub(crate) bytes: Bytes,
-    _share: Share,
+    _reservation: Reservation,
 }
 
-impl BodyRoom {
+impl BodyLimits {
     pub(crate) fn new(bytes_max: usize, together_bytes_max: usize) -> Self {
-        Self { bytes_max, budget: Room::new(together_bytes_max).exempting(FREE_BYTES) }
+        Self { bytes_max, budget: MemoryBudget::new(together_bytes_max).exempting(FREE_BYTES) }
     }
 
     /// Reads a body to its end and decompresses it.
     ///
     /// # Errors
     /// The body is too large, too slow, malformed or in an unknown encoding, or the memory budget is used up.
-    pub(crate) async fn take(&self, headers: &HeaderMap, body: Body) -> Result<TakenBody, Problem> {
+    pub(crate) async fn take(&self, headers: &HeaderMap, body: Body) -> Result<RequestBody, Problem> {
         let codec = encoding(headers)?;
         let taken = self.collect(body).await?;
         if codec == Compression::None {
@@ -55,54 +55,58 @@ impl BodyRoom {
     }
 
     /// The output has its own reservation, which grows with it.
-    fn inflate(&self, codec: Compression, bytes: &[u8]) -> Result<TakenBody, Problem> {
+    fn inflate(&self, codec: Compression, bytes: &[u8]) -> Result<RequestBody, Problem> {
         let refused = |error| match error {
             CompressionError::TooLarge { .. } => too_large(self.bytes_max),
             CompressionError::Damaged { codec, .. } => {
-                Problem::new(Kind::InvalidBody, format!("the body is no {codec}, or damaged"))
+                Problem::new(Kind::InvalidBody, format!("the body is not valid {codec}"))
             }
         };
         let mut inflater = Inflater::new(codec, bytes, self.bytes_max).map_err(refused)?;
-        let (mut all, mut share, mut piece) = (BytesMut::new(), Share::default(), [0; PIECE_BYTES]);
+        let (mut all, mut reservation, mut piece) = (BytesMut::new(), Reservation::default(), [0; PIECE_BYTES]);
         loop {
             let read = inflater.read(&mut piece).map_err(refused)?;
             if read == 0 {
-                return Ok(TakenBody { bytes: all.freeze(), _share: share });
+                return Ok(RequestBody { bytes: all.freeze(), _reservation: reservation });
             }
-            self.admit(all.len() + read, &mut share)?;
+            self.admit(all.len() + read, &mut reservation)?;
             all.extend_from_slice(&piece[..read]);
         }
     }
 
-    async fn collect(&self, body: Body) -> Result<TakenBody, Problem> {
+    async fn collect(&self, body: Body) -> Result<RequestBody, Problem> {
         if body.size_hint().lower() > self.bytes_max as u64 {
             return Err(too_large(self.bytes_max));
         }
         let mut pieces = body.into_data_stream();
-        let mut share = Share::default();
-        let Some(first) = pieces.next().await else { return Ok(TakenBody { bytes: Bytes::new(), _share: share }) };
+        let mut reservation = Reservation::default();
+        let Some(first) = pieces.next().await else {
+            return Ok(RequestBody { bytes: Bytes::new(), _reservation: reservation });
+        };
         let first = first.map_err(|error| failed(&error))?;
-        self.admit(first.len(), &mut share)?;
-        let Some(second) = pieces.next().await else { return Ok(TakenBody { bytes: first, _share: share }) };
+        self.admit(first.len(), &mut reservation)?;
+        let Some(second) = pieces.next().await else {
+            return Ok(RequestBody { bytes: first, _reservation: reservation });
+        };
         let mut all = BytesMut::from(first);
         let mut piece = second;
         loop {
             let bytes = piece.map_err(|error| failed(&error))?;
-            self.admit(all.len() + bytes.len(), &mut share)?;
+            self.admit(all.len() + bytes.len(), &mut reservation)?;
             all.extend_from_slice(&bytes);
             match pieces.next().await {
                 Some(next) => piece = next,
-                None => return Ok(TakenBody { bytes: all.freeze(), _share: share }),
+                None => return Ok(RequestBody { bytes: all.freeze(), _reservation: reservation }),
             }
         }
     }
 
     /// Checks that a body may grow to `bytes`.
-    fn admit(&self, bytes: usize, share: &mut Share) -> Result<(), Problem> {
+    fn admit(&self, bytes: usize, reservation: &mut Reservation) -> Result<(), Problem> {
         if bytes > self.bytes_max {
             return Err(too_large(self.bytes_max));
         }
-        share.resize(&self.budget, bytes).map_err(Problem::closing)
+        reservation.resize(&self.budget, bytes).map_err(Problem::closing)
     }
 }
 
@@ -176,51 +180,51 @@ mod tests {
 
     #[tokio::test]
     async fn bodies_are_bounded_whatever_they_claim() {
-        let room = BodyRoom::new(1000, 1 << 20);
-        let taken = room.take(&HeaderMap::new(), pieces(100, 10)).await.unwrap();
+        let budget = BodyLimits::new(1000, 1 << 20);
+        let taken = budget.take(&HeaderMap::new(), pieces(100, 10)).await.unwrap();
         assert_eq!(taken.bytes.len(), 1000);
-        assert_eq!(status(room.take(&HeaderMap::new(), pieces(100, 11)).await.unwrap_err()), 413);
-        assert_eq!(status(room.take(&HeaderMap::new(), Body::from(vec![0; 1001])).await.unwrap_err()), 413);
-        assert!(room.take(&HeaderMap::new(), Body::empty()).await.unwrap().bytes.is_empty());
+        assert_eq!(status(budget.take(&HeaderMap::new(), pieces(100, 11)).await.unwrap_err()), 413);
+        assert_eq!(status(budget.take(&HeaderMap::new(), Body::from(vec![0; 1001])).await.unwrap_err()), 413);
+        assert!(budget.take(&HeaderMap::new(), Body::empty()).await.unwrap().bytes.is_empty());
     }
 
     #[tokio::test]
     async fn bodies_are_inflated_up_to_the_bound() {
-        let room = BodyRoom::new(100_000, 1 << 20);
+        let budget = BodyLimits::new(100_000, 1 << 20);
         for (name, codec) in [("gzip", Compression::Gzip), ("ZSTD", Compression::Zstd)] {
             let text = b"reading ".repeat(1000);
             let body = Body::from(codec.compress(&text, None).unwrap());
-            assert_eq!(room.take(&encoded(name), body).await.unwrap().bytes, text);
+            assert_eq!(budget.take(&encoded(name), body).await.unwrap().bytes, text);
             let bomb = Body::from(codec.compress(&vec![0; 10_000_000], None).unwrap());
-            assert_eq!(status(room.take(&encoded(name), bomb).await.unwrap_err()), 413);
-            assert_eq!(status(room.take(&encoded(name), Body::from("no such bytes")).await.unwrap_err()), 400);
+            assert_eq!(status(budget.take(&encoded(name), bomb).await.unwrap_err()), 413);
+            assert_eq!(status(budget.take(&encoded(name), Body::from("no such bytes")).await.unwrap_err()), 400);
         }
         for name in ["identity", "none", "UTF-8", "identity, identity"] {
-            assert_eq!(room.take(&encoded(name), Body::from("x")).await.unwrap().bytes, "x", "{name}");
+            assert_eq!(budget.take(&encoded(name), Body::from("x")).await.unwrap().bytes, "x", "{name}");
         }
         for name in ["br", "gzip, gzip", "", "x"] {
-            assert_eq!(status(room.take(&encoded(name), Body::from("x")).await.unwrap_err()), 415, "{name}");
+            assert_eq!(status(budget.take(&encoded(name), Body::from("x")).await.unwrap_err()), 415, "{name}");
         }
     }
 
     #[tokio::test]
     async fn large_bodies_share_a_room_and_small_ones_need_none() {
-        let room = BodyRoom::new(1 << 20, 100_000);
-        let held = room.take(&HeaderMap::new(), pieces(10_000, 12)).await.unwrap();
-        assert_eq!(status(room.take(&HeaderMap::new(), pieces(10_000, 8)).await.unwrap_err()), 503);
-        assert!(room.take(&HeaderMap::new(), pieces(1000, 32)).await.is_ok());
+        let budget = BodyLimits::new(1 << 20, 100_000);
+        let held = budget.take(&HeaderMap::new(), pieces(10_000, 12)).await.unwrap();
+        assert_eq!(status(budget.take(&HeaderMap::new(), pieces(10_000, 8)).await.unwrap_err()), 503);
+        assert!(budget.take(&HeaderMap::new(), pieces(1000, 32)).await.is_ok());
         drop(held);
-        assert!(room.take(&HeaderMap::new(), pieces(10_000, 8)).await.is_ok());
+        assert!(budget.take(&HeaderMap::new(), pieces(10_000, 8)).await.is_ok());
     }
 
     #[tokio::test]
     async fn what_a_small_body_inflates_to_takes_its_share() {
-        let room = BodyRoom::new(1 << 20, 100_000);
+        let budget = BodyLimits::new(1 << 20, 100_000);
         let small = Compression::Gzip.compress(&vec![0; 120_000], None).unwrap();
         assert!(small.len() < FREE_BYTES);
-        let held = room.take(&encoded("gzip"), Body::from(small.clone())).await.unwrap();
-        assert_eq!(status(room.take(&encoded("gzip"), Body::from(small.clone())).await.unwrap_err()), 503);
+        let held = budget.take(&encoded("gzip"), Body::from(small.clone())).await.unwrap();
+        assert_eq!(status(budget.take(&encoded("gzip"), Body::from(small.clone())).await.unwrap_err()), 503);
         drop(held);
-        assert!(room.take(&encoded("gzip"), Body::from(small)).await.is_ok());
+        assert!(budget.take(&encoded("gzip"), Body::from(small)).await.is_ok());
     }
 }

@@ -11,12 +11,12 @@ use tokio::sync::{OnceCell, watch};
 use crate::{
     BridgeConfig, Host, MetricsPage,
     access::Sessions,
-    body::BodyRoom,
+    body::BodyLimits,
     durable::StreamCache,
     group_offsets::OffsetLocks,
+    memory_budget::MemoryBudget,
     metrics::Counters,
     rest::{Instances, PeerConnections},
-    room::Room,
     shared_fetch::SharedFetches,
 };
 
@@ -47,8 +47,8 @@ pub(crate) struct Session {
 /// The state of all principals. Data from the cluster must not be served from here, because that would bypass ACLs.
 pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
-    pub(crate) bodies: BodyRoom,
-    pub(crate) answers: Room,
+    pub(crate) bodies: BodyLimits,
+    pub(crate) responses: MemoryBudget,
     pub(crate) counters: Counters,
     pub(crate) offset_locks: OffsetLocks,
     pub(crate) durable_streams: StreamCache,
@@ -71,8 +71,8 @@ impl Bridge {
         stopping: watch::Receiver<bool>,
     ) -> Self {
         let shared = Shared {
-            answers: Room::new(config.answers_bytes_max),
-            bodies: BodyRoom::new(config.body_bytes_max, config.bodies_bytes_max),
+            responses: MemoryBudget::new(config.large_responses_total_bytes_max),
+            bodies: BodyLimits::new(config.body_bytes_max, config.large_bodies_total_bytes_max),
             config,
             counters: Counters::default(),
             offset_locks: OffsetLocks::default(),
@@ -106,7 +106,7 @@ impl Bridge {
         let usual = ProducerConfig::default();
         let producing = ProducerConfig {
             request_bytes_max: config.body_bytes_max + RECORD_OVERHEAD_BYTES,
-            buffer_bytes: usual.buffer_bytes.max(config.bodies_bytes_max),
+            buffer_bytes: usual.buffer_bytes.max(config.large_bodies_total_bytes_max),
             delivery_timeout: config.delivery_timeout,
             ..usual
         };

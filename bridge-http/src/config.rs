@@ -11,10 +11,10 @@ pub struct BridgeConfig {
     pub body_bytes_max: usize,
     /// The memory for all uploads and bodies above 32 KiB until they are written. Further ones are rejected. Default 16
     /// MiB.
-    pub bodies_bytes_max: usize,
+    pub large_bodies_total_bytes_max: usize,
     /// The memory for all responses above 64 KiB until they are sent. Further ones wait briefly and are then rejected.
     /// Default 16 MiB.
-    pub answers_bytes_max: usize,
+    pub large_responses_total_bytes_max: usize,
     /// The maximum size of a request line with its headers. Default 16 KiB.
     pub head_bytes_max: usize,
     /// The maximum size of a request target. Default 4 KiB.
@@ -30,7 +30,7 @@ pub struct BridgeConfig {
     /// The announced time between a response and the next request. Default 75 s, because many devices send once a
     /// minute and a timeout of 60 s would close their connections just as they send.
     pub idle_timeout: Duration,
-    /// How long a client may read nothing of its answer. Default 30 s.
+    /// How long a client may read nothing of its response. Default 30 s.
     pub write_timeout: Duration,
     /// How long a record may wait for its acknowledgement. Default 15 s.
     pub delivery_timeout: Duration,
@@ -58,8 +58,8 @@ impl Default for BridgeConfig {
     fn default() -> Self {
         Self {
             body_bytes_max: 1024 * 1024,
-            bodies_bytes_max: 16 * 1024 * 1024,
-            answers_bytes_max: 16 * 1024 * 1024,
+            large_bodies_total_bytes_max: 16 * 1024 * 1024,
+            large_responses_total_bytes_max: 16 * 1024 * 1024,
             head_bytes_max: 16 * 1024,
             target_bytes_max: 4 * 1024,
             headers_max: 100,

@@ -66,12 +66,12 @@ impl Kind {
     /// Name of the type, status, title.
     fn row(self) -> (&'static str, u16, &'static str) {
         match self {
-            Self::MalformedRequest => ("malformed-request", 400, "the request is no sound HTTP"),
+            Self::MalformedRequest => ("malformed-request", 400, "the request is not valid HTTP"),
             Self::InvalidPath => ("invalid-path", 400, "the path is not valid"),
             Self::InvalidTopic => ("invalid-topic", 400, "the topic's name is not valid"),
             Self::InvalidParameter => ("invalid-parameter", 400, "a query parameter is not valid"),
             Self::InvalidHeader => ("invalid-header", 400, "a header is not valid"),
-            Self::InvalidBody => ("invalid-body", 400, "the body is not what its headers say"),
+            Self::InvalidBody => ("invalid-body", 400, "the body does not match its headers"),
             Self::Unauthorized => ("unauthorized", 401, "the request has no valid credentials"),
             Self::Forbidden => ("forbidden", 403, "this is not allowed"),
             Self::StaleEpoch => ("stale-epoch", 403, "the producer's epoch is outdated"),
@@ -80,15 +80,15 @@ impl Kind {
             Self::UnknownPartition => ("unknown-partition", 404, "the topic has no such partition"),
             Self::UnknownProducer => ("unknown-producer", 404, "there is no such producer"),
             Self::NoCommittedOffset => ("no-committed-offset", 404, "the group has no committed offset"),
-            Self::MethodNotAllowed => ("method-not-allowed", 405, "the method is not served here"),
-            Self::NotAcceptable => ("not-acceptable", 406, "no format that is served was asked for"),
-            Self::SlowRequest => ("slow-request", 408, "the request did not come in time"),
+            Self::MethodNotAllowed => ("method-not-allowed", 405, "this path does not support the method"),
+            Self::NotAcceptable => ("not-acceptable", 406, "none of the accepted formats is available"),
+            Self::SlowRequest => ("slow-request", 408, "the request timed out"),
             Self::StreamConflict => ("stream-conflict", 409, "the request conflicts with the state of the stream"),
             Self::StreamGone => ("stream-gone", 410, "the stream was deleted"),
             Self::InProgress => ("in-progress", 409, "an earlier attempt is still running"),
             Self::OutOfSequence => ("out-of-sequence", 409, "the sequence number is not the next one"),
             Self::GroupActive => ("group-active", 409, "the group has members"),
-            Self::OffsetGone => ("offset-gone", 410, "the offset is below the first that is kept"),
+            Self::OffsetGone => ("offset-gone", 410, "the offset has been deleted"),
             Self::LengthRequired => ("length-required", 411, "the request does not say how long its body is"),
             Self::OffsetChanged => ("offset-changed", 412, "the precondition does not hold"),
             Self::TooLarge => ("too-large", 413, "the body is too large"),
@@ -103,9 +103,9 @@ impl Kind {
             Self::HeadersTooLarge => ("headers-too-large", 431, "the headers are too many or too large"),
             Self::RecordDamaged => ("record-damaged", 500, "a stored record is damaged"),
             Self::Internal => ("internal", 500, "the request failed"),
-            Self::BrokerUnavailable => ("broker-unavailable", 503, "no broker can do this at the moment"),
-            Self::Overloaded => ("overloaded", 503, "too much is asked of the bridge at the moment"),
-            Self::HttpVersion => ("http-version", 505, "the version of HTTP is not spoken"),
+            Self::BrokerUnavailable => ("broker-unavailable", 503, "no broker is available"),
+            Self::Overloaded => ("overloaded", 503, "the bridge is overloaded"),
+            Self::HttpVersion => ("http-version", 505, "the HTTP version is not supported"),
             Self::StorageUnavailable => ("storage-unavailable", 507, "the broker cannot store more at the moment"),
         }
     }
@@ -267,12 +267,12 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         let problem = match refusal {
             Refusal::Malformed(cause) => Self::new(Kind::MalformedRequest, cause),
-            Refusal::Method => Self::new(Kind::MethodNotAllowed, "this method is never served")
+            Refusal::Method => Self::new(Kind::MethodNotAllowed, "the bridge does not support this method")
                 .header(ALLOW, HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE")),
             Refusal::Slow => Self::new(Kind::SlowRequest, "the head of the request took too long"),
             Refusal::TargetTooLong => Self::new(Kind::TargetTooLong, "shorten the path or the query"),
             Refusal::HeadersTooLarge => Self::new(Kind::HeadersTooLarge, "send fewer or shorter headers"),
-            Refusal::Version => Self::new(Kind::HttpVersion, "HTTP/1.1 and HTTP/1.0 are spoken"),
+            Refusal::Version => Self::new(Kind::HttpVersion, "use HTTP/1.1 or HTTP/1.0"),
         };
         problem.closing()
     }

@@ -21,10 +21,10 @@ use crate::{
     error::Problem,
     format,
     headers::X_ACCEL_BUFFERING,
-    lanes::{Lanes, Next},
-    metrics::{Held, add},
-    question::Question,
-    room::{FREE_BYTES, Share},
+    memory_budget::{FREE_BYTES, Reservation},
+    merged_reader::{MergedReader, Next},
+    metrics::{GaugeGuard, add},
+    read_params::ReadParams,
 };
 
 /// Sent first: how long a browser waits before it connects again.
@@ -42,11 +42,18 @@ const PIECE_BYTES: usize = 32 * 1024;
 ///
 /// # Errors
 /// The first fetch fails. Later errors are sent as an event.
-pub(crate) async fn follow(bridge: Bridge, question: Question, mut lanes: Lanes) -> Result<Response, Problem> {
-    lanes.fetch(&bridge.client, &question, FREE_BYTES).await?;
-    let open = Held::new(&bridge.counters.event_streams);
-    let stream =
-        Stream { left: question.limit, bridge, question, lanes, share: Share::default(), ended: false, _open: open };
+pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reader: MergedReader) -> Result<Response, Problem> {
+    reader.fetch(&bridge.client, &params, FREE_BYTES).await?;
+    let open = GaugeGuard::new(&bridge.counters.event_streams);
+    let stream = Stream {
+        left: params.limit,
+        bridge,
+        params,
+        reader,
+        reservation: Reservation::default(),
+        ended: false,
+        _open: open,
+    };
     let pieces = unfold((stream, Some(OPENING)), |(mut stream, opening)| async move {
         let piece = match opening {
             Some(opening) => Bytes::from_static(opening),
@@ -64,14 +71,14 @@ pub(crate) async fn follow(bridge: Bridge, question: Question, mut lanes: Lanes)
 
 struct Stream {
     bridge: Bridge,
-    question: Question,
-    lanes: Lanes,
+    params: ReadParams,
+    reader: MergedReader,
     /// Covers the fetched records that have not been sent.
-    share: Share,
+    reservation: Reservation,
     /// How many more events are wanted.
     left: usize,
     ended: bool,
-    _open: Held,
+    _open: GaugeGuard,
 }
 
 impl Stream {
@@ -99,8 +106,8 @@ impl Stream {
 
     /// With a key filter the heartbeat moves the client's position, so that it does not resume before the skipped records.
     fn heartbeat(&self) -> Bytes {
-        match self.question.key {
-            Some(_) => format!("id: {}\n\n", self.lanes.cursor()).into(),
+        match self.params.key {
+            Some(_) => format!("id: {}\n\n", self.reader.cursor()).into(),
             None => Bytes::from_static(HEARTBEAT),
         }
     }
@@ -108,8 +115,8 @@ impl Stream {
     fn known_events(&mut self) -> Bytes {
         let (mut piece, mut records) = (Vec::new(), 0);
         while piece.len() < PIECE_BYTES && records < self.left {
-            let Next::Record(partition, record) = self.lanes.next(FREE_BYTES) else { break };
-            if self.question.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
+            let Next::Record(partition, record) = self.reader.next(FREE_BYTES) else { break };
+            if self.params.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
                 continue;
             }
             self.write(&mut piece, partition, &record);
@@ -122,20 +129,20 @@ impl Stream {
     }
 
     fn write(&self, piece: &mut Vec<u8>, partition: i32, record: &Record) {
-        piece.extend_from_slice(format!("id: {}\ndata: ", self.lanes.cursor()).as_bytes());
-        format::write_record(piece, Some(partition), record, self.question.encoding, true);
+        piece.extend_from_slice(format!("id: {}\ndata: ", self.reader.cursor()).as_bytes());
+        format::write_record(piece, Some(partition), record, self.params.encoding, true);
         piece.extend_from_slice(b"\n\n");
     }
 
     /// Fetches stored records, or waits for new ones.
     async fn find_more(&mut self) -> Result<(), Problem> {
-        self.share = Share::default();
-        if self.lanes.is_up_to_date() {
-            self.lanes.wait(&self.bridge, &self.question, WAIT_MAX).await?;
+        self.reservation = Reservation::default();
+        if self.reader.is_up_to_date() {
+            self.reader.wait(&self.bridge, &self.params, WAIT_MAX).await?;
         } else {
-            self.lanes.fetch(&self.bridge.client, &self.question, FREE_BYTES).await?;
+            self.reader.fetch(&self.bridge.client, &self.params, FREE_BYTES).await?;
         }
-        self.share = self.bridge.answers.share(self.lanes.held_bytes()).await?;
+        self.reservation = self.bridge.responses.reserve(self.reader.held_bytes()).await?;
         Ok(())
     }
 }

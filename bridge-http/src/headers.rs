@@ -6,7 +6,7 @@ use crate::error::{Kind, Problem};
 
 /// Request: `return=minimal`, `wait=SECONDS` (RFC 7240).
 pub(crate) const PREFER: HeaderName = HeaderName::from_static("prefer");
-/// Answer: which preferences were followed.
+/// Response: which preferences were followed.
 pub(crate) const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
 
 /// `PARTITION:OFFSET` of a record.
@@ -27,15 +27,15 @@ pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event
 /// Response: tells nginx not to buffer the body.
 pub(crate) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Answer to a read: the offset to ask for next.
+/// Response to a read: the offset to ask for next.
 pub(crate) const NEXT_OFFSET: HeaderName = HeaderName::from_static("next-offset");
-/// Answer to a read of a whole topic: the cursor to ask with next.
+/// Response to a read of a whole topic: the cursor to ask with next.
 pub(crate) const NEXT_CURSOR: HeaderName = HeaderName::from_static("next-cursor");
-/// Answer to a read: the offset after the last committed record.
+/// Response to a read: the offset after the last committed record.
 pub(crate) const HIGH_WATERMARK: HeaderName = HeaderName::from_static("high-watermark");
-/// Answer to a read: the first offset there is.
+/// Response to a read: the first offset there is.
 pub(crate) const LOG_START_OFFSET: HeaderName = HeaderName::from_static("log-start-offset");
-/// Answer to a read: whether nothing is left to read.
+/// Response to a read: whether nothing is left to read.
 pub(crate) const UP_TO_DATE: HeaderName = HeaderName::from_static("up-to-date");
 
 /// Request: identifies a write across retries.

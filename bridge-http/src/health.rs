@@ -19,7 +19,7 @@ use crate::{
     coding, console,
     error::{Kind, Problem},
     preferences,
-    proxy::Asked,
+    proxy::BaseUrl,
     route::Route,
     schema::{any, boolean, object, string, unsigned},
 };
@@ -50,15 +50,15 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 /// Returns the page to browsers, and JSON to all other clients.
-async fn root(asked: Option<Extension<Arc<Asked>>>, headers: HeaderMap) -> impl IntoResponse {
+async fn root(base_url: Option<Extension<Arc<BaseUrl>>>, headers: HeaderMap) -> impl IntoResponse {
     let response =
-        if preferences::prefers_html(&headers) { console::page() } else { index(asked.as_ref()).into_response() };
+        if preferences::prefers_html(&headers) { console::page() } else { index(base_url.as_ref()).into_response() };
     ([(VARY, "accept")], response)
 }
 
 /// Returns the name, the version and links to the main routes.
-fn index(asked: Option<&Extension<Arc<Asked>>>) -> Json<Value> {
-    let link = |path: &str| format!("{}{path}", asked.as_ref().map_or("", |asked| asked.prefix.as_str()));
+fn index(base_url: Option<&Extension<Arc<BaseUrl>>>) -> Json<Value> {
+    let link = |path: &str| format!("{}{path}", base_url.as_ref().map_or("", |base_url| base_url.prefix.as_str()));
     Json(json!({
         "name": "tidemark",
         "version": env!("CARGO_PKG_VERSION"),
@@ -99,11 +99,11 @@ pub(crate) async fn ready(State(bridge): State<Bridge>) -> Result<Json<Value>, P
 }
 
 /// Counters of the process and the bridge, for Prometheus.
-pub(crate) async fn metrics(State(bridge): State<Bridge>, asked: HeaderMap) -> impl IntoResponse {
+pub(crate) async fn metrics(State(bridge): State<Bridge>, request_headers: HeaderMap) -> impl IntoResponse {
     let mut page = (bridge.metrics_page)();
     bridge.counters.expose(&mut page);
     let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type)]);
-    let page = coding::encode(coding::accepted(&asked), &mut headers, page.into_bytes()).await;
+    let page = coding::encode(coding::accepted(&request_headers), &mut headers, page.into_bytes()).await;
     (headers, page)
 }

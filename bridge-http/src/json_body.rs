@@ -17,18 +17,18 @@ pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// The body is not JSON, or not UTF-8.
 pub(crate) fn text(body: &Bytes, charset: Charset) -> Result<Bytes, Problem> {
     if charset == Charset::ExtendsAscii && !body.is_ascii() {
-        let detail = "JSON is UTF-8, and the content type names another character set; leave the charset out";
+        let detail = "JSON must be UTF-8, but the content type names another character set; leave the charset out";
         return Err(Problem::new(Kind::UnsupportedMediaType, detail));
     }
     let text = body.slice(if body.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 }..);
     let wrong = |cause: String| Problem::new(Kind::InvalidBody, cause);
     if is_utf16(&text) {
-        return Err(wrong("the body is UTF-16, and JSON is UTF-8; save the file as UTF-8".to_owned()));
+        return Err(wrong("the body is UTF-16, but JSON must be UTF-8; save the file as UTF-8".to_owned()));
     }
     if text.trim_ascii().is_empty() {
-        return Err(wrong("the body is empty, which is no JSON".to_owned()));
+        return Err(wrong("the body is empty, but its content type is JSON".to_owned()));
     }
-    strict_json::check(&text).map_err(|cause| wrong(format!("the body is no JSON: {cause}")))?;
+    strict_json::check(&text).map_err(|cause| wrong(format!("the body is not valid JSON: {cause}")))?;
     Ok(text)
 }
 

@@ -17,7 +17,7 @@ pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
     !says("close") && (request.version() >= Version::HTTP_11 || says("keep-alive"))
 }
 
-/// Announces `idle` in an answer, unless that ends the connection.
+/// Announces `idle` in a response, unless that ends the connection.
 pub(crate) fn announce(headers: &mut HeaderMap, idle: Duration) {
     if !has(headers, "close") && idle.as_secs() > 0 {
         headers.insert(CONNECTION, HeaderValue::from_static("keep-alive"));

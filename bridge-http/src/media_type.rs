@@ -46,12 +46,12 @@ impl MediaType {
         let Some(value) = values.next() else { return Ok(Self::Other) };
         let parsed = value.to_str().ok().and_then(Parsed::parse);
         let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
-            return unsupported("the content type is one media type");
+            return unsupported("Content-Type must be a single media type, such as application/json");
         };
         if parsed.is_json() {
             return match parsed.charset.map_or(Some(Charset::Utf8), Charset::from_name) {
                 Some(charset) => Ok(Self::Json(charset)),
-                None => unsupported("JSON is UTF-8"),
+                None => unsupported("JSON must be UTF-8"),
             };
         }
         Ok(Self::Other)

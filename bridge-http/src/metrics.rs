@@ -95,16 +95,16 @@ pub(crate) fn add(counter: &Counter, more: u64) {
 }
 
 /// Raises a gauge by one until it is dropped.
-pub(crate) struct Held(Gauge);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Held {
+impl GaugeGuard {
     pub(crate) fn new(gauge: &Gauge) -> Self {
         gauge.inc();
         Self(gauge.clone())
     }
 }
 
-impl Drop for Held {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.dec();
     }
@@ -122,7 +122,7 @@ mod tests {
         counters.request("GET", 409);
         counters.written(10, Duration::from_millis(2));
         counters.written(30, Duration::from_secs(9));
-        let held = Held::new(&counters.connections);
+        let held = GaugeGuard::new(&counters.connections);
         let mut page = String::new();
         counters.expose(&mut page);
         for line in [

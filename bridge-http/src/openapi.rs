@@ -11,7 +11,7 @@ use axum::{
 use serde_json::{Value, json};
 
 use crate::{
-    proxy::Asked,
+    proxy::BaseUrl,
     route::Route,
     router,
     schema::{any, boolean, integer, nullable, object, string},
@@ -28,8 +28,8 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![route("/v1/openapi.json", "getOpenApi"), route("/openapi", "getOpenApiAtStrimziPath")]
 }
 
-async fn serve(asked: Option<Extension<Arc<Asked>>>) -> Json<Value> {
-    Json(document(router::table(), asked.as_ref().map_or("", |asked| &asked.prefix)))
+async fn serve(base_url: Option<Extension<Arc<BaseUrl>>>) -> Json<Value> {
+    Json(document(router::table(), base_url.as_ref().map_or("", |base_url| &base_url.prefix)))
 }
 
 /// Describes `routes`, which a proxy may serve below `prefix`.

@@ -18,7 +18,7 @@ use axum::{
 
 use crate::{
     error::{Kind, Problem},
-    proxy::Asked,
+    proxy::BaseUrl,
 };
 
 /// How long a browser may cache a preflight response. Browsers limit this to two hours.
@@ -56,24 +56,28 @@ impl FromStr for AllowedOrigin {
 
 /// The permitted origin of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Page {
+pub(crate) enum RequestOrigin {
     /// The request has no origin, or the bridge's own.
     Own,
     /// Another allowed origin, with the value for `Access-Control-Allow-Origin`.
     Allowed(HeaderValue),
 }
 
-impl Page {
+impl RequestOrigin {
     /// Checks the `Origin` header, which only browsers send.
     ///
     /// # Errors
     /// The origin is neither the requested host nor an allowed origin.
-    pub(crate) fn judge(headers: &HeaderMap, asked: &Asked, allowed: &[AllowedOrigin]) -> Result<Self, Problem> {
+    pub(crate) fn validate(
+        headers: &HeaderMap,
+        base_url: &BaseUrl,
+        allowed: &[AllowedOrigin],
+    ) -> Result<Self, Problem> {
         let mut origins = headers.get_all(ORIGIN).iter();
         let (first, second) = (origins.next(), origins.next());
         let Some(origin) = first else { return Ok(Self::Own) };
         let text = origin.to_str().ok().filter(|_| second.is_none());
-        if text.is_some_and(|text| is_own(text, asked)) {
+        if text.is_some_and(|text| is_own(text, base_url)) {
             return Ok(Self::Own);
         }
         if text.is_some() && allowed.contains(&AllowedOrigin::Any) {
@@ -85,7 +89,7 @@ impl Page {
         if text.is_some_and(is_allowed) {
             return Ok(Self::Allowed(origin.clone()));
         }
-        let detail = "the page's origin is not the address that was asked; tidemark.http.allowed.origins can allow it, and behind a \
+        let detail = "the page's origin is not the requested address; tidemark.http.allowed.origins can allow it, and behind a \
                       proxy tidemark.http.trusted.proxies tells the address that the browser sees";
         Err(Problem::new(Kind::Forbidden, detail).closing())
     }
@@ -115,9 +119,9 @@ impl Page {
 }
 
 /// Whether the origin has the requested host, and the same scheme if that is known. The origin `null` never matches.
-fn is_own(origin: &str, asked: &Asked) -> bool {
-    let (Some((scheme, site)), Some(host)) = (origin.split_once("://"), &asked.host) else { return false };
-    asked.scheme.as_ref().is_none_or(|asked| asked.eq_ignore_ascii_case(scheme))
+fn is_own(origin: &str, base_url: &BaseUrl) -> bool {
+    let (Some((scheme, site)), Some(host)) = (origin.split_once("://"), &base_url.host) else { return false };
+    base_url.scheme.as_ref().is_none_or(|requested| requested.eq_ignore_ascii_case(scheme))
         && without_usual_port(site, scheme).eq_ignore_ascii_case(without_usual_port(host, scheme))
 }
 
@@ -134,51 +138,51 @@ fn without_usual_port<'a>(site: &'a str, scheme: &str) -> &'a str {
 mod tests {
     use super::*;
 
-    fn judged(origins: &[&'static str], asked: &Asked, allowed: &[&str]) -> Option<Page> {
+    fn validated(origins: &[&'static str], base_url: &BaseUrl, allowed: &[&str]) -> Option<RequestOrigin> {
         let mut headers = HeaderMap::new();
         for origin in origins {
             headers.append(ORIGIN, HeaderValue::from_static(origin));
         }
         let allowed: Vec<_> = allowed.iter().map(|text| text.parse().unwrap()).collect();
-        Page::judge(&headers, asked, &allowed).ok()
+        RequestOrigin::validate(&headers, base_url, &allowed).ok()
     }
 
-    fn at(host: &str, scheme: Option<&str>) -> Asked {
-        Asked { host: Some(host.to_owned()), scheme: scheme.map(str::to_owned), prefix: String::new() }
+    fn at(host: &str, scheme: Option<&str>) -> BaseUrl {
+        BaseUrl { host: Some(host.to_owned()), scheme: scheme.map(str::to_owned), prefix: String::new() }
     }
 
     #[test]
     fn a_page_of_the_same_host_may_ask() {
         let edge = at("edge.example:8080", None);
-        let own = |origins| judged(origins, &edge, &[]) == Some(Page::Own);
+        let own = |origins| validated(origins, &edge, &[]) == Some(RequestOrigin::Own);
         assert!(own(&[]));
         assert!(own(&["http://edge.example:8080"]) && own(&["https://EDGE.example:8080"]));
         for foreign in
             ["http://evil.example", "null", "", "http://edge.example", "edge.example:8080", "http://edge.example:8080/"]
         {
-            assert_eq!(judged(&[foreign], &edge, &[]), None, "{foreign}");
+            assert_eq!(validated(&[foreign], &edge, &[]), None, "{foreign}");
         }
-        assert_eq!(judged(&["http://edge.example:8080", "http://evil.example"], &edge, &[]), None);
-        assert_eq!(judged(&["http://a"], &Asked::default(), &[]), None);
-        assert_eq!(judged(&["https://a"], &at("a:443", None), &[]), Some(Page::Own));
-        assert_eq!(judged(&["https://a"], &at("a:80", None), &[]), None);
-        assert_eq!(judged(&["http://a"], &at("a", Some("https")), &[]), None);
+        assert_eq!(validated(&["http://edge.example:8080", "http://evil.example"], &edge, &[]), None);
+        assert_eq!(validated(&["http://a"], &BaseUrl::default(), &[]), None);
+        assert_eq!(validated(&["https://a"], &at("a:443", None), &[]), Some(RequestOrigin::Own));
+        assert_eq!(validated(&["https://a"], &at("a:80", None), &[]), None);
+        assert_eq!(validated(&["http://a"], &at("a", Some("https")), &[]), None);
     }
 
     #[test]
     fn settings_allow_others() {
         let edge = at("edge.example", None);
-        let allowed = |origin| judged(&[origin], &edge, &["https://App.example:443/", "http://10.1.2.3:3000"]);
+        let allowed = |origin| validated(&[origin], &edge, &["https://App.example:443/", "http://10.1.2.3:3000"]);
         assert_eq!(
             allowed("https://app.example"),
-            Some(Page::Allowed(HeaderValue::from_static("https://app.example")))
+            Some(RequestOrigin::Allowed(HeaderValue::from_static("https://app.example")))
         );
         assert!(allowed("http://10.1.2.3:3000").is_some());
         for foreign in ["http://app.example", "https://app.example.evil", "http://10.1.2.3", "null", "*"] {
             assert_eq!(allowed(foreign), None, "{foreign}");
         }
-        assert_eq!(judged(&["null"], &edge, &["*"]), Some(Page::Allowed(HeaderValue::from_static("*"))));
-        assert_eq!(judged(&["http://edge.example"], &edge, &["*"]), Some(Page::Own));
+        assert_eq!(validated(&["null"], &edge, &["*"]), Some(RequestOrigin::Allowed(HeaderValue::from_static("*"))));
+        assert_eq!(validated(&["http://edge.example"], &edge, &["*"]), Some(RequestOrigin::Own));
         for text in
             ["", "app.example", "https://*.app.example", "https://app.example/path", "https://", "/", "https://u@a"]
         {

@@ -17,15 +17,15 @@ use crate::{
     error::Problem,
     etag, format,
     headers::UP_TO_DATE,
+    memory_budget::Reservation,
     metrics::add,
     preferences::Format,
-    question::{Question, Start},
-    room::Share,
+    read_params::{ReadParams, Start},
 };
 
 /// One answer with records.
 pub(crate) struct Page<'a> {
-    question: &'a Question,
+    params: &'a ReadParams,
     /// Whether the partition is written in each record instead of once for the page.
     mixed: bool,
     pub(crate) records: usize,
@@ -35,21 +35,21 @@ pub(crate) struct Page<'a> {
 
 impl<'a> Page<'a> {
     /// Starts a page for one partition, or for a whole topic if `partition` is `None`.
-    pub(crate) fn open(question: &'a Question, partition: Option<i32>) -> Self {
+    pub(crate) fn open(params: &'a ReadParams, partition: Option<i32>) -> Self {
         let mut body = Vec::new();
-        if question.format == Format::Json {
+        if params.format == Format::Json {
             body.extend_from_slice(b"{\"topic\":");
-            format::write_text(&mut body, &question.topic);
+            format::write_text(&mut body, &params.topic);
             if let Some(partition) = partition {
                 body.extend_from_slice(b",\"partition\":");
                 format::write_number(&mut body, partition.into());
             }
             body.extend_from_slice(b",\"records\":[");
         }
-        if question.format == Format::Cbor {
+        if params.format == Format::Cbor {
             body.push(cbor::BEGIN_MAP);
             cbor::write(&mut body, &"topic");
-            cbor::write(&mut body, &question.topic);
+            cbor::write(&mut body, &params.topic);
             if let Some(partition) = partition {
                 cbor::write(&mut body, &"partition");
                 cbor::write(&mut body, &partition);
@@ -57,12 +57,12 @@ impl<'a> Page<'a> {
             cbor::write(&mut body, &"records");
             body.push(cbor::BEGIN_ARRAY);
         }
-        Self { question, mixed: partition.is_none(), records: 0, headers: HeaderMap::new(), body }
+        Self { params, mixed: partition.is_none(), records: 0, headers: HeaderMap::new(), body }
     }
 
     /// Whether the page has reached a limit. The first record always fits.
     pub(crate) fn is_full(&self) -> bool {
-        self.records >= self.question.limit || (self.records > 0 && self.body.len() >= self.question.bytes_max)
+        self.records >= self.params.limit || (self.records > 0 && self.body.len() >= self.params.bytes_max)
     }
 
     /// Adds a record.
@@ -71,15 +71,15 @@ impl<'a> Page<'a> {
     /// In the raw format, the record's key and headers do not fit into HTTP headers.
     pub(crate) fn add(&mut self, partition: i32, record: &Record) -> Result<(), Problem> {
         let shown = self.mixed.then_some(partition);
-        match self.question.format {
+        match self.params.format {
             Format::Json => {
                 if self.records > 0 {
                     self.body.push(b',');
                 }
-                format::write_record(&mut self.body, shown, record, self.question.encoding, false);
+                format::write_record(&mut self.body, shown, record, self.params.encoding, false);
             }
             Format::Lines | Format::Events => {
-                format::write_record(&mut self.body, shown, record, self.question.encoding, true);
+                format::write_record(&mut self.body, shown, record, self.params.encoding, true);
                 self.body.push(b'\n');
             }
             Format::Cbor | Format::CborSequence => cbor::write_record(&mut self.body, shown, record),
@@ -100,7 +100,7 @@ impl<'a> Page<'a> {
     pub(crate) async fn answer(
         mut self,
         bridge: &Bridge,
-        share: Share,
+        reservation: Reservation,
         places: HeaderMap,
         members: &[(&str, Value)],
         up_to_date: bool,
@@ -110,7 +110,7 @@ impl<'a> Page<'a> {
         headers.extend(places);
         headers.insert(UP_TO_DATE, HeaderValue::from_static(if up_to_date { "true" } else { "false" }));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        self.question.add_preference(&mut headers);
+        self.params.add_preference(&mut headers);
         if self.records == 0 {
             return Ok((StatusCode::NO_CONTENT, headers).into_response());
         }
@@ -118,7 +118,7 @@ impl<'a> Page<'a> {
             headers.extend(HeaderValue::try_from(format!("W/\"{tag}\"")).map(|value| (ETAG, value)));
             headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache_control(bridge, up_to_date)));
             headers.append(VARY, HeaderValue::from_static("accept, origin"));
-            if etag::is_listed(&self.question.preconditions, IF_NONE_MATCH, &tag) {
+            if etag::is_listed(&self.params.preconditions, IF_NONE_MATCH, &tag) {
                 headers.append(VARY, HeaderValue::from_static("accept-encoding"));
                 return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
             }
@@ -127,14 +127,14 @@ impl<'a> Page<'a> {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         add(&bridge.counters.records_read, self.records as u64);
         add(&bridge.counters.bytes_read, self.body.len() as u64);
-        let body = coding::encode(self.question.codec, &mut headers, self.body).await;
-        let body = share.hold(&bridge.answers, body)?;
+        let body = coding::encode(self.params.codec, &mut headers, self.body).await;
+        let body = reservation.hold(&bridge.responses, body)?;
         Ok((StatusCode::OK, headers, Body::from(body)).into_response())
     }
 
     /// Ends the body, and returns its content type.
     fn close<'m>(&mut self, members: impl Iterator<Item = &'m (&'m str, Value)>) -> &'static str {
-        match self.question.format {
+        match self.params.format {
             Format::Json => {
                 self.body.push(b']');
                 for (name, value) in members {
@@ -161,7 +161,7 @@ impl<'a> Page<'a> {
     /// Tags a closed range: a full page from a fixed offset, which later records cannot change. The tag is weak, because
     /// it covers the records and not the high watermark.
     fn entity_tag(&self) -> Option<String> {
-        if !matches!(self.question.start, Start::Offset(_)) || !self.is_full() {
+        if !matches!(self.params.start, Start::Offset(_)) || !self.is_full() {
             return None;
         }
         let mut checksum = flate2::Crc::new();

@@ -12,26 +12,26 @@ const TOPIC_BYTES_MAX: usize = 249;
 ///
 /// # Errors
 /// The path contains one of these.
-pub(crate) fn judge(path: &str) -> Result<(), Problem> {
+pub(crate) fn validate(path: &str) -> Result<(), Problem> {
     let invalid = |detail: &str| Err(Problem::new(Kind::InvalidPath, detail));
     for segment in path.split('/') {
         if segment == "." || segment == ".." {
-            return invalid("a path has no dots as segments");
+            return invalid("a path segment must not be . or ..");
         }
         if !segment.contains('%') {
             continue;
         }
         let Some(decoded) = percent::decode(segment.as_bytes()) else {
-            return invalid("a percent sign is followed by two hex digits");
+            return invalid("a percent sign must be followed by two hex digits");
         };
         let Ok(decoded) = str::from_utf8(&decoded) else {
-            return invalid("a path is UTF-8");
+            return invalid("the path must be UTF-8");
         };
         if decoded == "." || decoded == ".." {
-            return invalid("a path has no dots as segments");
+            return invalid("a path segment must not be . or ..");
         }
         if decoded.contains(['/', '\\', '%']) || decoded.chars().any(char::is_control) {
-            return invalid("a segment has no slash, percent sign or control character");
+            return invalid("a path segment must not contain a slash, percent sign or control character");
         }
     }
     Ok(())
@@ -45,10 +45,12 @@ pub(crate) fn topic(name: &str) -> Result<(), Problem> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     let invalid = |detail: String| Err(Problem::new(Kind::InvalidTopic, detail));
     if name.is_empty() || name.len() > TOPIC_BYTES_MAX {
-        return invalid(format!("a topic's name has 1 to {TOPIC_BYTES_MAX} characters"));
+        return invalid(format!("a topic's name must have 1 to {TOPIC_BYTES_MAX} characters"));
     }
     if name == "." || name == ".." || !name.bytes().all(legal) {
-        return invalid("a topic's name has letters of ASCII, digits, dots, underscores and hyphens".to_owned());
+        return invalid(
+            "a topic's name may only contain ASCII letters, digits, dots, underscores and hyphens".to_owned(),
+        );
     }
     Ok(())
 }
@@ -60,7 +62,7 @@ pub(crate) fn topic(name: &str) -> Result<(), Problem> {
 pub(crate) fn partition(text: &str) -> Result<i32, Problem> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let number = if digits { text.parse().ok() } else { None };
-    number.ok_or_else(|| Problem::new(Kind::InvalidPath, "a partition is a number from 0 on"))
+    number.ok_or_else(|| Problem::new(Kind::InvalidPath, "the partition must be a non-negative integer"))
 }
 
 #[cfg(test)]
@@ -82,10 +84,10 @@ mod tests {
             "/./",
         ];
         for path in bad {
-            assert!(judge(path).is_err(), "{path}");
+            assert!(validate(path).is_err(), "{path}");
         }
         for path in ["/", "/v1/streams/a.b-c_1/records", "/v1/streams/a%2Db/records", "//", "/v1/x%20y"] {
-            assert!(judge(path).is_ok(), "{path}");
+            assert!(validate(path).is_ok(), "{path}");
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
     headers::PREFER,
 };
 
-/// Whether an answer without a body is preferred.
+/// Whether a response without a body is preferred.
 pub(crate) fn minimal(headers: &HeaderMap) -> bool {
     preferences(headers).any(|(name, value)| name.eq_ignore_ascii_case("return") && value == "minimal")
 }

@@ -31,7 +31,7 @@ use crate::{
     media_type::{self, MediaType},
     path, percent, preferences,
     producers::Progress,
-    proxy::Asked,
+    proxy::BaseUrl,
     query::Query,
     route::Route,
     schema::{any, bytes, integer, nullable, object, one_of, string, unsigned},
@@ -102,7 +102,7 @@ async fn produce(
     if !stored.is_repeat {
         bridge.counters.written(bytes, started.elapsed());
     }
-    Ok(written(parts.extensions.get::<Arc<Asked>>(), &topic, &stored, preferences::minimal(headers)))
+    Ok(written(parts.extensions.get::<Arc<BaseUrl>>(), &topic, &stored, preferences::minimal(headers)))
 }
 
 fn decode(
@@ -220,7 +220,7 @@ fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Prob
             Some(STANDARD.decode(text).map_err(|_| Problem::new(Kind::Unprocessable, detail))?.into())
         }
         (Some(_), Some(_)) => {
-            return Err(Problem::new(Kind::InvalidHeader, "a record has one key: record-key or record-key-base64"));
+            return Err(Problem::new(Kind::InvalidHeader, "send either record-key or record-key-base64, not both"));
         }
     };
     if let Some(text) = single(headers, &RECORD_TIMESTAMP)? {
@@ -231,7 +231,7 @@ fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Prob
     for (http_name, name) in own {
         let name = decoded(http_name, name.as_bytes())?;
         let name = String::from_utf8(name.into())
-            .map_err(|_| Problem::new(Kind::Unprocessable, "a record header's name is UTF-8"))?;
+            .map_err(|_| Problem::new(Kind::Unprocessable, "a record header's name must be UTF-8"))?;
         for value in headers.get_all(http_name) {
             record.headers.push(tidemark_client::Header::new(name.clone(), decoded(http_name, value.as_bytes())?));
         }
@@ -240,20 +240,21 @@ fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Prob
 }
 
 fn decoded(name: &HeaderName, text: &[u8]) -> Result<Bytes, Problem> {
-    let detail = || format!("{name} is percent-encoded: a percent sign is followed by two hex digits (%25 is one)");
+    let detail =
+        || format!("{name} is percent-encoded: a percent sign must be followed by two hex digits (%25 is one)");
     let decoded = percent::decode(text).ok_or_else(|| Problem::new(Kind::Unprocessable, detail()))?;
     Ok(Bytes::from(decoded.into_owned()))
 }
 
-/// The answer for a record that is stored.
-fn written(asked: Option<&Arc<Asked>>, topic: &str, stored: &Stored, minimal: bool) -> Response {
+/// The response for a record that is stored.
+fn written(base_url: Option<&Arc<BaseUrl>>, topic: &str, stored: &Stored, minimal: bool) -> Response {
     let mut headers = HeaderMap::new();
     let RecordPosition { partition, offset, timestamp_ms } = stored.position;
     if stored.is_repeat {
         headers.insert(IDEMPOTENCY_REPLAYED, HeaderValue::from_static("true"));
     }
     if let Some(offset) = offset {
-        let prefix = asked.map_or("", |asked| asked.prefix.as_str());
+        let prefix = base_url.map_or("", |base_url| base_url.prefix.as_str());
         let location = format!("{prefix}/v1/streams/{topic}/partitions/{partition}/records?offset={offset}&limit=1");
         insert(&mut headers, RECORD_POSITION, format!("{partition}:{offset}"));
         insert(&mut headers, LOCATION, location);

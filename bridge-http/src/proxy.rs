@@ -49,7 +49,7 @@ impl FromStr for TrustedProxy {
 
 /// The bridge's address as the client sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct BaseUrl {
     /// Host and port, as in a `Host` header.
     pub(crate) host: Option<String>,
     /// `http` or `https`, if a proxy reported it or the connection uses TLS.
@@ -58,7 +58,7 @@ pub(crate) struct Asked {
     pub(crate) prefix: String,
 }
 
-impl Asked {
+impl BaseUrl {
     /// Reads `Host` and the headers that trusted proxies have added.
     pub(crate) fn of(headers: &HeaderMap, peer: IpAddr, trusted: &[TrustedProxy]) -> Self {
         let is_trusted = |address: IpAddr| trusted.iter().any(|proxy| proxy.contains(address));
@@ -67,9 +67,9 @@ impl Asked {
             return Self { host: own_host(), ..Self::default() };
         }
         let elements = list(headers, &FORWARDED);
-        let forwarded = said_by_trusted(&elements, |element| parameter(element, "for"), is_trusted);
+        let forwarded = added_by_trusted(&elements, |element| parameter(element, "for"), is_trusted);
         let forwarded = |name| forwarded.iter().find_map(|element| parameter(element, name)).map(str::to_owned);
-        let hops = said_by_trusted(&list(headers, &X_FORWARDED_FOR), Some, is_trusted).len().max(1);
+        let hops = added_by_trusted(&list(headers, &X_FORWARDED_FOR), Some, is_trusted).len().max(1);
         let extended = |name| {
             let values = list(headers, name);
             values.get(values.len().saturating_sub(hops)).map(|value| (*value).to_owned())
@@ -94,12 +94,12 @@ pub(crate) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[Trust
         clients
             .extend(list(headers, &FORWARDED).into_iter().map(|element| parameter(element, "for").unwrap_or_default()));
     }
-    let client = *said_by_trusted(&clients, Some, is_trusted).first()?;
+    let client = *added_by_trusted(&clients, Some, is_trusted).first()?;
     Some(node_address(client).map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.to_canonical()))
 }
 
 /// Returns the elements that trusted proxies have added. Each proxy appends one element, which names its client.
-fn said_by_trusted<'a, 'b>(
+fn added_by_trusted<'a, 'b>(
     elements: &'b [&'a str],
     client: impl Fn(&'a str) -> Option<&'a str>,
     is_trusted: impl Fn(IpAddr) -> bool,
@@ -155,20 +155,20 @@ mod tests {
 
     const PEER: &str = "10.0.0.7";
 
-    fn asked(lines: &[(&'static str, &'static str)]) -> Asked {
+    fn base_url(lines: &[(&'static str, &'static str)]) -> BaseUrl {
         let mut headers = HeaderMap::from_iter([(HOST, HeaderValue::from_static("inner:8080"))]);
         for (name, value) in lines {
             headers.append(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
         let trusted = ["10.0.0.0/8", "2001:db8::/32"].map(|text| text.parse().unwrap());
-        let asked = Asked::of(&headers, PEER.parse().unwrap(), &trusted);
-        let stranger = Asked::of(&headers, "192.0.2.9".parse().unwrap(), &trusted);
-        assert_eq!(stranger, Asked { host: Some("inner:8080".to_owned()), ..Asked::default() });
-        asked
+        let base_url = BaseUrl::of(&headers, PEER.parse().unwrap(), &trusted);
+        let stranger = BaseUrl::of(&headers, "192.0.2.9".parse().unwrap(), &trusted);
+        assert_eq!(stranger, BaseUrl { host: Some("inner:8080".to_owned()), ..BaseUrl::default() });
+        base_url
     }
 
     fn host(lines: &[(&'static str, &'static str)]) -> String {
-        asked(lines).host.unwrap()
+        base_url(lines).host.unwrap()
     }
 
     #[test]
@@ -197,13 +197,13 @@ mod tests {
         assert_eq!(host(&[("forwarded", "for=192.0.2.1;host=a, for=10.0.0.1;host=b")]), "a");
         assert_eq!(host(&[("forwarded", "host=fake"), ("forwarded", "for=192.0.2.1;host=\"a:80\"")]), "a:80");
         assert_eq!(host(&[("forwarded", "for=\"[2001:db8::1]:9\", for=\"[2001:db8::1]:9\";host=b")]), "b");
-        let both = asked(&[("forwarded", "for=\"a,b;c\";PROTO=https;host=a"), ("x-forwarded-host", "b")]);
+        let both = base_url(&[("forwarded", "for=\"a,b;c\";PROTO=https;host=a"), ("x-forwarded-host", "b")]);
         assert_eq!((both.host.as_deref(), both.scheme.as_deref()), (Some("b"), Some("https")));
     }
 
     #[test]
     fn a_prefix_stays_on_the_host() {
-        let prefix = |text| asked(&[("x-forwarded-prefix", text)]).prefix;
+        let prefix = |text| base_url(&[("x-forwarded-prefix", text)]).prefix;
         assert_eq!((prefix("/log"), prefix("/a/b/"), prefix("/")), ("/log".into(), "/a/b".into(), String::new()));
         for text in ["//evil.example", "https://evil.example", "log", "/a b", "/a?b", "/a\\b"] {
             assert_eq!(prefix(text), "", "{text}");

@@ -26,7 +26,7 @@ impl Query {
                 return Err(invalid(format!("parameter {name:?} is not known here; known: {list}")));
             }
             if parameters.iter().any(|(other, _)| *other == name) {
-                return Err(invalid(format!("parameter {name:?} stands there twice")));
+                return Err(invalid(format!("parameter {name:?} occurs more than once")));
             }
             parameters.push((name, value));
         }
@@ -48,7 +48,7 @@ impl Query {
     {
         let Some(text) = self.text(name) else { return Ok(None) };
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(invalid(format!("parameter {name:?} is a number from 0 on")));
+            return Err(invalid(format!("parameter {name:?} must be a non-negative integer")));
         }
         // A number that overflows the type is capped as well.
         Ok(Some(match text.parse::<N>() {
@@ -74,7 +74,7 @@ pub(crate) fn invalid(detail: String) -> Problem {
 
 fn decode(text: &str) -> Result<String, Problem> {
     let decoded = percent::decode(text.as_bytes()).and_then(|bytes| String::from_utf8(bytes.into_owned()).ok());
-    decoded.ok_or_else(|| invalid("a query is percent-encoded UTF-8".to_owned()))
+    decoded.ok_or_else(|| invalid("the query must be percent-encoded UTF-8".to_owned()))
 }
 
 #[cfg(test)]

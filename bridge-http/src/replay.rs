@@ -16,14 +16,14 @@ use crate::{
     error::Problem,
     events,
     headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_OFFSET},
-    lanes::Lanes,
-    metrics::Held,
+    memory_budget::{FREE_BYTES, Reservation},
+    merged_reader::MergedReader,
+    metrics::GaugeGuard,
     page::Page,
     path,
-    patience::Patience,
+    poll_deadline::PollDeadline,
     preferences::Format,
-    question::Question,
-    room::{FREE_BYTES, Share},
+    read_params::ReadParams,
     route::Route,
     schema::{any, array, bytes, object, one_of, string, unsigned},
     topic_replay,
@@ -72,34 +72,34 @@ pub(crate) async fn replay(
     Path((topic, partition)): Path<(String, String)>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let question = Question::parse(&bridge.config, topic, &request, &[])?;
+    let params = ReadParams::parse(&bridge.config, topic, &request, &[])?;
     let partition = path::partition(&partition)?;
-    if question.format == Format::Events {
-        let lanes = Lanes::open_one(&bridge, &question, partition).await?;
-        return events::follow(bridge, question, lanes).await;
+    if params.format == Format::Events {
+        let reader = MergedReader::open_one(&bridge, &params, partition).await?;
+        return events::follow(bridge, params, reader).await;
     }
-    let reading = Reading { bridge: &bridge, partition, question: &question };
-    let patience = Patience::new(&bridge, &request, question.wait);
-    let mut ended = pin!(patience.ended());
-    let mut offset = question.start.offsets(&bridge, &question.topic, &[reading.partition]).await?[0];
+    let reading = PartitionRead { bridge: &bridge, partition, params: &params };
+    let deadline = PollDeadline::new(&bridge, &request, params.wait);
+    let mut ended = pin!(deadline.ended());
+    let mut offset = params.start.offsets(&bridge, &params.topic, &[reading.partition]).await?[0];
     let mut last = false;
     loop {
-        let share = bridge.answers.share(question.bytes_max).await?;
-        let fetched = reading.fetch(offset, question.bytes_max, Duration::ZERO).await?;
+        let reservation = bridge.responses.reserve(params.bytes_max).await?;
+        let fetched = reading.fetch(offset, params.bytes_max, Duration::ZERO).await?;
         let (page, next_offset) = reading.render(&fetched)?;
         if page.records > 0 {
-            return reading.answer(&fetched, page, next_offset, share).await;
+            return reading.answer(&fetched, page, next_offset, reservation).await;
         }
         if fetched.next_offset > offset {
             // The fetch had only control records, and data may follow them.
             offset = fetched.next_offset;
             continue;
         }
-        let left = patience.left();
+        let left = deadline.left();
         if last || left.is_zero() {
-            return reading.answer(&fetched, page, next_offset, share).await;
+            return reading.answer(&fetched, page, next_offset, reservation).await;
         }
-        drop((page, share, fetched));
+        drop((page, reservation, fetched));
         let found = tokio::select! {
             found = reading.wait_for_more(offset, left) => found?,
             () = &mut ended => {
@@ -110,42 +110,42 @@ pub(crate) async fn replay(
         if let Some(all) = found {
             let (page, next_offset) = reading.render(&all)?;
             if page.records > 0 {
-                return reading.answer(&all, page, next_offset, Share::default()).await;
+                return reading.answer(&all, page, next_offset, Reservation::default()).await;
             }
         }
     }
 }
 
-struct Reading<'a> {
+struct PartitionRead<'a> {
     bridge: &'a Bridge,
     partition: i32,
-    question: &'a Question,
+    params: &'a ReadParams,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> PartitionRead<'a> {
     async fn fetch(&self, offset: i64, bytes_max: usize, wait_max: Duration) -> Result<Fetched, Problem> {
-        let limits = self.question.limits(bytes_max, wait_max);
-        Ok(self.bridge.client.fetch_once(&self.question.topic, self.partition, offset, &limits).await?)
+        let limits = self.params.limits(bytes_max, wait_max);
+        Ok(self.bridge.client.fetch_once(&self.params.topic, self.partition, offset, &limits).await?)
     }
 
     /// Waits for new records without holding memory. Returns them only if they are small and reach the end of the
     /// partition. Otherwise the caller fetches them again with a reservation.
     async fn wait_for_more(&self, offset: i64, left: Duration) -> Result<Option<Fetched>, Problem> {
-        let asked = Instant::now();
-        let _waiting = Held::new(&self.bridge.counters.readers_waiting);
+        let started = Instant::now();
+        let _waiting = GaugeGuard::new(&self.bridge.counters.readers_waiting);
         let fetched = self.fetch(offset, 1, left).await?;
         if fetched.is_empty() {
-            sleep(EARLY_PAUSE.saturating_sub(asked.elapsed()).min(left)).await;
+            sleep(EARLY_PAUSE.saturating_sub(started.elapsed()).min(left)).await;
             return Ok(None);
         }
         let bytes: usize = fetched.batches().iter().map(|batch| batch.bytes.len()).sum();
-        let is_all = bytes <= FREE_BYTES && fetched.next_offset >= self.question.end(&fetched);
+        let is_all = bytes <= FREE_BYTES && fetched.next_offset >= self.params.end(&fetched);
         Ok(is_all.then_some(fetched))
     }
 
     /// Writes records up to the limits, and returns the page with the next offset.
     fn render(&self, fetched: &Fetched) -> Result<(Page<'a>, i64), Problem> {
-        let mut page = Page::open(self.question, Some(self.partition));
+        let mut page = Page::open(self.params, Some(self.partition));
         let mut next_offset = fetched.next_offset;
         for record in fetched.records() {
             let record = match record {
@@ -168,7 +168,7 @@ impl<'a> Reading<'a> {
         fetched: &Fetched,
         page: Page<'a>,
         next_offset: i64,
-        share: Share,
+        reservation: Reservation,
     ) -> Result<Response, Problem> {
         let rows = [
             (NEXT_OFFSET, "next_offset", next_offset),
@@ -177,6 +177,6 @@ impl<'a> Reading<'a> {
         ];
         let members = rows.each_ref().map(|(_, name, value)| (*name, (*value).into()));
         let places: HeaderMap = rows.into_iter().map(|(name, _, value)| (name, HeaderValue::from(value))).collect();
-        page.answer(self.bridge, share, places, &members, next_offset >= self.question.end(fetched)).await
+        page.answer(self.bridge, reservation, places, &members, next_offset >= self.params.end(fetched)).await
     }
 }

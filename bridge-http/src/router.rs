@@ -42,16 +42,8 @@ pub(crate) fn router(bridge: Bridge) -> Router {
             if is_public {
                 return handler(request, bridge).await;
             }
-            let (mut head, body) = request.into_parts();
-            match access::admit(&bridge, &head, path).await {
-                Ok((session, expires_ms)) => {
-                    if let Some(expires_ms) = expires_ms {
-                        head.extensions.insert(access::Expiry(expires_ms));
-                    }
-                    access::end_at_expiry(handler(Request::from_parts(head, body), session).await, expires_ms)
-                }
-                Err(problem) => render_problem(problem, &bridge.config),
-            }
+            let response = access::admit(&bridge, request, path, &handler).await;
+            response.unwrap_or_else(|problem| render_problem(problem, &bridge.config))
         };
         router = router.route(path, on(filter, serve));
     }

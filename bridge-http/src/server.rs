@@ -22,12 +22,12 @@ use crate::{
     access::Source,
     bridge::Bridge,
     error::Problem,
-    guard::{AnswerBody, Exchange, Guarded},
+    guard::{Exchange, GuardedStream, ResponseBody},
     keep_alive,
-    metrics::{Held, add},
-    origin::Page,
+    metrics::{GaugeGuard, add},
+    origin::RequestOrigin,
     path,
-    proxy::Asked,
+    proxy::BaseUrl,
     router,
 };
 
@@ -90,7 +90,7 @@ pub async fn serve_in(
                 connections.spawn(client_connection(bridge.clone(), routes.clone(), stream, peer.ip().to_canonical()));
             }
             Err(error) => {
-                tracing::warn!(%error, "no connection can be accepted");
+                tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -99,7 +99,7 @@ pub async fn serve_in(
     stop.send_replace(true);
     let all = async { while connections.join_next().await.is_some() {} };
     if timeout(bridge.config.shutdown_timeout, all).await.is_err() {
-        tracing::warn!(open = connections.len(), "connections were cut");
+        tracing::warn!(open = connections.len(), "closing connections that did not finish before the shutdown timeout");
         connections.shutdown().await;
     }
     // If no coordinator responds, the instances leave their groups by the session timeout.
@@ -117,7 +117,7 @@ fn refuse(bridge: &Bridge, stream: TcpStream) {
     add(&bridge.counters.connections_refused, 1);
     const ANSWER: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
         content-type: application/problem+json\r\n\r\n\
-        {\"type\":\"/problems/overloaded\",\"title\":\"too much is asked of the bridge at the moment\",\"status\":503,\
+        {\"type\":\"/problems/overloaded\",\"title\":\"the bridge is overloaded\",\"status\":503,\
         \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
     // A response over TLS would need a handshake.
     if let (None, Ok(mut stream)) = (&bridge.host.tls, stream.into_std()) {
@@ -146,10 +146,10 @@ async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, ad
 
 /// Serves one connection to its end.
 async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>, source: Source) {
-    let _open = Held::new(&bridge.counters.connections);
+    let _open = GaugeGuard::new(&bridge.counters.connections);
     let source = Arc::new(source);
     let exchange = Arc::new(Exchange::default());
-    let guarded = Guarded::new(stream, Arc::clone(&exchange), &bridge.config);
+    let guarded = GuardedStream::new(stream, Arc::clone(&exchange), &bridge.config);
     let service = service_fn(|request| answer(&bridge, &routes, &exchange, &source, request));
     let mut serving = std::pin::pin!(
         http1::Builder::new()
@@ -175,51 +175,51 @@ async fn answer(
     exchange: &Arc<Exchange>,
     source: &Arc<Source>,
     request: Request<Incoming>,
-) -> Result<Response<AnswerBody>, std::convert::Infallible> {
+) -> Result<Response<ResponseBody>, std::convert::Infallible> {
     let method = request.method().clone();
     let kept = keep_alive::is_wanted(&request);
     let mut response = match exchange.refusal() {
         Some(refusal) => Problem::from(refusal).into_response(),
-        None => judged(bridge, routes, exchange, source, request).await,
+        None => route(bridge, routes, exchange, source, request).await,
     };
     if kept && !*bridge.stopping.borrow() {
         keep_alive::announce(response.headers_mut(), bridge.config.idle_timeout);
     }
     let method = if exchange.refusal().is_some() { "other" } else { method.as_str() };
     bridge.counters.request(method, response.status().as_u16());
-    Ok(response.map(|body| AnswerBody::new(body, Arc::clone(exchange))))
+    Ok(response.map(|body| ResponseBody::new(body, Arc::clone(exchange))))
 }
 
 /// Checks the origin and the path of a well-formed request, and routes it.
-async fn judged(
+async fn route(
     bridge: &Bridge,
     routes: &Router,
     exchange: &Arc<Exchange>,
     source: &Arc<Source>,
     mut request: Request<Incoming>,
 ) -> Response<Body> {
-    let mut asked = Asked::of(request.headers(), source.address, &bridge.config.trusted_proxies);
+    let mut base_url = BaseUrl::of(request.headers(), source.address, &bridge.config.trusted_proxies);
     if source.is_encrypted {
-        asked.scheme.get_or_insert_with(|| "https".to_owned());
+        base_url.scheme.get_or_insert_with(|| "https".to_owned());
     }
-    let page = match Page::judge(request.headers(), &asked, &bridge.config.allowed_origins) {
-        Ok(page) => page,
+    let origin = match RequestOrigin::validate(request.headers(), &base_url, &bridge.config.allowed_origins) {
+        Ok(origin) => origin,
         Err(problem) => return problem.into_response(),
     };
-    let mut response = if let Some(response) = page.preflight(request.method(), request.headers()) {
+    let mut response = if let Some(response) = origin.preflight(request.method(), request.headers()) {
         response
-    } else if let Err(problem) = path::judge(request.uri().path()) {
+    } else if let Err(problem) = path::validate(request.uri().path()) {
         problem.into_response()
     } else {
         request.extensions_mut().insert(Arc::clone(exchange));
-        request.extensions_mut().insert(Arc::new(asked));
+        request.extensions_mut().insert(Arc::new(base_url));
         request.extensions_mut().insert(Arc::clone(source));
         match routes.clone().call(request).await {
             Ok(response) => response,
             Err(never) => match never {},
         }
     };
-    page.permit(response.headers_mut());
+    origin.permit(response.headers_mut());
     response
 }
 

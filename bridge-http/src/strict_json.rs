@@ -13,7 +13,7 @@ const DEPTH_MAX: u8 = 64;
 /// # Errors
 /// The cause and position of the first violation.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), String> {
-    let text = str::from_utf8(bytes).map_err(|_| "JSON is UTF-8".to_owned())?;
+    let text = str::from_utf8(bytes).map_err(|_| "JSON must be UTF-8".to_owned())?;
     let mut parser = serde_json::Deserializer::from_str(text);
     Checked { depth_left: DEPTH_MAX }.deserialize(&mut parser).map_err(|cause| cause.to_string())?;
     parser.end().map_err(|cause| cause.to_string())
@@ -85,7 +85,7 @@ impl<'de> Visitor<'de> for Checked {
         }
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(Error::custom(format_args!("the name {:?} stands twice in one object", pair[0]))),
+            Some(pair) => Err(Error::custom(format_args!("the name {:?} occurs twice in one object", pair[0]))),
             None => Ok(()),
         }
     }

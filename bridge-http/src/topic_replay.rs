@@ -13,13 +13,13 @@ use crate::{
     error::Problem,
     events,
     headers::NEXT_CURSOR,
-    lanes::{Lanes, Next},
-    metrics::Held,
+    memory_budget::FREE_BYTES,
+    merged_reader::{MergedReader, Next},
+    metrics::GaugeGuard,
     page::Page,
-    patience::Patience,
+    poll_deadline::PollDeadline,
     preferences::Format,
-    question::Question,
-    room::FREE_BYTES,
+    read_params::ReadParams,
 };
 
 /// Reads records of a topic.
@@ -28,31 +28,33 @@ pub(crate) async fn replay(
     Path(topic): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let question = Question::parse(&bridge.config, topic, &request, &["cursor"])?;
-    if question.format == Format::Events {
-        let lanes = Lanes::open(&bridge, &question).await?;
-        return events::follow(bridge, question, lanes).await;
+    let params = ReadParams::parse(&bridge.config, topic, &request, &["cursor"])?;
+    if params.format == Format::Events {
+        let reader = MergedReader::open(&bridge, &params).await?;
+        return events::follow(bridge, params, reader).await;
     }
-    let patience = Patience::new(&bridge, &request, question.wait);
-    let mut ended = pin!(patience.ended());
-    let mut lanes = Lanes::open(&bridge, &question).await?;
+    let deadline = PollDeadline::new(&bridge, &request, params.wait);
+    let mut ended = pin!(deadline.ended());
+    let mut reader = MergedReader::open(&bridge, &params).await?;
     let mut last = false;
     loop {
         // Even a small page needs enough records of each partition to merge them by time.
-        let bytes_max = question.bytes_max.max(FREE_BYTES);
-        let share = bridge.answers.share(bytes_max).await?;
-        let page = fill(&bridge, &question, &mut lanes, bytes_max).await?;
-        let left = patience.left();
+        let bytes_max = params.bytes_max.max(FREE_BYTES);
+        let reservation = bridge.responses.reserve(bytes_max).await?;
+        let page = fill(&bridge, &params, &mut reader, bytes_max).await?;
+        let left = deadline.left();
         if page.records > 0 || last || left.is_zero() {
-            let cursor = lanes.cursor().to_string();
+            let cursor = reader.cursor().to_string();
             let places = HeaderValue::try_from(&cursor).map(|cursor| HeaderMap::from_iter([(NEXT_CURSOR, cursor)]));
             let members = [("next_cursor", cursor.into())];
-            return page.answer(&bridge, share, places.unwrap_or_default(), &members, lanes.is_up_to_date()).await;
+            return page
+                .answer(&bridge, reservation, places.unwrap_or_default(), &members, reader.is_up_to_date())
+                .await;
         }
-        drop((page, share));
-        let _waiting = Held::new(&bridge.counters.readers_waiting);
+        drop((page, reservation));
+        let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
         tokio::select! {
-            waited = lanes.wait(&bridge, &question, left) => waited?,
+            waited = reader.wait(&bridge, &params, left) => waited?,
             () = &mut ended => last = true,
         }
     }
@@ -60,15 +62,15 @@ pub(crate) async fn replay(
 
 async fn fill<'a>(
     bridge: &Bridge,
-    question: &'a Question,
-    lanes: &mut Lanes,
+    params: &'a ReadParams,
+    reader: &mut MergedReader,
     bytes_max: usize,
 ) -> Result<Page<'a>, Problem> {
-    let mut page = Page::open(question, None);
+    let mut page = Page::open(params, None);
     while !page.is_full() {
-        match lanes.next(bytes_max) {
+        match reader.next(bytes_max) {
             Next::Record(partition, record) => page.add(partition, &record)?,
-            Next::Unknown => match lanes.fetch(&bridge.client, question, bytes_max).await {
+            Next::Unknown => match reader.fetch(&bridge.client, params, bytes_max).await {
                 Ok(()) => {}
                 // The next read reports the error.
                 Err(_) if page.records > 0 => break,

@@ -136,7 +136,9 @@ fn json_as_windows_saves_it_is_understood_or_named() {
     let stored = http.get_with("/v1/streams/t/partitions/0/records", &[("Accept", "application/octet-stream")]);
     assert_eq!(stored.body, b"{\"t\":21.50}");
     let utf16: Vec<u8> = "\u{feff}{\"t\":21}".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (body, word) in [(utf16.as_slice(), "UTF-16"), (&utf16[2..], "UTF-16"), (b"", "empty"), (b"{]", "no JSON")] {
+    for (body, word) in
+        [(utf16.as_slice(), "UTF-16"), (&utf16[2..], "UTF-16"), (b"", "empty"), (b"{]", "not valid JSON")]
+    {
         let answer = http.post("t", &json, body);
         assert_eq!(answer.problem(), "invalid-body");
         assert!(answer.json()["detail"].as_str().unwrap().contains(word), "{word}: {answer:?}");

@@ -16,6 +16,9 @@ fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
     let mut three = Three::start_with(|_, options| options.http());
     three.run(&["topic", "create", "t", "--partitions", &PARTITIONS.to_string(), "--replication-factor", "3"]).fine();
     let bridges = |three: &Three| three.all_running().map(|broker| broker.http().unwrap()).collect();
+    for mut http in three.all_running().map(Http::open) {
+        eventually("the topic is known here", PATIENCE, || (http.get("/v1/streams/t").status == 200).then_some(()));
+    }
     let leader = three.leader("t");
     write_through_failure(bridges(&three), || {
         three.kill(leader);

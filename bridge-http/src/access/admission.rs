@@ -31,8 +31,11 @@ pub(crate) async fn admit(
     path: &str,
     handler: &BoxedHandler,
 ) -> Result<Response, Problem> {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let (session, expires_ms) = authenticate(bridge, &head).await?;
+    if let Some(expires_ms) = expires_ms {
+        head.extensions.insert(Expiry(expires_ms));
+    }
     let traffic = traffic(&head.method, path);
     check_quota(&session, traffic)?;
     let mut handling = handler(Request::from_parts(head, body), session.clone());

@@ -12,7 +12,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use crate::{
     Credential, Identity, TrustedProxy,
     error::{Kind, Problem},
-    proxy::{self, Asked},
+    proxy::{self, BaseUrl},
 };
 
 /// The other end of a connection. Every request has it as an extension.
@@ -64,7 +64,7 @@ pub(super) fn read(
 
 /// Whether the client used HTTPS or is on this machine. If a trusted proxy reports a scheme, that scheme decides.
 fn is_confidential(source: &Source, head: &Parts) -> bool {
-    let scheme = head.extensions.get::<Arc<Asked>>().and_then(|asked| asked.scheme.as_deref());
+    let scheme = head.extensions.get::<Arc<BaseUrl>>().and_then(|base_url| base_url.scheme.as_deref());
     scheme.map_or(source.address.is_loopback(), |scheme| scheme.eq_ignore_ascii_case("https"))
 }
 
@@ -111,11 +111,11 @@ mod tests {
         let is_accepted = |address: &str, scheme: Option<&str>| {
             let source =
                 Source { address: address.parse().unwrap(), identity: None, is_encrypted: false, is_peer: false };
-            let asked = Asked { scheme: scheme.map(str::to_owned), ..Asked::default() };
+            let base_url = BaseUrl { scheme: scheme.map(str::to_owned), ..BaseUrl::default() };
             let request = Request::builder()
                 .header(AUTHORIZATION, "Bearer x")
                 .extension(Arc::new(source))
-                .extension(Arc::new(asked));
+                .extension(Arc::new(base_url));
             read(&request.body(()).unwrap().into_parts().0, &[], true).is_ok()
         };
         assert!(is_accepted("127.0.0.1", None) && is_accepted("192.0.2.1", Some("https")));

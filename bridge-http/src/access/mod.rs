@@ -8,7 +8,7 @@ mod credential;
 mod passthrough;
 mod sessions;
 
-pub(crate) use admission::{Expiry, admit, end_at_expiry};
+pub(crate) use admission::{Expiry, admit};
 pub(crate) use credential::{Source, unauthorized};
 pub use passthrough::PassthroughLogins;
 pub(crate) use sessions::Sessions;

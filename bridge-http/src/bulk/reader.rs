@@ -22,7 +22,7 @@ use crate::{
     error::{Kind, Problem},
     input::{Input, ItemFormat, Syntax, set_content_type},
     media_type,
-    room::Share,
+    memory_budget::Reservation,
     strict_json,
 };
 
@@ -54,7 +54,7 @@ pub(super) struct Reader {
     chunk_bytes: usize,
     /// The size of the chunk that is being written.
     writing_bytes: usize,
-    memory: Share,
+    memory: Reservation,
     end: Option<Result<(), Problem>>,
 }
 
@@ -80,7 +80,7 @@ impl Reader {
             chunk: Vec::new(),
             chunk_bytes: 0,
             writing_bytes: 0,
-            memory: Share::default(),
+            memory: Reservation::default(),
             end: None,
         })
     }

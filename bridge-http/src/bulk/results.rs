@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use crate::{bridge::Bridge, error::Problem, format::write_number, identity::Stored, room::Share};
+use crate::{bridge::Bridge, error::Problem, format::write_number, identity::Stored, memory_budget::Reservation};
 
 /// The upload pauses when its unread results take this much memory.
 const BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -36,7 +36,7 @@ pub(super) struct Results {
     sender: mpsc::Sender<Piece>,
     backlog: VecDeque<Entry>,
     text_bytes: usize,
-    memory: Share,
+    memory: Reservation,
     /// Whether only failures and a summary are sent.
     minimal: bool,
     /// The number of the last line that has a result.
@@ -48,7 +48,7 @@ pub(super) struct Results {
 
 impl Results {
     pub(super) fn new(sender: mpsc::Sender<Piece>, minimal: bool) -> Self {
-        let (backlog, memory) = (VecDeque::new(), Share::default());
+        let (backlog, memory) = (VecDeque::new(), Reservation::default());
         Self { sender, backlog, text_bytes: 0, memory, minimal, line: 0, written: 0, repeated: 0, failed: 0 }
     }
 
@@ -89,7 +89,7 @@ impl Results {
     pub(super) async fn limit_backlog(&mut self, bridge: &Bridge) {
         loop {
             let bytes = self.backlog.len() * size_of::<Entry>() + self.text_bytes;
-            if (bytes <= BACKLOG_BYTES_MAX && self.memory.resize(&bridge.answers, bytes).is_ok())
+            if (bytes <= BACKLOG_BYTES_MAX && self.memory.resize(&bridge.responses, bytes).is_ok())
                 || !self.send_piece().await
             {
                 return;

@@ -18,7 +18,7 @@ use super::{
     state::{Expiry, STATE_BYTES_MAX, Settings, Status},
     stream::{Stream, contended, has_code},
 };
-use crate::{bridge::Bridge, error::Problem, proxy::Asked};
+use crate::{bridge::Bridge, error::Problem, proxy::BaseUrl};
 
 /// The broker's upper limit for `max.message.bytes`.
 const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -49,10 +49,10 @@ pub(super) async fn create(
         return Err(conflict("the stream exists with another expiry, source or closed state; HEAD describes it"));
     }
     let mut response_headers = status_headers(&status);
-    if let Some(asked) = head.extensions.get::<Arc<Asked>>() {
-        let scheme = asked.scheme.as_deref().unwrap_or("http");
-        let origin = asked.host.as_ref().map(|host| format!("{scheme}://{host}")).unwrap_or_default();
-        response_headers.insert(LOCATION, protocol::value(&format!("{origin}{}{PATH_PREFIX}{name}", asked.prefix)));
+    if let Some(base_url) = head.extensions.get::<Arc<BaseUrl>>() {
+        let scheme = base_url.scheme.as_deref().unwrap_or("http");
+        let origin = base_url.host.as_ref().map(|host| format!("{scheme}://{host}")).unwrap_or_default();
+        response_headers.insert(LOCATION, protocol::value(&format!("{origin}{}{PATH_PREFIX}{name}", base_url.prefix)));
     }
     Ok((code, response_headers).into_response())
 }

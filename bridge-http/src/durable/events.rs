@@ -68,7 +68,7 @@ impl Reader {
         if self.is_up_to_date {
             self.stream = wait_for_change(&self.bridge, &self.stream, KEEP_ALIVE_INTERVAL).await?;
         }
-        let share = self.bridge.answers.share(EVENT_BYTES).await?;
+        let reservation = self.bridge.responses.reserve(EVENT_BYTES).await?;
         let chunk = Chunk::read(&self.bridge, &self.stream, self.offset, EVENT_BYTES).await?;
         let status = &self.stream.status;
         (self.offset, self.is_up_to_date) = (chunk.next_offset, chunk.next_offset >= status.tail());
@@ -93,7 +93,7 @@ impl Reader {
             control["upToDate"] = true.into();
         }
         write_event(&mut events, "control", &control.to_string());
-        share.hold(&self.bridge.answers, events.into_bytes())
+        reservation.hold(&self.bridge.responses, events.into_bytes())
     }
 }
 

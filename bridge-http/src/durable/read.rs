@@ -24,7 +24,7 @@ use crate::{
     bridge::Bridge,
     coding,
     error::Problem,
-    patience::Patience,
+    poll_deadline::PollDeadline,
     preferences,
     query::{Query, invalid},
 };
@@ -48,7 +48,7 @@ pub(super) async fn read(
     let query = known_parameters(request.uri().query().unwrap_or_default())?;
     let (live, cursor) = (query.text("live"), query.text("cursor").and_then(|cursor| cursor.parse().ok()));
     let wait = preferences::wait(request.headers()).unwrap_or(LONG_POLL_WAIT).min(bridge.config.wait_max);
-    let patience = Patience::new(&bridge, &request, wait);
+    let deadline = PollDeadline::new(&bridge, &request, wait);
     let (head, _) = request.into_parts();
     let mut stream = open_and_renew(&bridge, &protocol::topic_of(&name)?).await?;
     let offset = start_offset(&bridge, &stream, &query).await?;
@@ -56,17 +56,17 @@ pub(super) async fn read(
         None => {}
         Some("sse") => return Ok(events::follow(bridge, stream, offset, cursor)),
         Some("long-poll") => {
-            while offset == stream.status.tail() && !stream.status.closed && !patience.left().is_zero() {
+            while offset == stream.status.tail() && !stream.status.closed && !deadline.left().is_zero() {
                 tokio::select! {
-                    next = wait_for_change(&bridge, &stream, patience.left()) => stream = next?,
-                    () = patience.ended() => break,
+                    next = wait_for_change(&bridge, &stream, deadline.left()) => stream = next?,
+                    () = deadline.ended() => break,
                 }
             }
         }
         Some(other) => return Err(invalid(format!("live must be long-poll or sse, not {other:?}"))),
     }
     let Status { closed, settings, .. } = &stream.status;
-    let share = bridge.answers.share(if offset < stream.status.tail() { RESPONSE_BYTES } else { 0 }).await?;
+    let reservation = bridge.responses.reserve(if offset < stream.status.tail() { RESPONSE_BYTES } else { 0 }).await?;
     let chunk = Chunk::read(&bridge, &stream, offset, RESPONSE_BYTES).await?;
     let is_up_to_date = chunk.next_offset == stream.status.tail();
     let mut headers = position_headers(chunk.next_offset, is_up_to_date && *closed);
@@ -98,7 +98,7 @@ pub(super) async fn read(
     headers.insert(CONTENT_TYPE, protocol::value(&settings.content_type));
     let body = content::join(&settings.content_type, &chunk.messages);
     let body = coding::encode(coding::accepted(&head.headers), &mut headers, body).await;
-    Ok((headers, share.hold(&bridge.answers, body)?).into_response())
+    Ok((headers, reservation.hold(&bridge.responses, body)?).into_response())
 }
 
 /// Unlike the bridge's own routes, this protocol ignores unknown parameters: its extensions add some.

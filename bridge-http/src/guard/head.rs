@@ -31,7 +31,7 @@ pub(super) struct HeadLimits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {
     /// A POST, PUT or PATCH without a length. According to RFC 9112 it has no body, but the client may still send one.
-    Unsaid,
+    Unspecified,
     Length(u64),
     Chunked(Chunked),
 }
@@ -65,7 +65,7 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Optio
 ///
 /// # Errors
 /// The reason for rejecting it.
-pub(super) fn judge(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal> {
+pub(super) fn validate(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal> {
     let text = &head[..head.len().saturating_sub(4)];
     let mut lines = Lines(Some(text));
     let line = lines.next().unwrap_or(Ok(&[]))?;
@@ -98,7 +98,7 @@ pub(super) fn judge(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal>
         (Some(_), true) => Err(Refusal::Malformed("both content-length and transfer-encoding are given")),
         (None, true) => Ok(Framing::Chunked(Chunked::START)),
         (Some(length), false) => Ok(Framing::Length(length)),
-        (None, false) if matches!(method, b"POST" | b"PUT" | b"PATCH") => Ok(Framing::Unsaid),
+        (None, false) if matches!(method, b"POST" | b"PUT" | b"PATCH") => Ok(Framing::Unspecified),
         (None, false) => Ok(Framing::Length(0)),
     }
 }
@@ -117,7 +117,7 @@ fn request_line(line: &[u8], limits: HeadLimits) -> Result<(&[u8], bool), Refusa
         _ => return Err(Refusal::Malformed("the request line names no version of HTTP")),
     };
     if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
-        return Err(Refusal::Malformed("the method is no token"));
+        return Err(Refusal::Malformed("the method contains an invalid character"));
     }
     if matches!(method, b"TRACE" | b"CONNECT") {
         return Err(Refusal::Method);
@@ -129,7 +129,7 @@ fn request_line(line: &[u8], limits: HeadLimits) -> Result<(&[u8], bool), Refusa
         return Err(Refusal::Malformed("the target has a character that must be percent-encoded"));
     }
     let known = target.starts_with(b"/") || target.starts_with(b"http://") || (target == b"*" && method == b"OPTIONS");
-    if known { Ok((method, http_1_0)) } else { Err(Refusal::Malformed("the target is no path")) }
+    if known { Ok((method, http_1_0)) } else { Err(Refusal::Malformed("the target is not a path")) }
 }
 
 fn header(line: &[u8]) -> Result<(&[u8], &[u8]), Refusal> {
@@ -141,7 +141,7 @@ fn header(line: &[u8]) -> Result<(&[u8], &[u8]), Refusal> {
     };
     let (name, value) = (&line[..colon], &line[colon + 1..]);
     if name.is_empty() || !name.iter().all(|byte| is_token(*byte)) {
-        return Err(Refusal::Malformed("a header's name is no token"));
+        return Err(Refusal::Malformed("a header's name contains an invalid character"));
     }
     Ok((name, value.trim_ascii()))
 }
@@ -149,7 +149,7 @@ fn header(line: &[u8]) -> Result<(&[u8], &[u8]), Refusal> {
 fn content_length(value: &[u8]) -> Result<u64, Refusal> {
     let digits = !value.is_empty() && value.len() <= 18 && value.iter().all(u8::is_ascii_digit);
     let number = if digits { str::from_utf8(value).ok().and_then(|text| text.parse().ok()) } else { None };
-    number.ok_or(Refusal::Malformed("the content-length is no number"))
+    number.ok_or(Refusal::Malformed("the content-length is not a number"))
 }
 
 fn is_token(byte: u8) -> bool {

@@ -12,16 +12,16 @@
 //! Bodies pass through as they arrive. The guard tracks their length or chunks, and reports a malformed body as a read
 //! error.
 
-mod answer;
 mod chunked;
 mod exchange;
 mod head;
+mod response_body;
 mod stream;
 
-pub(crate) use answer::AnswerBody;
 pub(crate) use exchange::Exchange;
 pub(crate) use head::Refusal;
-pub(crate) use stream::Guarded;
+pub(crate) use response_body::ResponseBody;
+pub(crate) use stream::GuardedStream;
 
 #[cfg(test)]
 mod tests;

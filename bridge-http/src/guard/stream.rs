@@ -55,7 +55,7 @@ enum Wait {
 
 /// A stream whose input is validated.
 #[derive(Debug)]
-pub(crate) struct Guarded<S> {
+pub(crate) struct GuardedStream<S> {
     stream: S,
     exchange: Arc<Exchange>,
     limits: HeadLimits,
@@ -70,7 +70,7 @@ pub(crate) struct Guarded<S> {
     /// Whether the connection has had a request.
     served: bool,
     /// Whether the client may send a body that it did not announce.
-    unsaid: bool,
+    length_unspecified: bool,
     peer_ended: bool,
     wait: Wait,
     read_by: Pin<Box<Sleep>>,
@@ -79,7 +79,7 @@ pub(crate) struct Guarded<S> {
     linger: Option<(Pin<Box<Sleep>>, usize, Instant)>,
 }
 
-impl<S> Guarded<S> {
+impl<S> GuardedStream<S> {
     pub(crate) fn new(stream: S, exchange: Arc<Exchange>, config: &BridgeConfig) -> Self {
         Self {
             stream,
@@ -97,7 +97,7 @@ impl<S> Guarded<S> {
             cleared: 0,
             phase: Phase::Head { seen: 0 },
             served: false,
-            unsaid: false,
+            length_unspecified: false,
             peer_ended: false,
             wait: Wait::Nothing,
             read_by: Box::pin(tokio::time::sleep(config.head_timeout)),
@@ -107,17 +107,17 @@ impl<S> Guarded<S> {
     }
 
     /// Validates the buffer. Afterwards either `cleared` is positive, or more input is needed.
-    fn judge(&mut self, context: &Context<'_>) -> io::Result<()> {
+    fn validate(&mut self, context: &Context<'_>) -> io::Result<()> {
         match self.phase {
             Phase::Head { .. } if self.exchange.is_busy_until(context) => {}
-            Phase::Head { seen } => self.judge_head(seen),
-            Phase::Body(framing) => self.judge_body(framing)?,
+            Phase::Head { seen } => self.validate_head(seen),
+            Phase::Body(framing) => self.validate_body(framing)?,
             Phase::Refused => {}
         }
         Ok(())
     }
 
-    fn judge_head(&mut self, seen: usize) {
+    fn validate_head(&mut self, seen: usize) {
         if seen == 0 {
             // Empty lines before a request are ignored (RFC 9112, section 2.2), such as the newline that `echo` adds to
             // a body.
@@ -131,14 +131,14 @@ impl<S> Guarded<S> {
                 self.phase = Phase::Head { seen: if self.buffer.len() > 1 { self.buffer.len() } else { 0 } };
                 return;
             }
-            Ok(Some(end)) => head::judge(&self.buffer[..end], self.limits).map(|framing| (end, framing)),
+            Ok(Some(end)) => head::validate(&self.buffer[..end], self.limits).map(|framing| (end, framing)),
             Err(refusal) => Err(refusal),
         };
         match found {
             Ok((end, framing)) => {
                 self.cleared = end;
                 self.phase = next_phase(framing);
-                self.unsaid = framing == Framing::Unsaid;
+                self.length_unspecified = framing == Framing::Unspecified;
                 self.served = true;
                 self.exchange.begin();
             }
@@ -154,9 +154,9 @@ impl<S> Guarded<S> {
         self.phase = Phase::Refused;
     }
 
-    fn judge_body(&mut self, framing: Framing) -> io::Result<()> {
+    fn validate_body(&mut self, framing: Framing) -> io::Result<()> {
         let (taken, framing) = match framing {
-            Framing::Unsaid => (0, Framing::Length(0)),
+            Framing::Unspecified => (0, Framing::Length(0)),
             Framing::Length(left) => {
                 let taken = usize::try_from(left).unwrap_or(usize::MAX).min(self.buffer.len());
                 (taken, Framing::Length(left - taken as u64))
@@ -186,7 +186,7 @@ impl<S> Guarded<S> {
         }
     }
 
-    fn hand_on(&mut self, into: &mut ReadBuf<'_>) {
+    fn pass_on(&mut self, into: &mut ReadBuf<'_>) {
         let bytes = self.cleared.min(into.remaining());
         into.put_slice(&self.buffer[..bytes]);
         self.buffer.advance(bytes);
@@ -198,7 +198,7 @@ impl<S> Guarded<S> {
     }
 
     /// Whether more input may be buffered. This limits clients that pipeline requests.
-    fn has_room(&self) -> bool {
+    fn can_buffer(&self) -> bool {
         match self.phase {
             Phase::Head { .. } if self.exchange.is_busy() => self.buffer.len() < READ_BYTES,
             Phase::Head { .. } | Phase::Body(_) => true,
@@ -217,7 +217,7 @@ impl<S> Guarded<S> {
             return Poll::Pending;
         }
         if matches!(self.phase, Phase::Head { .. }) && !self.buffer.is_empty() {
-            self.refuse(Refusal::Malformed("the head does not end: an empty line is missing behind the headers"));
+            self.refuse(Refusal::Malformed("the head does not end: an empty line is missing after the headers"));
         }
         Poll::Ready(())
     }
@@ -262,20 +262,20 @@ fn empty_line(bytes: &[u8]) -> Option<usize> {
 
 fn next_phase(framing: Framing) -> Phase {
     match framing {
-        Framing::Unsaid | Framing::Length(0) | Framing::Chunked(Chunked::End) => Phase::Head { seen: 0 },
+        Framing::Unspecified | Framing::Length(0) | Framing::Chunked(Chunked::End) => Phase::Head { seen: 0 },
         framing => Phase::Body(framing),
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for GuardedStream<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         loop {
             if this.cleared == 0 && !this.buffer.is_empty() {
-                this.judge(context)?;
+                this.validate(context)?;
             }
             if this.cleared > 0 {
-                this.hand_on(into);
+                this.pass_on(into);
                 return Poll::Ready(Ok(()));
             }
             if this.peer_ended {
@@ -285,7 +285,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
                 }
                 return Poll::Ready(Ok(()));
             }
-            if !this.has_room() {
+            if !this.can_buffer() {
                 return Poll::Pending;
             }
             // The middle of a body needs no validation, so it goes straight into hyper's buffer.
@@ -323,7 +323,7 @@ fn read_more<S: AsyncRead + Unpin>(
     Poll::Ready(Ok(read.filled().len()))
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Guarded<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> GuardedStream<S> {
     /// Turns a wait for the client into an error once it lasts too long.
     fn watch<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
@@ -354,7 +354,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Guarded<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write(context, bytes);
@@ -385,7 +385,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
         let this = self.get_mut();
         if this.linger.is_none() {
             std::task::ready!(Pin::new(&mut this.stream).poll_shutdown(context))?;
-            let expects_more = this.unsaid || !matches!(this.phase, Phase::Head { .. }) || !this.buffer.is_empty();
+            let expects_more =
+                this.length_unspecified || !matches!(this.phase, Phase::Head { .. }) || !this.buffer.is_empty();
             let bytes = if expects_more { LINGER_BYTES } else { 0 };
             this.linger = Some((Box::pin(tokio::time::sleep(LINGER_PAUSE)), bytes, Instant::now() + LINGER_MAX));
         }

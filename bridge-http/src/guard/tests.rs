@@ -8,7 +8,7 @@ use tokio::{
     runtime::Runtime,
 };
 
-use super::{Exchange, Guarded};
+use super::{Exchange, GuardedStream};
 use crate::BridgeConfig;
 
 const REFUSED: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\n\r\n";
@@ -19,7 +19,7 @@ fn passed(pieces: &[Vec<u8>]) -> (Vec<u8>, bool) {
     runtime.block_on(async {
         let (mut client, server) = tokio::io::duplex(64);
         let exchange = Arc::new(Exchange::default());
-        let mut guarded = Guarded::new(server, Arc::clone(&exchange), &BridgeConfig::default());
+        let mut guarded = GuardedStream::new(server, Arc::clone(&exchange), &BridgeConfig::default());
         let sending = async {
             for piece in pieces {
                 if client.write_all(piece).await.is_err() {

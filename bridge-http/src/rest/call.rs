@@ -16,7 +16,7 @@ use super::{
     Dialect,
     error::{RestError, code},
 };
-use crate::{body::TakenBody, bridge::Bridge, json_body, media_type::Charset, path, proxy::Asked, query::Query};
+use crate::{body::RequestBody, bridge::Bridge, json_body, media_type::Charset, path, proxy::BaseUrl, query::Query};
 
 /// The media type of all version 2 bodies that contain no records.
 pub(super) const V2_JSON: &str = "application/vnd.kafka.v2+json";
@@ -70,8 +70,8 @@ impl Call {
 
     /// Returns the URL under which the client reached the bridge, without a trailing slash.
     pub(super) fn base_url(&self) -> String {
-        match self.head.extensions.get::<Arc<Asked>>().map(Arc::as_ref) {
-            Some(Asked { host: Some(host), scheme, prefix, .. }) => {
+        match self.head.extensions.get::<Arc<BaseUrl>>().map(Arc::as_ref) {
+            Some(BaseUrl { host: Some(host), scheme, prefix, .. }) => {
                 format!("{}://{host}{prefix}", scheme.as_deref().unwrap_or("http"))
             }
             _ => String::new(),
@@ -83,7 +83,7 @@ impl Call {
     }
 
     /// Reads and decompresses the body, and checks that it is JSON. An empty body becomes `{}`.
-    pub(super) async fn read_json(&mut self) -> Result<TakenBody, RestError> {
+    pub(super) async fn read_json(&mut self) -> Result<RequestBody, RestError> {
         let body = self.take_body();
         let mut body = self.bridge.bodies.take(&self.head.headers, body).await?;
         let is_empty = body.bytes.trim_ascii().is_empty();

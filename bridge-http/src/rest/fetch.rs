@@ -13,7 +13,7 @@ use super::{
     record_list::RecordList,
     routes::route,
 };
-use crate::{coding, metrics::Held, route::Route, schema::unsigned};
+use crate::{coding, metrics::GaugeGuard, route::Route, schema::unsigned};
 
 pub(super) fn routes() -> Vec<Route> {
     let route = route(Method::GET, "/topics/{topic}/partitions/{partition}/records", "fetch", fetch)
@@ -38,7 +38,7 @@ async fn fetch(call: Call) -> Result<Response, RestError> {
     let mut list =
         RecordList::new(bridge, format, bridge.config.read_records_max, query.number("max_bytes", usize::MAX)?);
     let bytes_max = i32::try_from(list.bytes_max()).unwrap_or(i32::MAX).max(1);
-    let _waiting = Held::new(&bridge.counters.readers_waiting);
+    let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
     // A fetch may return only transaction markers. The response has no next offset, so the bridge must read past them.
     while list.is_empty() {
         let wait_max = deadline.saturating_duration_since(Instant::now());

@@ -18,8 +18,8 @@ use super::{
 use crate::{
     bridge::Bridge,
     coding,
+    memory_budget::Reservation,
     metrics::add,
-    room::Share,
     route::Route,
     schema::{any, array, integer, object, string, unsigned},
 };
@@ -35,7 +35,7 @@ pub(super) struct RecordList<'a> {
     bytes_max: usize,
     json: String,
     records: usize,
-    share: Share,
+    reservation: Reservation,
 }
 
 /// The part of a fetch that was not added to the list.
@@ -74,7 +74,15 @@ impl<'a> RecordList<'a> {
         bytes_max: Option<usize>,
     ) -> Self {
         let bytes_max = bytes_max.unwrap_or(BYTES_DEFAULT).min(bridge.config.read_bytes_max);
-        Self { bridge, format, records_max, bytes_max, json: "[".to_owned(), records: 0, share: Share::default() }
+        Self {
+            bridge,
+            format,
+            records_max,
+            bytes_max,
+            json: "[".to_owned(),
+            records: 0,
+            reservation: Reservation::default(),
+        }
     }
 
     pub(super) fn bytes_max(&self) -> usize {
@@ -83,7 +91,7 @@ impl<'a> RecordList<'a> {
 
     /// Takes memory for a full list from the budget of all responses.
     pub(super) async fn reserve(&mut self) -> Result<(), RestError> {
-        self.share = self.bridge.answers.share(self.bytes_max).await?;
+        self.reservation = self.bridge.responses.reserve(self.bytes_max).await?;
         Ok(())
     }
 
@@ -151,7 +159,7 @@ impl<'a> RecordList<'a> {
             (CACHE_CONTROL, HeaderValue::from_static("no-store")),
         ]);
         let body = coding::encode(codec, &mut headers, (self.json + "]").into_bytes()).await;
-        let body = self.share.hold(&self.bridge.answers, body)?;
+        let body = self.reservation.hold(&self.bridge.responses, body)?;
         add(&self.bridge.counters.records_read, self.records as u64);
         add(&self.bridge.counters.bytes_read, body.len() as u64);
         Ok((headers, body).into_response())

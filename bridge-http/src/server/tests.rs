@@ -351,7 +351,7 @@ async fn slow_senders_are_cut() {
         ..BridgeConfig::default()
     };
     let bridge = start(config).await;
-    // H7: half a head, half a body, nothing at all, nothing after an answer
+    // H7: half a head, half a body, nothing at all, nothing after a response
     let (answer, closed) = exchange(&bridge, b"GET / HTTP/1.1\r\nHo").await;
     assert_eq!((answer.unwrap().status, closed), (408, true));
     let (answer, closed) = exchange(&bridge, format!("{POST}Content-Length: 5\r\n\r\nabc").as_bytes()).await;

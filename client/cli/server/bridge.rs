@@ -34,7 +34,7 @@ pub(super) fn config(settings: &BTreeMap<String, String>, request_bytes_max: usi
     Ok(BridgeConfig {
         connections_max: settings.number("tidemark.http.connections.max", usual.connections_max, 1..=1_000_000)?,
         body_bytes_max,
-        bodies_bytes_max: usual.bodies_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
+        large_bodies_total_bytes_max: usual.large_bodies_total_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
         body_timeout: settings.time("tidemark.http.body.timeout.ms", usual.body_timeout)?,
         idle_timeout: settings.time("tidemark.http.idle.timeout.ms", usual.idle_timeout)?,
         allowed_origins: settings.list("tidemark.http.allowed.origins")?,
@@ -109,7 +109,7 @@ mod tests {
             ("tidemark.http.trusted.proxies", "10.0.0.0/8,::1"),
         ]);
         let config = config.ok().unwrap();
-        assert_eq!((config.body_bytes_max, config.bodies_bytes_max), (20_000_000, 40_000_000));
+        assert_eq!((config.body_bytes_max, config.large_bodies_total_bytes_max), (20_000_000, 40_000_000));
         assert_eq!((config.allowed_origins.len(), config.trusted_proxies.len()), (2, 2));
         for (key, value) in [
             ("tidemark.http.body.bytes.max", "0"),

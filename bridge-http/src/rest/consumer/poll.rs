@@ -13,7 +13,7 @@ use super::{
 use crate::{
     coding,
     guard::Exchange,
-    metrics::Held,
+    metrics::GaugeGuard,
     rest::{
         Dialect,
         call::Call,
@@ -106,7 +106,7 @@ impl Poll {
 
     async fn wait_for_records(&self, instance: &mut Instance) -> Result<Option<Fetched>, RestError> {
         let bridge = instance.bridge.clone();
-        let _waiting = Held::new(&bridge.counters.readers_waiting);
+        let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
         if self.wait.is_none() {
             // The default wait is shorter than a rebalance, so the first polls would always be empty.
             timeout(ASSIGNMENT_WAIT, instance.consumer().wait_for_assignment()).await.unwrap_or(Ok(()))?;

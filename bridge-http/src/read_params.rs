@@ -37,12 +37,12 @@ pub(crate) enum Start {
     /// This many offsets before the end.
     Tail(i64),
     /// After the records that the client has already received.
-    Behind(Cursor),
+    After(Cursor),
 }
 
 /// The parameters of a read.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct ReadParams {
     pub(crate) topic: String,
     pub(crate) start: Start,
     pub(crate) limit: usize,
@@ -53,7 +53,7 @@ pub(crate) struct Question {
     pub(crate) isolation: Isolation,
     pub(crate) encoding: Encoding,
     pub(crate) format: Format,
-    /// How the answer's body may be compressed.
+    /// How the response's body may be compressed.
     pub(crate) codec: Compression,
     /// An event stream only delivers the records with this key.
     pub(crate) key: Option<String>,
@@ -61,7 +61,7 @@ pub(crate) struct Question {
     pub(crate) preconditions: HeaderMap,
 }
 
-impl Question {
+impl ReadParams {
     /// Parses a request. `own` lists the additional parameters of its route.
     ///
     /// # Errors
@@ -80,13 +80,13 @@ impl Question {
         let isolation = match query.text("isolation") {
             None | Some("read_uncommitted") => Isolation::ReadUncommitted,
             Some("read_committed") => Isolation::ReadCommitted,
-            Some(_) => return Err(invalid("isolation is read_uncommitted or read_committed".to_owned())),
+            Some(_) => return Err(invalid("isolation must be read_uncommitted or read_committed".to_owned())),
         };
         let encoding = query.text("format").map_or(Some(Encoding::Json), Encoding::from_name);
         let limit = query.number("limit", config.read_records_max)?.unwrap_or(LIMIT_DEFAULT);
         let bytes_max = query.number("max_bytes", config.read_bytes_max)?.unwrap_or(BYTES_DEFAULT);
         if limit == 0 || bytes_max == 0 {
-            return Err(invalid("limit and max_bytes are at least 1".to_owned()));
+            return Err(invalid("limit and max_bytes must be at least 1".to_owned()));
         }
         let format = Format::accepted(request.headers())?;
         let limit = match format {
@@ -95,16 +95,14 @@ impl Question {
             _ => limit,
         };
         if format == Format::Events && (query.text("max_bytes").is_some() || query.text("max_wait").is_some()) {
-            return Err(invalid(
-                "a stream of events goes on for ever: max_bytes and max_wait are for other formats".to_owned(),
-            ));
+            return Err(invalid("max_bytes and max_wait do not apply to an event stream".to_owned()));
         }
         if format != Format::Events && query.text("key").is_some() {
             return Err(invalid("key filters an event stream; send Accept: text/event-stream".to_owned()));
         }
         let tags = request.headers().get_all(IF_NONE_MATCH).iter();
         let start = match request.headers().get(&LAST_EVENT_ID).filter(|_| format == Format::Events) {
-            Some(id) => Start::behind_event(id)?,
+            Some(id) => Start::after_event(id)?,
             None => Start::parse(&query)?,
         };
         Ok(Self {
@@ -115,7 +113,7 @@ impl Question {
             wait,
             preferred_wait_s: preferred.map(|_| wait.as_secs()),
             isolation,
-            encoding: encoding.ok_or_else(|| invalid("format is json, text or base64".to_owned()))?,
+            encoding: encoding.ok_or_else(|| invalid("format must be json, text or base64".to_owned()))?,
             format,
             key: query.text("key").map(str::to_owned),
             preconditions: tags.map(|tag| (IF_NONE_MATCH, tag.clone())).collect(),
@@ -155,20 +153,20 @@ impl Start {
         };
         let timestamp = query.timestamp_ms("timestamp")?.map(Self::Timestamp);
         let tail = query.number("tail", i64::MAX)?.map(Self::Tail);
-        let no_cursor = || invalid("a cursor stands as an answer gave it, such as 0:15,1:7".to_owned());
-        let cursor = query.text("cursor").map(|text| Cursor::parse(text).map(Self::Behind).ok_or_else(no_cursor));
+        let no_cursor = || invalid("cursor must be the value from an earlier response, such as 0:15,1:7".to_owned());
+        let cursor = query.text("cursor").map(|text| Cursor::parse(text).map(Self::After).ok_or_else(no_cursor));
         let mut given = [offset, timestamp, tail, cursor.transpose()?].into_iter().flatten();
         match (given.next(), given.next()) {
             (start, None) => Ok(start.unwrap_or(Self::Earliest)),
-            _ => Err(invalid("one of offset, timestamp, tail and cursor says where to start".to_owned())),
+            _ => Err(invalid("give only one of offset, timestamp, tail and cursor".to_owned())),
         }
     }
 
     /// Parses `Last-Event-ID`.
-    fn behind_event(id: &HeaderValue) -> Result<Self, Problem> {
+    fn after_event(id: &HeaderValue) -> Result<Self, Problem> {
         let cursor = id.to_str().ok().and_then(Cursor::parse);
-        let detail = "last-event-id is the id of an event of this stream, such as 0:15,1:7";
-        cursor.map(Self::Behind).ok_or_else(|| Problem::new(Kind::InvalidHeader, detail))
+        let detail = "last-event-id must be the id of an event of this stream, such as 0:15,1:7";
+        cursor.map(Self::After).ok_or_else(|| Problem::new(Kind::InvalidHeader, detail))
     }
 
     /// Checks that the position is valid for a single partition.
@@ -177,8 +175,8 @@ impl Start {
     /// The cursor does not include the partition.
     pub(crate) fn check_one(&self, partition: i32) -> Result<(), Problem> {
         match self {
-            Self::Behind(cursor) if cursor.next_offset(partition).is_none() => {
-                Err(invalid(format!("the cursor is of other partitions than {partition}")))
+            Self::After(cursor) if cursor.next_offset(partition).is_none() => {
+                Err(invalid(format!("the cursor does not include partition {partition}")))
             }
             _ => Ok(()),
         }
@@ -191,11 +189,11 @@ impl Start {
     pub(crate) fn check(&self, partitions: usize) -> Result<(), Problem> {
         match self {
             Self::Offset(_) => {
-                let detail = "a number is an offset of one partition: ask /v1/streams/{topic}/partitions/{partition}/records, or give a \
+                let detail = "a numeric offset applies to one partition: use /v1/streams/{topic}/partitions/{partition}/records, or give a \
                               cursor, a timestamp, earliest or latest";
                 Err(invalid(detail.to_owned()))
             }
-            Self::Behind(cursor) => match cursor.partition_max().map(usize::try_from) {
+            Self::After(cursor) => match cursor.partition_max().map(usize::try_from) {
                 Some(Ok(partition)) if partition >= partitions => Err(invalid(format!(
                     "the cursor has partition {partition}, and the topic has {partitions} partitions"
                 ))),
@@ -231,7 +229,7 @@ impl Start {
                 };
                 latest.into_iter().zip(earliest).map(start).collect()
             }
-            Self::Behind(cursor) => {
+            Self::After(cursor) => {
                 let next: Vec<_> = partitions.iter().map(|partition| cursor.next_offset(*partition)).collect();
                 let earliest = if next.contains(&None) { bounds(OffsetSpec::Earliest).await? } else { none() };
                 or(next, earliest)
@@ -246,8 +244,8 @@ async fn listed(
     partitions: &[i32],
     spec: OffsetSpec,
 ) -> Result<Vec<Option<i64>>, ClientError> {
-    let asked: Vec<_> = partitions.iter().map(|partition| (topic, *partition, spec)).collect();
-    let listed = bridge.client.admin().list_offsets(&asked).await;
+    let lookups: Vec<_> = partitions.iter().map(|partition| (topic, *partition, spec)).collect();
+    let listed = bridge.client.admin().list_offsets(&lookups).await;
     listed.into_iter().map(|(_, _, found)| found.map(|found| found.offset)).collect()
 }
 
@@ -266,7 +264,7 @@ mod tests {
         assert_eq!(begin("offset=latest"), Some(Start::Latest));
         assert_eq!(begin("timestamp=9"), Some(Start::Timestamp(9)));
         assert_eq!(begin("tail=3"), Some(Start::Tail(3)));
-        assert_eq!(begin("cursor=0:7"), Cursor::parse("0:7").map(Start::Behind));
+        assert_eq!(begin("cursor=0:7"), Cursor::parse("0:7").map(Start::After));
         for text in [
             "offset=7&tail=1",
             "offset=7&timestamp=1",

@@ -14,21 +14,21 @@ use crate::{
     bridge::Bridge,
     cursor::Cursor,
     error::Problem,
-    question::{Question, Start},
+    read_params::{ReadParams, Start},
     shared_fetch::{self, FetchResults, SharedFetch},
 };
 
 /// A reader's position and buffered records in each of its partitions.
-pub(crate) struct Lanes {
+pub(crate) struct MergedReader {
     topic: Arc<str>,
-    lanes: Vec<Lane>,
+    buffers: Vec<PartitionBuffer>,
     /// Whether the reader covers the whole topic, including partitions that are added later.
     whole: bool,
     /// The fetches that wait for new records, one for each leader.
     waits: FuturesUnordered<SharedFetch>,
 }
 
-struct Lane {
+struct PartitionBuffer {
     partition: i32,
     /// The offset of the next fetch.
     next: i64,
@@ -42,7 +42,7 @@ struct Lane {
     waits: bool,
 }
 
-/// The result of [`Lanes::next`].
+/// The result of [`MergedReader::next`].
 pub(crate) enum Next {
     Record(i32, Record),
     /// A partition must be fetched before the next record is known.
@@ -51,58 +51,59 @@ pub(crate) enum Next {
     Nothing,
 }
 
-impl Lanes {
+impl MergedReader {
     /// Looks up the start offset of every partition, without fetching.
     ///
     /// # Errors
     /// The topic is unknown, or the start position does not fit it.
-    pub(crate) async fn open(bridge: &Bridge, question: &Question) -> Result<Self, Problem> {
-        let count = bridge.client.topic(&question.topic).await?.partitions.len();
-        question.start.check(count)?;
+    pub(crate) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Self, Problem> {
+        let count = bridge.client.topic(&params.topic).await?.partitions.len();
+        params.start.check(count)?;
         let partitions: Vec<i32> = (0..i32::try_from(count).unwrap_or(i32::MAX)).collect();
-        Self::of(bridge, question, &partitions, true).await
+        Self::of(bridge, params, &partitions, true).await
     }
 
     /// Like [`Self::open`], for a single partition.
     ///
     /// # Errors
     /// The partition is unknown, or the start position does not fit it.
-    pub(crate) async fn open_one(bridge: &Bridge, question: &Question, partition: i32) -> Result<Self, Problem> {
-        question.start.check_one(partition)?;
-        Self::of(bridge, question, &[partition], false).await
+    pub(crate) async fn open_one(bridge: &Bridge, params: &ReadParams, partition: i32) -> Result<Self, Problem> {
+        params.start.check_one(partition)?;
+        Self::of(bridge, params, &[partition], false).await
     }
 
-    async fn of(bridge: &Bridge, question: &Question, partitions: &[i32], whole: bool) -> Result<Self, Problem> {
-        let offsets = question.start.offsets(bridge, &question.topic, partitions).await?;
-        let lanes = partitions.iter().zip(offsets).map(|(partition, next)| Lane::new(*partition, next)).collect();
-        Ok(Self { topic: question.topic.as_str().into(), lanes, whole, waits: FuturesUnordered::new() })
+    async fn of(bridge: &Bridge, params: &ReadParams, partitions: &[i32], whole: bool) -> Result<Self, Problem> {
+        let offsets = params.start.offsets(bridge, &params.topic, partitions).await?;
+        let buffers =
+            partitions.iter().zip(offsets).map(|(partition, next)| PartitionBuffer::new(*partition, next)).collect();
+        Ok(Self { topic: params.topic.as_str().into(), buffers, whole, waits: FuturesUnordered::new() })
     }
 
     /// The position after the records that have been returned.
     pub(crate) fn cursor(&self) -> Cursor {
-        self.lanes.iter().map(|lane| (lane.partition, lane.position())).collect()
+        self.buffers.iter().map(|buffer| (buffer.partition, buffer.position())).collect()
     }
 
     /// Whether all records that existed at the last fetch have been returned.
     pub(crate) fn is_up_to_date(&self) -> bool {
-        self.lanes.iter().all(|lane| lane.records.is_empty() && !lane.is_dry())
+        self.buffers.iter().all(|buffer| buffer.records.is_empty() && !buffer.needs_fetch())
     }
 
     /// The memory of the buffered records.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.lanes.iter().map(|lane| lane.bytes).sum()
+        self.buffers.iter().map(|buffer| buffer.bytes).sum()
     }
 
     /// Returns the oldest record. Once `bytes_max` are buffered, only buffered records are considered.
     pub(crate) fn next(&mut self, bytes_max: usize) -> Next {
-        let dry = self.lanes.iter().any(Lane::is_dry);
-        if dry && self.held_bytes() < bytes_max {
+        let unfetched = self.buffers.iter().any(PartitionBuffer::needs_fetch);
+        if unfetched && self.held_bytes() < bytes_max {
             return Next::Unknown;
         }
-        let heads = self.lanes.iter_mut().filter(|lane| !lane.records.is_empty());
-        match heads.min_by_key(|lane| lane.records.front().map(|record| record.timestamp_ms)) {
-            Some(lane) => lane.take().map_or(Next::Nothing, |record| Next::Record(lane.partition, record)),
-            None if dry => Next::Unknown,
+        let heads = self.buffers.iter_mut().filter(|buffer| !buffer.records.is_empty());
+        match heads.min_by_key(|buffer| buffer.records.front().map(|record| record.timestamp_ms)) {
+            Some(buffer) => buffer.take().map_or(Next::Nothing, |record| Next::Record(buffer.partition, record)),
+            None if unfetched => Next::Unknown,
             None => Next::Nothing,
         }
     }
@@ -114,14 +115,14 @@ impl Lanes {
     pub(crate) async fn fetch(
         &mut self,
         client: &Client,
-        question: &Question,
+        params: &ReadParams,
         bytes_max: usize,
     ) -> Result<(), Problem> {
-        let dry = self.lanes.iter().filter(|lane| lane.is_dry());
-        let places: Vec<_> = dry.map(|lane| (lane.partition, lane.next)).collect();
-        let limits = question.limits(bytes_max, Duration::ZERO);
-        let answers = shared_fetch::fetch(client, &self.topic, &places, &limits).await;
-        self.put(question, answers)
+        let unfetched = self.buffers.iter().filter(|buffer| buffer.needs_fetch());
+        let places: Vec<_> = unfetched.map(|buffer| (buffer.partition, buffer.next)).collect();
+        let limits = params.limits(bytes_max, Duration::ZERO);
+        let results = shared_fetch::fetch(client, &self.topic, &places, &limits).await;
+        self.put(params, results)
     }
 
     /// Waits up to `wait_max` until some partition has more, or a broker gives up waiting. Partitions that were added since are read
@@ -132,49 +133,50 @@ impl Lanes {
     pub(crate) async fn wait(
         &mut self,
         bridge: &Bridge,
-        question: &Question,
+        params: &ReadParams,
         wait_max: Duration,
     ) -> Result<(), Problem> {
-        Box::pin(self.begin_waits(bridge, question, wait_max)).await?;
+        Box::pin(self.begin_waits(bridge, params, wait_max)).await?;
         match self.waits.next().await {
-            Some(answers) => self.put(question, answers),
+            Some(results) => self.put(params, results),
             None => Ok(()),
         }
     }
 
-    async fn begin_waits(&mut self, bridge: &Bridge, question: &Question, wait_max: Duration) -> Result<(), Problem> {
+    async fn begin_waits(&mut self, bridge: &Bridge, params: &ReadParams, wait_max: Duration) -> Result<(), Problem> {
         let metadata = bridge.client.topic(&self.topic).await?;
-        let new = metadata.partitions.get(self.lanes.len()..).filter(|new| self.whole && !new.is_empty());
+        let new = metadata.partitions.get(self.buffers.len()..).filter(|new| self.whole && !new.is_empty());
         if let Some(new) = new {
             let new: Vec<_> = new.iter().map(|partition| partition.partition).collect();
             let offsets = Start::Earliest.offsets(bridge, &self.topic, &new).await?;
-            self.lanes.extend(new.into_iter().zip(offsets).map(|(partition, next)| Lane::new(partition, next)));
+            self.buffers
+                .extend(new.into_iter().zip(offsets).map(|(partition, next)| PartitionBuffer::new(partition, next)));
         }
         let mut led = BTreeMap::<Option<i32>, Vec<(i32, i64)>>::new();
-        for lane in self.lanes.iter_mut().filter(|lane| !lane.waits) {
-            lane.waits = true;
-            let leader = metadata.partition(lane.partition).and_then(|partition| partition.leader);
-            led.entry(leader).or_default().push((lane.partition, lane.next));
+        for buffer in self.buffers.iter_mut().filter(|buffer| !buffer.waits) {
+            buffer.waits = true;
+            let leader = metadata.partition(buffer.partition).and_then(|partition| partition.leader);
+            led.entry(leader).or_default().push((buffer.partition, buffer.next));
         }
         for places in led.into_values() {
-            let limits = question.limits(crate::room::FREE_BYTES, wait_max);
+            let limits = params.limits(crate::memory_budget::FREE_BYTES, wait_max);
             self.waits.push(bridge.fetches.join(&bridge.client, Arc::clone(&self.topic), places, limits));
         }
         Ok(())
     }
 
-    fn put(&mut self, question: &Question, answers: FetchResults) -> Result<(), Problem> {
+    fn put(&mut self, params: &ReadParams, results: FetchResults) -> Result<(), Problem> {
         let mut gone = None;
-        for ((partition, offset), answer) in answers {
-            let Some(lane) = self.lanes.iter_mut().find(|lane| lane.partition == partition) else { continue };
-            lane.waits = false;
-            match answer {
+        for ((partition, offset), result) in results {
+            let Some(buffer) = self.buffers.iter_mut().find(|buffer| buffer.partition == partition) else { continue };
+            buffer.waits = false;
+            match result {
                 Err(error @ ReadError::OffsetOutOfRange { earliest, .. }) if offset < earliest => {
-                    lane.next = earliest;
+                    buffer.next = earliest;
                     gone = Some(Problem::from(error).member("partition", partition));
                 }
                 Err(error) => return Err(Problem::from(error).member("partition", partition)),
-                Ok(fetched) => lane.put(question, &fetched)?,
+                Ok(fetched) => buffer.put(params, &fetched)?,
             }
         }
         match gone {
@@ -185,13 +187,13 @@ impl Lanes {
     }
 }
 
-impl Lane {
+impl PartitionBuffer {
     fn new(partition: i32, next: i64) -> Self {
         Self { partition, next, end: None, records: VecDeque::new(), bytes: 0, waits: false }
     }
 
     /// Whether the buffer is empty and the partition may have more records.
-    fn is_dry(&self) -> bool {
+    fn needs_fetch(&self) -> bool {
         self.records.is_empty() && !self.waits && self.end.is_none_or(|end| self.next < end)
     }
 
@@ -208,8 +210,8 @@ impl Lane {
         record
     }
 
-    fn put(&mut self, question: &Question, fetched: &Fetched) -> Result<(), Problem> {
-        self.end = Some(question.end(fetched));
+    fn put(&mut self, params: &ReadParams, fetched: &Fetched) -> Result<(), Problem> {
+        self.end = Some(params.end(fetched));
         self.next = fetched.next_offset;
         self.bytes += fetched.batches().iter().map(|batch| batch.bytes.len()).sum::<usize>();
         for record in fetched.records() {

@@ -1,4 +1,4 @@
-//! The body of an answer. The guard holds back the next request, and the end of the connection, until it is sent.
+//! The body of a response. The guard holds back the next request, and the end of the connection, until it is sent.
 
 use std::{
     pin::Pin,
@@ -14,18 +14,18 @@ use super::Exchange;
 
 /// Calls [`Exchange::answered`] when hyper drops it after the last byte.
 #[derive(Debug)]
-pub(crate) struct AnswerBody {
+pub(crate) struct ResponseBody {
     body: Body,
     exchange: Arc<Exchange>,
 }
 
-impl AnswerBody {
+impl ResponseBody {
     pub(crate) fn new(body: Body, exchange: Arc<Exchange>) -> Self {
         Self { body, exchange }
     }
 }
 
-impl HttpBody for AnswerBody {
+impl HttpBody for ResponseBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -45,7 +45,7 @@ impl HttpBody for AnswerBody {
     }
 }
 
-impl Drop for AnswerBody {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         self.exchange.answered();
     }

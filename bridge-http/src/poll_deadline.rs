@@ -12,16 +12,16 @@ const CLOSED_WAIT: Duration = Duration::from_secs(5);
 
 /// The time after the deadline in which the broker can end the fetch itself. Cancelling the fetch would close its
 /// connection.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+const FETCH_GRACE: Duration = Duration::from_secs(1);
 
 /// The deadline of one long poll.
-pub(crate) struct Patience {
+pub(crate) struct PollDeadline {
     bridge: Bridge,
     client: Arc<Exchange>,
     deadline: Instant,
 }
 
-impl Patience {
+impl PollDeadline {
     pub(crate) fn new(bridge: &Bridge, request: &Request, wait: Duration) -> Self {
         let client = request.extensions().get::<Arc<Exchange>>().cloned().unwrap_or_default();
         Self { bridge: bridge.clone(), client, deadline: Instant::now() + wait }
@@ -40,7 +40,7 @@ impl Patience {
             sleep(CLOSED_WAIT).await;
         };
         tokio::select! {
-            () = sleep_until(self.deadline + ANSWER_WAIT) => {}
+            () = sleep_until(self.deadline + FETCH_GRACE) => {}
             () = self.bridge.stopped() => {}
             () = gone => {}
         }
