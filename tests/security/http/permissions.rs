@@ -37,6 +37,18 @@ fn valid_request(method: &str, path: &str) -> (&'static str, &'static str) {
 }
 
 #[test]
+fn idempotency_keys_belong_to_their_user() {
+    let broker = start();
+    let https = embedded(&broker).header("Idempotency-Key", "a1");
+    let admin = Https { keystore: Some(broker.workspace.path("certs/admin/client.pem")), ..https.clone() };
+    for status in [201, 200] {
+        assert_eq!(https.basic("alice", PASSWORD).expect(status, WRITE, "1").json()["offset"], 0);
+        assert_eq!(admin.expect(status, WRITE, "2").json()["offset"], 1);
+    }
+    https.basic("bob", PASSWORD).expect(403, WRITE, "1");
+}
+
+#[test]
 fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
     let broker = start();
     let https = embedded(&broker);
