@@ -42,7 +42,7 @@ impl Failure {
     }
 
     /// Creates a silent failure with exit code 1, for errors that were already printed.
-    pub(crate) fn said() -> Self {
+    pub(crate) fn already_reported() -> Self {
         Self { code: EXIT_FAILURE, message: String::new(), next: None, quiet: true }
     }
 

@@ -29,7 +29,7 @@ pub(crate) fn record(topic: &str, partition: i32, record: &Record) -> Value {
         "partition": partition,
         "offset": record.offset,
         "timestamp": record.timestamp_ms,
-        "time": time::shown(record.timestamp_ms),
+        "time": time::format(record.timestamp_ms),
         "key": bytes(record.key.as_deref()),
         "value": bytes(record.value.as_deref()),
         "headers": headers,

@@ -15,21 +15,21 @@ pub(crate) fn stdout() -> BufWriter<Stdout> {
 }
 
 /// Prints a line to stdout. This fails if stdout is closed.
-pub(crate) fn say(line: &str) -> io::Result<()> {
+pub(crate) fn print_line(line: &str) -> io::Result<()> {
     writeln!(io::stdout(), "{line}")
 }
 
 /// Prints a command's result to stdout as JSON or as text.
 pub(crate) fn result(as_json: bool, object: &Value, text: &str) -> io::Result<()> {
-    if as_json { say(&object.to_string()) } else { say(text) }
+    if as_json { print_line(&object.to_string()) } else { print_line(text) }
 }
 
 /// A function that prints one line.
-pub(crate) type Say = fn(&str) -> io::Result<()>;
+pub(crate) type LinePrinter = fn(&str) -> io::Result<()>;
 
 /// Returns the printer for progress messages: stdout, or stderr if stdout carries JSON.
-pub(crate) fn aside(as_json: bool) -> Say {
-    if as_json { |line| writeln!(io::stderr(), "{line}").or(Ok(())) } else { say }
+pub(crate) fn progress_printer(as_json: bool) -> LinePrinter {
+    if as_json { |line| writeln!(io::stderr(), "{line}").or(Ok(())) } else { print_line }
 }
 
 /// Prints a line to stderr and ignores errors.

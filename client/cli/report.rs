@@ -9,12 +9,12 @@ pub(crate) fn report<T>(outcomes: Outcomes<T>, done: impl Fn(&str, &T) -> String
     let mut failed = false;
     for (name, outcome) in outcomes {
         match outcome {
-            Ok(value) => output::say(&done(&name, &value))?,
+            Ok(value) => output::print_line(&done(&name, &value))?,
             Err(error) => {
                 failed = true;
                 Failure::from(error).report();
             }
         }
     }
-    if failed { Err(Failure::said()) } else { Ok(()) }
+    if failed { Err(Failure::already_reported()) } else { Ok(()) }
 }

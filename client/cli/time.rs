@@ -95,7 +95,7 @@ fn span_ms(text: &str) -> Result<i64, String> {
 }
 
 /// Formats a timestamp in UTC with milliseconds. A negative or invalid timestamp gives an empty string.
-pub(crate) fn shown(timestamp_ms: i64) -> String {
+pub(crate) fn format(timestamp_ms: i64) -> String {
     match Timestamp::from_millisecond(timestamp_ms) {
         Ok(timestamp) if timestamp_ms >= 0 => format!("{timestamp:.3}"),
         _ => String::new(),
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn times_are_shown_in_utc_with_milliseconds() {
-        assert_eq!(shown(TEN + 7), "2026-11-23T10:00:00.007Z");
-        assert_eq!(shown(-1), "");
+        assert_eq!(format(TEN + 7), "2026-11-23T10:00:00.007Z");
+        assert_eq!(format(-1), "");
     }
 }

@@ -91,7 +91,7 @@ fn summarize(file: &Path, der: &[u8]) -> Option<Summary> {
         subject: certificate.subject().to_string(),
         issuer: certificate.issuer().to_string(),
         hosts: names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect(),
-        expires: time::shown(expires_ms),
+        expires: time::format(expires_ms),
         days_left: (expires_ms - time::now_ms()).div_euclid(DAY_MS),
     })
 }

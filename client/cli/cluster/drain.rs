@@ -52,15 +52,15 @@ impl Drain {
                 "add a broker (`tidemark cluster add`), or reduce the partition's replicas (`tidemark partition move`)",
             )
         })?;
-        let say = output::aside(self.json);
+        let print_line = output::progress_printer(self.json);
         if moves.is_empty() {
-            return Ok(say(&format!("broker {} holds nothing", self.id))?);
+            return Ok(print_line(&format!("broker {} holds nothing", self.id))?);
         }
         for PartitionMove { topic, partition, brokers } in &moves {
             let to = brokers.as_deref().unwrap_or_default();
             match self.dry_run && self.json {
-                true => output::say(&moved(topic, *partition, to, false).to_string())?,
-                false => say(&format!("partition {topic}-{partition}: to {}", output::ids(to)))?,
+                true => output::print_line(&moved(topic, *partition, to, false).to_string())?,
+                false => print_line(&format!("partition {topic}-{partition}: to {}", output::ids(to)))?,
             }
         }
         if self.dry_run {
@@ -68,7 +68,7 @@ impl Drain {
         }
         begin(&admin, &moves).await?;
         watch(&admin, &moves, self.json).await?;
-        Ok(say(&format!("broker {} holds nothing any more", self.id))?)
+        Ok(print_line(&format!("broker {} holds nothing any more", self.id))?)
     }
 
     /// Rejects an unknown broker id. A broker that is down can still be drained.

@@ -83,7 +83,7 @@ impl Recover {
         let (needed, missing, voters) = (recovery.is_needed(), recovery.missing(), recovery.metadata.brokers.clone());
         if !self.yes || !needed {
             recovery.close().map_err(failure)?;
-            return if needed { Err(Failure::said().code(EXIT_RECOVERY_NEEDED)) } else { Ok(()) };
+            return if needed { Err(Failure::already_reported().code(EXIT_RECOVERY_NEEDED)) } else { Ok(()) };
         }
         recovery.carry_out().map_err(failure)?;
         if !self.json {
@@ -162,18 +162,18 @@ impl Recover {
 }
 
 fn print_next_steps(missing: &[i32], voters: &[i32]) -> std::io::Result<()> {
-    output::say("done; next:")?;
+    output::print_line("done; next:")?;
     if !missing.is_empty() {
         let missing = ids(missing);
-        output::say(&format!(
+        output::print_line(&format!(
             "  empty the directories of brokers {missing}, if they still exist; the cluster rejects them otherwise"
         ))?;
     }
-    output::say("  start all brokers as before; missing replicas are copied automatically")?;
-    output::say("  tidemark cluster status                           shows the progress")?;
+    output::print_line("  start all brokers as before; missing replicas are copied automatically")?;
+    output::print_line("  tidemark cluster status                           shows the progress")?;
     if voters.len() > 1 {
         let voters = format!("tidemark cluster voters {}", ids(voters));
-        output::say(&format!("  {voters:<50}restores the voters once these brokers are running"))?;
+        output::print_line(&format!("  {voters:<50}restores the voters once these brokers are running"))?;
     }
     Ok(())
 }

@@ -47,7 +47,7 @@ impl Start {
                 format!("broker {} is started, as process {}; it answers once {needed} voters run", self.id, node.pid);
             output::result(self.json, &node.object(false), &waits)?;
             if !self.json {
-                output::say("  next: `tidemark cluster start` for another, or `tidemark cluster up` for all")?;
+                output::print_line("  next: `tidemark cluster start` for another, or `tidemark cluster up` for all")?;
             }
             return Ok(());
         }

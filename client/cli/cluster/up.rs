@@ -94,24 +94,27 @@ impl Up {
         if self.json {
             return Ok(());
         }
-        output::say("try:")?;
+        output::print_line("try:")?;
         if cluster.is_secure() {
-            output::say(&format!("  export TIDEMARK_CLIENT_CONFIG={}", output::shell_word(&cluster.admin_file())))?;
-            output::say("  tidemark user add alice\n  tidemark acl allow alice produce,consume orders")?;
+            output::print_line(&format!(
+                "  export TIDEMARK_CLIENT_CONFIG={}",
+                output::shell_word(&cluster.admin_file())
+            ))?;
+            output::print_line("  tidemark user add alice\n  tidemark acl allow alice produce,consume orders")?;
         } else {
-            output::say(&format!("  export TIDEMARK_BOOTSTRAP={}", cluster.bootstrap()))?;
+            output::print_line(&format!("  export TIDEMARK_BOOTSTRAP={}", cluster.bootstrap()))?;
         }
         match grows {
             true => {
                 let all: Vec<String> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
                 let all = all.join(",");
-                output::say(&format!(
+                output::print_line(&format!(
                     "  tidemark partition move TOPIC --to {all}         replicates a topic to all brokers"
                 ))?;
             }
-            false => output::say("  tidemark topic create orders --partitions 6 --replication-factor 3")?,
+            false => output::print_line("  tidemark topic create orders --partitions 6 --replication-factor 3")?,
         }
-        Ok(output::say("  tidemark cluster status")?)
+        Ok(output::print_line("  tidemark cluster status")?)
     }
 }
 

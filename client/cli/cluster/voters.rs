@@ -88,7 +88,7 @@ pub(super) type Reporter = fn(i32, bool) -> io::Result<()>;
 
 pub(super) fn report_change(broker: i32, votes: bool) -> io::Result<()> {
     let now = if votes { "votes on" } else { "only follows" };
-    output::say(&format!("broker {broker} {now} the metadata"))
+    output::print_line(&format!("broker {broker} {now} the metadata"))
 }
 
 /// Prints nothing, for commands whose JSON output has another form.
@@ -97,7 +97,7 @@ pub(super) fn report_nothing(_: i32, _: bool) -> io::Result<()> {
 }
 
 fn report_as_json(broker: i32, votes: bool) -> io::Result<()> {
-    output::say(&object(broker, if votes { VOTER } else { OBSERVER }).to_string())
+    output::print_line(&object(broker, if votes { VOTER } else { OBSERVER }).to_string())
 }
 
 fn object(broker: i32, metadata: &str) -> Value {

@@ -20,11 +20,11 @@ pub(super) async fn explain(admin: &Admin, topic: &str, ranges: &[Range], span: 
     let asked: Vec<_> = ranges.iter().map(|range| (topic, range.partition, OffsetSpec::MaxTimestamp)).collect();
     let answers = admin.list_offsets(&asked).await;
     let newest = answers.into_iter().filter_map(|(_, _, found)| found.ok()?.timestamp_ms).max();
-    let bound = |word: &str, ms: Option<i64>| ms.map(|ms| format!(" {word} {}", time::shown(ms))).unwrap_or_default();
+    let bound = |word: &str, ms: Option<i64>| ms.map(|ms| format!(" {word} {}", time::format(ms))).unwrap_or_default();
     // Older brokers cannot report the newest timestamp.
     let newest = match newest {
         _ if ranges.iter().all(|range| range.earliest >= range.latest) => ": it is empty".to_owned(),
-        Some(ms) => format!(": the newest is from {}", time::shown(ms)),
+        Some(ms) => format!(": the newest is from {}", time::format(ms)),
         None => String::new(),
     };
     output::note(&format!("topic {topic} has no records{}{}{newest}", bound("from", from), bound("to", to)));

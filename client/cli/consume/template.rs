@@ -109,7 +109,7 @@ impl Template {
                 Piece::Partition => write!(out, "{partition}")?,
                 Piece::Offset => write!(out, "{}", record.offset)?,
                 Piece::Timestamp => write!(out, "{}", record.timestamp_ms)?,
-                Piece::Time => out.write_all(time::shown(record.timestamp_ms).as_bytes())?,
+                Piece::Time => out.write_all(time::format(record.timestamp_ms).as_bytes())?,
                 Piece::Key => out.write_all(&bytes(&record.key))?,
                 Piece::Value => out.write_all(&bytes(&record.value))?,
                 Piece::Headers => {

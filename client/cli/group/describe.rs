@@ -93,7 +93,7 @@ impl Describe {
             }
         }
         out.flush()?;
-        if failed { Err(Failure::said()) } else { Ok(()) }
+        if failed { Err(Failure::already_reported()) } else { Ok(()) }
     }
 }
 

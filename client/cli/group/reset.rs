@@ -83,7 +83,7 @@ impl Reset {
         failures.into_iter().for_each(|error| {
             Failure::from(error).report();
         });
-        Err(Failure::said())
+        Err(Failure::already_reported())
     }
 
     fn print(&self, changes: &[Change], outcomes: Option<&PartitionOutcomes<()>>) -> Result<(), Failure> {

@@ -70,7 +70,7 @@ impl Dump {
             }
         }
         out.flush()?;
-        if whole { Ok(()) } else { Err(Failure::said()) }
+        if whole { Ok(()) } else { Err(Failure::already_reported()) }
     }
 
     /// Prints a segment and returns whether it is undamaged.
@@ -203,7 +203,7 @@ impl Frame<'_> {
             self.bytes.len().to_string(),
             "ok".to_owned(),
             if header.has_producer_id() { producer } else { "-".to_owned() },
-            if internal { "-".to_owned() } else { time::shown(header.max_timestamp) },
+            if internal { "-".to_owned() } else { time::format(header.max_timestamp) },
         ]
     }
 

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     failure::Failure,
-    output::{self, Say},
+    output::{self, LinePrinter},
 };
 
 const EXAMPLES: &str = "\
@@ -72,20 +72,20 @@ impl Repair {
         for dir in &directory.partitions {
             audits.push(audit(&directory, dir, coverage(journal.as_ref(), dir))?);
         }
-        let (say, whole) = (output::aside(self.json), directory.whole);
+        let (print_line, whole) = (output::progress_printer(self.json), directory.whole);
         if !self.json {
             self.print(&audits, whole)?;
         }
         let todo = whole || audits.iter().flat_map(|audit| &audit.remarks).any(|remark| !self.stays(remark.remedy));
         if !todo {
-            say("nothing to do")?;
+            print_line("nothing to do")?;
         } else if !self.yes {
-            say("nothing was changed; add --yes to apply the changes")?;
+            print_line("nothing was changed; add --yes to apply the changes")?;
         } else {
-            self.apply(directory, &audits, say)?;
+            self.apply(directory, &audits, print_line)?;
         }
         if self.json {
-            audits.iter().try_for_each(|audit| output::say(&self.object(audit).to_string()))?;
+            audits.iter().try_for_each(|audit| output::print_line(&self.object(audit).to_string()))?;
         }
         if audits.iter().flat_map(|audit| &audit.remarks).any(|remark| self.stays(remark.remedy)) {
             return Err(Failure::new("some damage remains"));
@@ -140,7 +140,7 @@ impl Repair {
         }
     }
 
-    fn apply(&self, directory: Directory, audits: &[Audit], say: Say) -> Result<(), Failure> {
+    fn apply(&self, directory: Directory, audits: &[Audit], print_line: LinePrinter) -> Result<(), Failure> {
         let mut shortened = Vec::new();
         for audit in audits {
             if let Some((base_offset, position)) = self.cut_at(audit) {
@@ -161,16 +161,16 @@ impl Repair {
                 let disk = directory.disk.clone();
                 // The broker's recovery takes the lock itself.
                 drop(directory);
-                recover(disk, data_dir, node_id, &shortened, say)?;
+                recover(disk, data_dir, node_id, &shortened, print_line)?;
             }
             None => {
                 for audit in audits.iter().filter(|audit| !audit.remarks.iter().any(|remark| self.stays(remark.remedy)))
                 {
-                    reopen(&directory, audit, say)?;
+                    reopen(&directory, audit, print_line)?;
                 }
             }
         }
-        Ok(say("done; `tidemark log verify` checks the result")?)
+        Ok(print_line("done; `tidemark log verify` checks the result")?)
     }
 
     /// Returns the earliest segment and position at which the partition must be truncated.
@@ -218,13 +218,13 @@ fn recover(
     data_dir: PathBuf,
     node_id: i32,
     shortened: &[String],
-    say: Say,
+    print_line: LinePrinter,
 ) -> Result<(), Failure> {
     let config = StorageConfig::new(data_dir, node_id);
     let storage = Storage::open(disk, &config, &Random::os()).map_err(Failure::new)?;
     for name in shortened {
         match storage.reopen_as_found(name).map_err(Failure::new)? {
-            Some(end) => say(&format!("{name} ends at offset {end} now"))?,
+            Some(end) => print_line(&format!("{name} ends at offset {end} now"))?,
             None => output::note(&format!("{name} is in no checkpoint: the next start sets it aside")),
         }
     }
@@ -232,7 +232,7 @@ fn recover(
 }
 
 /// Rebuilds the derived files of a partition outside a data directory.
-fn reopen(directory: &Directory, audit: &Audit, say: Say) -> Result<(), Failure> {
+fn reopen(directory: &Directory, audit: &Audit, print_line: LinePrinter) -> Result<(), Failure> {
     let header = audit.segments.iter().find_map(|segment| segment.header);
     let Some(header) = header else {
         return Err(Failure::new(format!("{}: no segment has a whole header", audit.dir.display())));
@@ -242,5 +242,5 @@ fn reopen(directory: &Directory, audit: &Audit, say: Say) -> Result<(), Failure>
     let (mut log, report) = opened.map_err(Failure::new)?;
     log.capture().and_then(|capture| capture.sync()).map_err(Failure::new)?;
     let (end, cut) = (log.log_end_offset(), report.truncated_bytes);
-    Ok(say(&format!("{}: ends at offset {end} ({cut} bytes more were cut)", name(&audit.dir)))?)
+    Ok(print_line(&format!("{}: ends at offset {end} ({cut} bytes more were cut)", name(&audit.dir)))?)
 }

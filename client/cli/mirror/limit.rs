@@ -63,7 +63,7 @@ impl SetLimit {
             Limit::Unlimited => (json!("none"), "have no bandwidth limit".to_owned()),
             Limit::BytesPerSecond(rate) => (json!(rate), format!("send at most {rate} bytes per second")),
         };
-        Ok(output::say(&match self.json {
+        Ok(output::print_line(&match self.json {
             true => json!({ "source_cluster": source, "limit": value }).to_string(),
             false => format!("mirrors of cluster {source} {text}"),
         })?)

@@ -61,10 +61,10 @@ impl Promote {
             let groups = with_spinner(async |progress| promote(&target, topic, &options, progress).await).await?;
             if self.json {
                 let groups: Vec<_> = groups.iter().map(group_json).collect();
-                output::say(&json!({ "topic": topic, "writable": true, "groups": groups }).to_string())?;
+                output::print_line(&json!({ "topic": topic, "writable": true, "groups": groups }).to_string())?;
             } else {
-                output::say(&format!("topic {topic} is writable"))?;
-                groups.iter().try_for_each(|group| output::say(&group_line(group)))?;
+                output::print_line(&format!("topic {topic} is writable"))?;
+                groups.iter().try_for_each(|group| output::print_line(&group_line(group)))?;
             }
         }
         Ok(())

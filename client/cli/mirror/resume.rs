@@ -42,7 +42,7 @@ impl Resume {
         let resumption = self.new_name.clone().map_or(Resumption::Overwrite, Resumption::NewName);
         resume(&self.target.client().await?, &self.topic, &resumption).await?;
         let copy = self.new_name.as_ref().unwrap_or(&self.topic);
-        Ok(output::say(&match self.json {
+        Ok(output::print_line(&match self.json {
             true => json!({ "topic": self.topic, "copy": copy }).to_string(),
             false => format!("topic {copy} is empty and ready; a running mirror starts to fill it within seconds"),
         })?)

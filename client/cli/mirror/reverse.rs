@@ -72,11 +72,11 @@ impl Reverse {
         let reversal = with_spinner(async |progress| reverse(&source, &target, &self.topic, progress).await).await?;
         let Reversal { promoted, original, unmirrored } = &reversal;
         if self.json {
-            output::say(&json!({ "topic": promoted, "copy": original, "unmirrored": unmirrored }).to_string())?;
+            output::print_line(&json!({ "topic": promoted, "copy": original, "unmirrored": unmirrored }).to_string())?;
         } else {
-            output::say(&format!("topic {original} is now a read-only copy of {promoted}"))?;
+            output::print_line(&format!("topic {original} is now a read-only copy of {promoted}"))?;
             if let Some(unmirrored) = unmirrored {
-                output::say(&format!("its records that were never mirrored are in topic {unmirrored}"))?;
+                output::print_line(&format!("its records that were never mirrored are in topic {unmirrored}"))?;
             }
         }
         if self.prepare_only {

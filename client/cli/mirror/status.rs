@@ -112,7 +112,7 @@ fn row(status: &CopyStatus) -> Vec<String> {
     let state = why.map_or_else(|| state.to_owned(), |why| format!("{state}: {why}"));
     let number =
         |value: fn(&Report) -> i64| status.report.as_ref().map_or("-".to_owned(), |report| value(report).to_string());
-    let contact = status.report.as_ref().map_or_else(|| "never".to_owned(), |report| time::shown(report.at_ms));
+    let contact = status.report.as_ref().map_or_else(|| "never".to_owned(), |report| time::format(report.at_ms));
     vec![
         status.copy.topic.clone(),
         state,

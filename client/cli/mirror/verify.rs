@@ -58,18 +58,18 @@ impl Verify {
         };
         let verified = compared.await.map_err(|failure| failure.code(EXIT_NOT_COMPARED))?;
         if self.json {
-            output::say(&line(&verified).to_string())?;
+            output::print_line(&line(&verified).to_string())?;
         } else {
             print(&verified)?;
         }
-        if verified.differences.is_empty() { Ok(()) } else { Err(Failure::said()) }
+        if verified.differences.is_empty() { Ok(()) } else { Err(Failure::already_reported()) }
     }
 }
 
 fn print(verified: &Verified) -> Result<(), Failure> {
     for (topic, partition, gap) in &verified.gaps {
         let last = gap.to - 1;
-        output::say(&format!(
+        output::print_line(&format!(
             "{topic}-{partition} lacks offsets {} to {last}: the source deleted them before they were copied",
             gap.from
         ))?;
@@ -77,12 +77,12 @@ fn print(verified: &Verified) -> Result<(), Failure> {
     for Difference { topic, partition, offset, what } in &verified.differences {
         let place = partition.map_or_else(|| topic.clone(), |partition| format!("{topic}-{partition}"));
         let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
-        output::say(&format!("{place} differs{at}: {what}"))?;
+        output::print_line(&format!("{place} differs{at}: {what}"))?;
     }
     let Verified { topics, partitions, offsets, to_come, differences, .. } = verified;
     let found = if differences.is_empty() { "equal" } else { "different" };
     let compared = format!("{found}: {offsets} offsets in {partitions} partitions of {topics} topics were compared");
-    Ok(output::say(&format!("{compared}, {to_come} are not copied yet"))?)
+    Ok(output::print_line(&format!("{compared}, {to_come} are not copied yet"))?)
 }
 
 fn line(verified: &Verified) -> serde_json::Value {

@@ -40,12 +40,12 @@ impl Elect {
         let one = self.topic.as_deref().zip(self.partition);
         let outcomes = admin.elect_leaders(one.as_ref().map(std::slice::from_ref)).await?;
         if outcomes.is_empty() && !self.json {
-            return Ok(output::say("every partition is led by its preferred replica")?);
+            return Ok(output::print_line("every partition is led by its preferred replica")?);
         }
         let mut failed = false;
         for (topic, partition, outcome) in outcomes {
             let idle = |error: &KafkaError| error.code == KafkaError::ELECTION_NOT_NEEDED;
-            let say = |elected: bool, how: &str| {
+            let print_line = |elected: bool, how: &str| {
                 let object = json!({ "topic": topic, "partition": partition, "elected": elected });
                 output::result(
                     self.json,
@@ -54,14 +54,14 @@ impl Elect {
                 )
             };
             match outcome {
-                Ok(()) => say(true, "leads")?,
-                Err(error) if error.kafka_error().is_some_and(idle) => say(false, "led already")?,
+                Ok(()) => print_line(true, "leads")?,
+                Err(error) if error.kafka_error().is_some_and(idle) => print_line(false, "led already")?,
                 Err(error) => {
                     failed = true;
                     Failure::from(error).report();
                 }
             }
         }
-        if failed { Err(Failure::said()) } else { Ok(()) }
+        if failed { Err(Failure::already_reported()) } else { Ok(()) }
     }
 }

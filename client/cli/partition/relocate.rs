@@ -57,9 +57,11 @@ impl Move {
         begin(&admin, &moves).await?;
         for PartitionMove { topic, partition, brokers } in &moves {
             match brokers {
-                None if !self.json => output::say(&format!("partition {topic}-{partition}: the move is cancelled"))?,
+                None if !self.json => {
+                    output::print_line(&format!("partition {topic}-{partition}: the move is cancelled"))?
+                }
                 Some(to) if self.json && self.no_wait => {
-                    output::say(&moved(topic, *partition, to, false).to_string())?;
+                    output::print_line(&moved(topic, *partition, to, false).to_string())?;
                 }
                 _ => {}
             }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::{
     connect::ANSWER_MAX,
     failure::Failure,
-    output::{self, Say, ids},
+    output::{self, LinePrinter, ids},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,12 +29,12 @@ pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), 
             Failure::from(error).report();
         }
     }
-    if failed { Err(Failure::said()) } else { Ok(()) }
+    if failed { Err(Failure::already_reported()) } else { Ok(()) }
 }
 
 /// Waits until all moves are complete and prints their progress, to stderr with `--json`.
 pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool) -> Result<(), Failure> {
-    let say = output::aside(as_json);
+    let print_line = output::progress_printer(as_json);
     let mut open: Vec<&PartitionMove> = moves.iter().collect();
     let (mut reported, mut answered) = (Instant::now(), Instant::now());
     loop {
@@ -51,7 +51,7 @@ pub(crate) async fn watch(admin: &Admin, moves: &[PartitionMove], as_json: bool)
                 }
                 if reported.elapsed() > REPORT_INTERVAL {
                     reported = Instant::now();
-                    print_progress(admin, &ongoing, &open, say).await?;
+                    print_progress(admin, &ongoing, &open, print_line).await?;
                 }
             }
             // Brokers may restart during a move, so errors are tolerated for a while.
@@ -93,7 +93,7 @@ async fn print_progress(
     admin: &Admin,
     ongoing: &[OngoingMove],
     open: &[&PartitionMove],
-    say: Say,
+    print_line: LinePrinter,
 ) -> Result<(), Failure> {
     // A broker may be restarting. The next report tries again.
     let Ok(dirs) = admin.describe_all_log_dirs(ANSWER_MAX).await else { return Ok(()) };
@@ -118,7 +118,7 @@ async fn print_progress(
         });
         let gone = (!one.removing.is_empty()).then(|| format!("{} will be removed", ids(&one.removing)));
         let said: Vec<String> = progress.chain(gone).collect();
-        say(&format!("partition {}-{}: {}", one.topic, one.partition, said.join(", ")))?;
+        print_line(&format!("partition {}-{}: {}", one.topic, one.partition, said.join(", ")))?;
     }
     Ok(())
 }

@@ -120,7 +120,7 @@ impl Produce {
         let took = begun.elapsed().as_secs_f64();
         let result =
             if self.json_result { deliveries.json().to_string() } else { deliveries.summary(self.acks != Acks::None) };
-        output::say(&result)?;
+        output::print_line(&result)?;
         retention.check(deliveries.oldest_ms()).await;
         tracing::debug!(records = deliveries.records(), seconds = took, "done");
         if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {

@@ -177,7 +177,7 @@ fn timestamp_ms(value: &RawValue, formatted: Option<String>) -> Result<Option<i6
         Ok(number @ 0..) => number,
         _ => return Err(format!("`timestamp` {text} is not a whole number of milliseconds since 1970")),
     };
-    if formatted.is_some_and(|formatted| formatted == time::shown(number)) {
+    if formatted.is_some_and(|formatted| formatted == time::format(number)) {
         return Ok(Some(number));
     }
     timestamp::for_record(number).map(Some).map_err(|cause| format!("`timestamp` {cause}"))

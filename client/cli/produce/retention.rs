@@ -57,6 +57,6 @@ fn warning(topic: &str, oldest_ms: i64, retention_ms: i64) -> String {
     format!(
         "warning: topic {topic} keeps records for {kept} (retention.ms={retention_ms}), and some of these are from {}: the broker \
          will delete them soon\n  next: `tidemark topic config set {topic} retention.ms=-1` keeps them",
-        time::shown(oldest_ms)
+        time::format(oldest_ms)
     )
 }

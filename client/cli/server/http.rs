@@ -1,4 +1,4 @@
-//! Joins the HTTP bridge to the broker of this process, over a listener without a port, and to the others of its cluster.
+//! Connects the HTTP bridge to the broker in this process and to the other brokers of its cluster.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -19,10 +19,10 @@ use super::connector::connector;
 /// The client id of the bridge, by which a quota can address it.
 pub(super) const CLIENT_ID: &str = "tidemark-http";
 
-/// A broker knows its topics at once; this leaves time for one that another request is creating.
+/// The local broker's metadata is current, so this only waits for a topic that another request is creating.
 const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);
 
-/// What clients within this process call it before it has asked who there is.
+/// The bootstrap address by which clients in this process reach the broker.
 pub(super) const BOOTSTRAP: &str = LOCAL_BOOTSTRAP;
 
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.

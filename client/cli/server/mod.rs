@@ -1,10 +1,10 @@
-//! `tidemark server`: assembles the broker and the HTTP bridge in one process.
+//! `tidemark server`: assembles the broker and the HTTP bridge in one process. The broker's logic is in
+//! `tidemark_server`.
 //!
-//! `command` is the order of things, `settings` puts file and flags into one map, `bound` opens the ports, `bridge` reads the bridge's
-//! settings, `http` joins the bridge to the broker, `mirror` copies its topics to another cluster, `signals` waits for the end, `banner`
-//! says what there is. Not here: any decision of a broker.
-//!
-//! `http_host` gives the bridge TLS and logins. `standalone_bridge` is `tidemark bridge`, which runs without a broker.
+//! `command` orders startup and shutdown, `settings` merges the file and the flags, and `bound` opens the ports.
+//! `bridge` reads the bridge's settings, `http` connects it to the broker, and `http_host` gives it TLS and logins.
+//! `mirror` runs the embedded mirror, `signals` waits for a stop, and `banner` prints the addresses.
+//! `standalone_bridge` is `tidemark bridge`, which runs without a broker.
 
 mod banner;
 mod bound;

@@ -72,7 +72,7 @@ impl Abort {
             Some(topic) => self.end_hanging(&admin, topic).await?,
             None => self.fence(&admin).await?,
         };
-        if succeeded { Ok(()) } else { Err(Failure::said()) }
+        if succeeded { Ok(()) } else { Err(Failure::already_reported()) }
     }
 
     /// Aborts the open transactions of the ids by fencing their producers. Returns false if any attempt failed.
@@ -210,7 +210,7 @@ impl Abort {
                 start_offset.to_string(),
                 producer.producer_id.to_string(),
                 producer.producer_epoch.to_string(),
-                time::shown(producer.last_timestamp_ms),
+                time::format(producer.last_timestamp_ms),
                 who,
             ]);
         }

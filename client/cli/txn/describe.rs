@@ -50,7 +50,7 @@ impl Describe {
             }
         }
         out.flush()?;
-        if failed { Err(Failure::said()) } else { Ok(()) }
+        if failed { Err(Failure::already_reported()) } else { Ok(()) }
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) fn print(out: &mut impl Write, transaction: &TransactionDescription) 
     if let Some(start_ms) = transaction.start_time_ms.filter(|_| is_open) {
         let open_s = time::now_ms().saturating_sub(start_ms).max(0) / 1000;
         let timeout_s = transaction.timeout_ms / 1000;
-        writeln!(out, "  open since {}: {open_s} s, aborted after {timeout_s} s", time::shown(start_ms))?;
+        writeln!(out, "  open since {}: {open_s} s, aborted after {timeout_s} s", time::format(start_ms))?;
     }
     for (topic, partition) in &transaction.partitions {
         writeln!(out, "  {topic}-{partition}")?;

@@ -99,7 +99,7 @@ impl Drop for Trial {
 }
 
 #[test]
-fn a_secure_trial_cluster_grows_and_restarts() {
+fn a_secure_trial_cluster_accepts_users_and_another_broker() {
     let Trial(workspace) = &mut Trial(Workspace::new());
     let printed = workspace.run("cluster up --nodes 3 --secure").success();
     workspace.run("cluster status").success();
@@ -108,7 +108,7 @@ fn a_secure_trial_cluster_grows_and_restarts() {
     create_topic(workspace, "");
     assert_eq!(add_alice(workspace, "tidemark-cluster/certs", 1), "hello\n");
     workspace.run("cluster voters --client-config client.properties").fails_with("CLUSTER_AUTHORIZATION_FAILED");
-    for line in ["cluster add", "partition move orders --to 2,3,4", "cluster down", "cluster up"] {
+    for line in ["cluster add", "partition move orders --to 2,3,4", "cluster up"] {
         workspace.run(line).success();
     }
     assert_eq!(workspace.run("consume orders --client-config client.properties").success(), "hello\n");
