@@ -170,6 +170,7 @@ fn dumped(data: &Path) -> Vec<String> {
 /// A member joins a group under the consumer protocol, reads by name and by a regular expression, and leaves.
 async fn live_under_the_consumer_protocol(coordinator: &GroupCoordinator) {
     let join = ConsumerHeartbeat {
+        describable_topics: None,
         group_id: GROUP.to_owned(),
         member_id: "m".to_owned(),
         member_epoch: 0,

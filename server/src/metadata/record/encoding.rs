@@ -103,28 +103,10 @@ impl MetadataRecord {
         out.byte(self.version());
         match self {
             Self::Cluster { cluster_id } => out.text(cluster_id),
-            Self::RegisterBroker {
-                broker_id,
-                incarnation,
-                host,
-                port,
-                listeners,
-                rack,
-                raft,
-                directory_id,
-                fenced,
-            } => {
-                out.int(*broker_id);
-                out.uuid(incarnation);
-                out.text(host);
-                out.short(*port);
-                out.optional_text(rack.as_deref());
-                out.optional_text(raft.as_ref().map(|raft| raft.host.as_str()));
-                out.short(raft.as_ref().map_or(0, |raft| raft.port));
-                out.uuid(directory_id);
-                out.flag(*fenced);
-                ListenerEndpoint::write_list(&mut out, listeners);
-            }
+            Self::RegisterBroker { .. }
+            | Self::FenceBroker { .. }
+            | Self::UnfenceBroker { .. }
+            | Self::UnregisterBroker { .. } => self.encode_registration(&mut out),
             Self::CreateTopic { topic_id, name } => {
                 out.uuid(topic_id);
                 out.text(name);
@@ -141,11 +123,6 @@ impl MetadataRecord {
                 out.optional_text(value.as_deref());
             }
             Self::ProducerIds { next_producer_id } => out.long(*next_producer_id),
-            Self::FenceBroker { broker_id, incarnation } | Self::UnfenceBroker { broker_id, incarnation } => {
-                out.int(*broker_id);
-                out.uuid(incarnation);
-            }
-            Self::UnregisterBroker { broker_id } => out.int(*broker_id),
             Self::Snapshot => {}
             Self::ClientQuota { entity, key, value } => {
                 let parts: Vec<_> = entity.iter().collect();
@@ -179,6 +156,40 @@ impl MetadataRecord {
             partition => partition.encode_partition(&mut out),
         }
         out.finish()
+    }
+
+    /// Encodes the records that concern a broker's registration.
+    fn encode_registration(&self, out: &mut FieldWriter) {
+        match self {
+            Self::RegisterBroker {
+                broker_id,
+                incarnation,
+                host,
+                port,
+                listeners,
+                rack,
+                raft,
+                directory_id,
+                fenced,
+            } => {
+                out.int(*broker_id);
+                out.uuid(incarnation);
+                out.text(host);
+                out.short(*port);
+                out.optional_text(rack.as_deref());
+                out.optional_text(raft.as_ref().map(|raft| raft.host.as_str()));
+                out.short(raft.as_ref().map_or(0, |raft| raft.port));
+                out.uuid(directory_id);
+                out.flag(*fenced);
+                ListenerEndpoint::write_list(out, listeners);
+            }
+            Self::FenceBroker { broker_id, incarnation } | Self::UnfenceBroker { broker_id, incarnation } => {
+                out.int(*broker_id);
+                out.uuid(incarnation);
+            }
+            Self::UnregisterBroker { broker_id } => out.int(*broker_id),
+            _ => {}
+        }
     }
 
     /// Encodes the records that concern one partition.
