@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::{
     authority::self_signed,
-    client::{Client, SASL_AUTHENTICATION_FAILED, parse_keystore},
+    client::{Client, SASL_AUTHENTICATION_FAILED, crypto, parse_keystore},
     server::{AUTHORIZER, Directory, Server},
 };
 
@@ -100,7 +100,9 @@ fn start_provider(keystore: &str, key_id: Option<u8>) -> (String, Arc<Mutex<Prov
     let (listener, (chain, key)) = (TcpListener::bind("127.0.0.1:0").unwrap(), parse_keystore(keystore));
     let url = format!("https://{}/keys", listener.local_addr().unwrap());
     let config = Arc::new(
-        ServerConfig::builder_with_protocol_versions(rustls::ALL_VERSIONS)
+        ServerConfig::builder_with_provider(crypto())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(chain, key)
             .unwrap(),
