@@ -62,7 +62,12 @@ pub(crate) async fn topic(
 ) -> Result<Json<Value>, Problem> {
     path::topic(&topic)?;
     Query::parse(request.uri().query(), &[])?;
-    let found = bridge.client.topic(&topic).await?;
+    // This call waits for a topic that is being created, but it may return cached metadata that the caller is no longer
+    // allowed to see.
+    let mut found = bridge.client.topic(&topic).await?;
+    if let Some((_, current)) = bridge.client.admin().describe_topics(&[&topic]).await?.pop() {
+        found = current?.into();
+    }
     let partitions: Vec<_> = found
         .partitions
         .iter()

@@ -39,7 +39,10 @@ impl Https {
         let certificates = |path| CertificateDer::pem_file_iter(path).unwrap().map(Result::unwrap);
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&self.truststore));
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots);
         match &self.keystore {
             Some(path) => builder
                 .with_client_auth_cert(certificates(path).collect(), PrivateKeyDer::from_pem_file(path).unwrap())

@@ -134,6 +134,23 @@ fn the_acls_of_the_callers_host_apply_even_to_an_existing_instance() {
 }
 
 #[test]
+fn a_change_of_acls_applies_to_the_next_request() {
+    let broker = start();
+    let bob = embedded(&broker).basic("bob", PASSWORD);
+    for (command, write_status, read_status) in [
+        ("acl allow bob read t", 403, 200),
+        ("acl allow bob write t", 201, 200),
+        ("acl deny bob all t", 403, 403),
+        ("acl remove bob all t --deny", 201, 200),
+    ] {
+        broker.run(command).success();
+        bob.expect(read_status, "GET /v1/streams/t", "");
+        bob.expect(read_status, "GET /topics/t/partitions/0/records?offset=0", "");
+        bob.expect(write_status, WRITE, "1");
+    }
+}
+
+#[test]
 fn a_caller_above_its_quota_gets_429_and_others_do_not() {
     let broker = start();
     for line in [

@@ -30,7 +30,7 @@ pub fn start() -> SecureBroker {
     let key = json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": BASE64.encode(signing_key().public_key())});
     workspace.write("jwks.json", &json!({"keys": [key]}).to_string());
     let settings = [
-        "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
+        "listener.name.sasl_ssl.sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
         &format!("sasl.oauthbearer.jwks.endpoint.url=file://{}", workspace.path("jwks.json").display()),
         "sasl.oauthbearer.expected.audience=kafka",
         "connection.failed.authentication.delay.ms=0",

@@ -1,6 +1,6 @@
 //! Version 3: writes a stream of records with one report each, or a batch. `record` handles a single record.
 
-use std::{collections::BTreeSet, convert::Infallible};
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc};
 
 use axum::{
     body::{Body, BodyDataStream},
@@ -20,6 +20,9 @@ use super::{
     record::{self, Destination},
 };
 use crate::{
+    body,
+    guard::Exchange,
+    memory_budget::Reservation,
     rest::{
         Dialect,
         call::{Call, JSON, json_response, parse},
@@ -55,12 +58,15 @@ async fn produce(mut call: Call) -> Result<Response, RestError> {
     let (body, mut splitter) = (call.take_body(), ObjectSplitter::default());
     let headers = &call.head.headers;
     let body = if headers.contains_key(TRANSFER_ENCODING) && !headers.contains_key(CONTENT_ENCODING) {
+        if let Some(exchange) = call.head.extensions.get::<Arc<Exchange>>() {
+            exchange.allow_long_body();
+        }
         Some(body.into_data_stream())
     } else {
         splitter.push(&call.bridge.bodies.take(headers, body).await?.bytes);
         None
     };
-    let mut upload = Upload { destination, body, splitter };
+    let mut upload = Upload { destination, body, splitter, memory: Reservation::default() };
     let first = upload.next_reports().await;
     match &first[..] {
         [] => Err(RestError::new(code::BAD_REQUEST, "the body has no record")),
@@ -87,6 +93,7 @@ struct Upload {
     /// The part that has not been read, or `None` after its end.
     body: Option<BodyDataStream>,
     splitter: ObjectSplitter,
+    memory: Reservation,
 }
 
 impl Upload {
@@ -109,6 +116,7 @@ impl Upload {
     async fn read(&mut self, records: &mut Vec<Bytes>) -> Result<(), RestError> {
         let bytes_max = self.destination.bridge.config.body_bytes_max;
         loop {
+            self.memory.resize(&self.destination.bridge.bodies.budget, self.splitter.buffered_bytes())?;
             while records.len() < BATCH_RECORDS_MAX
                 && let Some(record) = self.splitter.next()?
             {
@@ -118,15 +126,13 @@ impl Upload {
                 return Ok(());
             }
             if self.splitter.buffered_bytes() > bytes_max {
-                return Err(RestError::new(code::TOO_LARGE, "a record exceeds tidemark.http.body.bytes.max"));
+                return Err(body::too_large(bytes_max).into());
             }
             let Some(body) = &mut self.body else {
                 return Err(RestError::new(code::BAD_REQUEST, "the body ends inside a JSON object"));
             };
             match body.next().await {
-                Some(piece) => {
-                    self.splitter.push(&piece.map_err(|error| RestError::new(code::BAD_REQUEST, error.to_string()))?)
-                }
+                Some(piece) => self.splitter.push(&piece.map_err(|error| body::failed(&error))?),
                 None => self.body = None,
             }
         }
