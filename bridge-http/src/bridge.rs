@@ -111,7 +111,7 @@ impl Bridge {
             ..usual
         };
         Self(Arc::new(Session {
-            producer: Producer::new(client.clone(), producing),
+            producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
             idempotent: IdempotentWriter::new(client.clone(), config.delivery_timeout),
             fetches: SharedFetches::default(),
             client,

@@ -20,10 +20,8 @@ use crate::{
 
 /// The pause before records are sent again that another request is still writing.
 const IN_PROGRESS_PAUSE: Duration = Duration::from_millis(20);
-/// INVALID_TIMESTAMP and INVALID_RECORD: a broker rejects the whole batch because of some of its records.
-const INVALID_RECORD_CODES: [i16; 2] = [32, 87];
-/// MESSAGE_TOO_LARGE and RECORD_LIST_TOO_LARGE.
-const TOO_LARGE_CODES: [i16; 2] = [10, 18];
+/// MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, INVALID_TIMESTAMP and INVALID_RECORD, which single records can cause.
+const RECORD_ERROR_CODES: [i16; 4] = [10, 18, 32, 87];
 
 /// What became of one record.
 pub(super) enum Outcome {
@@ -114,25 +112,17 @@ impl Writer {
 
     /// Writes records without an identity through the shared producer.
     async fn produce(&self, inputs: Vec<(usize, Input)>) -> Outcomes {
-        let with_topic = |record| ProducerRecord { topic: self.topic.clone(), ..record };
         let (mut deliveries, mut outcomes) = (Vec::with_capacity(inputs.len()), Outcomes::new());
         for (index, Input { record, .. }) in inputs {
-            let queued = self.bridge.producer.queue(with_topic(record.clone())).await;
+            let queued = self.bridge.producer.queue(ProducerRecord { topic: self.topic.clone(), ..record }).await;
             let is_fatal = queued.as_ref().is_err_and(|error| !matches!(error, ProduceError::RecordTooLarge { .. }));
-            deliveries.push((index, record, queued));
+            deliveries.push((index, queued));
             if is_fatal {
                 break;
             }
         }
-        for (index, record, queued) in deliveries {
-            let mut result = async { queued?.await }.await;
-            // Another record of the batch may have been the invalid one.
-            if result
-                .as_ref()
-                .is_err_and(|error| has_code(error.kafka_error(), INVALID_RECORD_CODES) && !error.maybe_written())
-            {
-                result = self.bridge.producer.send(with_topic(record)).await;
-            }
+        for (index, queued) in deliveries {
+            let result = async { queued?.await }.await;
             outcomes.push((index, produced(result)));
             if matches!(outcomes.last(), Some((_, Outcome::Fatal(_)))) {
                 break;
@@ -229,9 +219,5 @@ fn produced(result: Result<RecordPosition, ProduceError>) -> Outcome {
 }
 
 fn is_about_records(error: Option<&KafkaError>) -> bool {
-    has_code(error, INVALID_RECORD_CODES) || has_code(error, TOO_LARGE_CODES)
-}
-
-fn has_code(error: Option<&KafkaError>, codes: [i16; 2]) -> bool {
-    error.is_some_and(|error| codes.contains(&error.code))
+    error.is_some_and(|error| RECORD_ERROR_CODES.contains(&error.code))
 }

@@ -54,6 +54,8 @@ pub(super) struct Accumulator {
     flush_below: u64,
     /// New records are refused.
     pub(super) closed: bool,
+    /// See [`Producer::isolate_invalid_records`](super::Producer::isolate_invalid_records).
+    pub(super) isolates_invalid: bool,
     /// The error that currently keeps all batches from being sent.
     pub(super) trouble: Option<String>,
     /// The time of each broker's last acknowledgement, if `waits_while_acknowledged` is set.
@@ -146,6 +148,7 @@ impl Accumulator {
             unsettled: BTreeMap::new(),
             flush_below: 0,
             closed: false,
+            isolates_invalid: false,
             trouble: None,
             acknowledged,
         }
@@ -326,6 +329,9 @@ impl Accumulator {
         }
         match verdict {
             Verdict::Written(outcome) => self.settle(batch, outcome),
+            Verdict::GiveUp if self.isolates_invalid && answer.blames_some_records(&batch) => {
+                self.split(place, batch, answer)
+            }
             Verdict::GiveUp => self.give_up(place, batch, answer),
             Verdict::Split => self.split(place, batch, answer),
             Verdict::Again { renumber, forget } => {
@@ -350,7 +356,7 @@ impl Accumulator {
         }
     }
 
-    /// Splits a batch that is too large for the topic into two halves.
+    /// Splits a rejected batch into two halves.
     fn split(&mut self, place: Place, batch: Batch, answer: &Answer) {
         match batch.split(self.config.compression, self.config.compression_level) {
             Ok((first, second)) => {

@@ -81,6 +81,14 @@ impl Producer {
         Self(Arc::new(Handle(shared)))
     }
 
+    /// Lets an invalid record fail alone. By default, as in Kafka's clients, all records of its batch fail with it. With
+    /// this option the batch is split and retried, which keeps the order of the other records.
+    #[must_use]
+    pub fn isolate_invalid_records(self) -> Self {
+        self.shared().accumulator().isolates_invalid = true;
+        self
+    }
+
     pub(super) fn shared(&self) -> &Shared {
         &self.0.0
     }

@@ -31,6 +31,12 @@ pub(super) enum Verdict {
 }
 
 impl Answer {
+    /// Whether the batch was rejected with INVALID_TIMESTAMP or INVALID_RECORD, and may also have valid records.
+    pub(super) fn blames_some_records(&self, batch: &Batch) -> bool {
+        let Self::Refused { error, records } = self else { return false };
+        matches!(error.code, 32 | 87) && !batch.maybe_written && records.len().max(1) < batch.records_count as usize
+    }
+
     /// Whether the batch may have been written despite the error.
     pub(super) fn is_silence(&self) -> bool {
         match self {

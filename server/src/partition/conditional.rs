@@ -53,7 +53,7 @@ impl Partitions {
     /// The error that an append would get.
     pub fn check_writable(&self, acks: AckLevel) -> Result<(), AppendError> {
         // The metadata log is on the same disk, and exists before the first topic does.
-        self.metadata_log().replica.check_free_space(0)?;
+        self.metadata_log().replica.check_free_space(1)?;
         for partition in self.all().iter().filter(|partition| partition.role().leads()) {
             partition.replica.look(|_| ())?;
             partition.check_writable(acks, 0)?;

@@ -43,6 +43,6 @@ async function followOneKey() {
   assert.deepEqual(values, ['1', '2', '3', '4', '5']);
 }
 
-// Node also exits when a promise can never settle, which must count as a failure.
-process.exitCode = 1;
+// The timer also keeps Node running while EventSource waits to reconnect.
+setTimeout(() => assert.fail('timed out'), 60_000);
 uploadWhileReading().then(followOneKey).then(() => process.exit(0));
