@@ -149,7 +149,8 @@ impl<'a> Discovery<'a> {
                 None => Position::new(&source.cluster_id, topic, &copy, start?.offset.unwrap_or(0)),
             };
             let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
-            (partition.batch_bytes_max, partition.is_dirty) = (batch_bytes_max, known.is_none());
+            partition.batch_bytes_max = batch_bytes_max;
+            (partition.is_stored, partition.is_dirty) = (known.is_some(), known.is_none());
             let mismatch = partition.position.source_mismatch(&source.cluster_id, topic);
             if let Some(reason) = partition.position.stopped.take().or(mismatch) {
                 partition.stop(&key, reason);

@@ -58,7 +58,8 @@ fn due_requests(session: &Session<'_>, busy: &HashSet<i32>) -> BTreeMap<i32, Req
         return requests;
     }
     for (key, partition) in partitions.iter_mut() {
-        if partition.position.stopped.is_some() || partition.paused_until.is_some_and(|until| until > now) {
+        let is_paused = partition.paused_until.is_some_and(|until| until > now);
+        if is_paused || !partition.is_stored || partition.position.stopped.is_some() {
             continue;
         }
         match partition.source.partition(key.1).and_then(|metadata| metadata.leader) {

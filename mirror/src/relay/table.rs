@@ -60,6 +60,8 @@ pub(crate) struct Partition {
     pub position: Position,
     /// Whether `position` has to be written with the next commit.
     pub is_dirty: bool,
+    /// Whether the target has a committed position. Copying waits for it, so that `verify` recognises the copy.
+    pub is_stored: bool,
     /// The source offset up to which the records are committed at the target.
     pub committed_offset: i64,
     /// The source offset after the records in `queue`.
@@ -88,6 +90,7 @@ impl Partition {
             source,
             batch_bytes_max: usize::MAX,
             is_dirty: false,
+            is_stored: false,
             committed_offset: position.next_offset,
             fetch_offset: 0,
             fetch_epoch: None,

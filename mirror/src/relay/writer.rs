@@ -125,7 +125,11 @@ impl Writer<'_> {
         self.reported.extend(change.reports);
         let mut partitions = self.session.table.lock();
         for (key, position) in change.positions {
-            partitions.entry(key).and_modify(|partition| partition.committed_offset = position.next_offset);
+            let Some(partition) = partitions.get_mut(&key) else { continue };
+            partition.committed_offset = position.next_offset;
+            if !std::mem::replace(&mut partition.is_stored, true) {
+                self.session.table.fetchable.notify_one();
+            }
         }
         for (key, batches) in self.uncommitted.drain(..) {
             let Some(partition) = partitions.get_mut(&key) else { continue };

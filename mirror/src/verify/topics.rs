@@ -95,8 +95,16 @@ pub async fn verify(
     let mut verified = Verified { topics: topics.len(), ..Verified::default() };
     let relayed = RelayedCopies::read(source, target, progress).await?;
     for (topic, name) in topics.iter().zip(&copies) {
-        if !relayed.compare(&topic.name, name, &mut verified).await? {
-            verified.compare_topic((source, &topic.name), (target, name), progress).await?;
+        if relayed.compare(&topic.name, name, &mut verified).await? {
+            continue;
+        }
+        let mut before = verified.clone();
+        verified.compare_topic((source, &topic.name), (target, name), progress).await?;
+        // Relay mode may have started on the topic meanwhile. Its batches differ although the records are equal.
+        if verified.differences.len() > before.differences.len()
+            && RelayedCopies::read(source, target, progress).await?.compare(&topic.name, name, &mut before).await?
+        {
+            verified = before;
         }
     }
     let statuses = status(target, &copies.iter().map(String::as_str).collect::<Vec<_>>()).await?;
