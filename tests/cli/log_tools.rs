@@ -71,7 +71,7 @@ fn damage_is_named_left_alone_and_dropped_only_when_told_so() {
     assert!(printed.out.contains("BAD 00000000000000000000.log at "), "{printed:?}");
     assert!(printed.failed().contains("log repair"));
     let before = std::fs::read(&segment).unwrap();
-    assert_eq!(without_broker(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage stays\n");
+    assert_eq!(without_broker(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage remains\n");
     assert!(without_broker(&["log", "repair", data, "--drop-damaged"]).success().contains("nothing was changed"));
     assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without being told so");
     without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
