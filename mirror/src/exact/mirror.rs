@@ -201,7 +201,7 @@ impl Mirror {
     }
 
     fn start_fetches(&mut self) {
-        let mut by_leader: BTreeMap<i32, Vec<((Key, Generation), StoredPlace)>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
         let mut lagging = 0;
         for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
             let (leader, offset) = (partition.source_leader, partition.fetch_offset());

@@ -135,10 +135,10 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
         ),
         ("compressed records that are missing", missing, "offset 2"),
         ("an unknown codec", with(|header| header.attributes = Attributes(7)), "codec 7"),
-        ("nobody's transaction", with(|header| header.attributes = Attributes(0x10)), "nobody"),
+        ("transaction without a producer", with(|header| header.attributes = Attributes(0x10)), "no producer id"),
         ("a control record that ends nothing", control(2), "does not end a transaction"),
         ("Raft's leader change of Kafka", control(4), "does not end a transaction"),
-        ("records that call themselves control", with(|header| header.attributes = Attributes(0x30)), "nobody"),
+        ("records that call themselves control", with(|header| header.attributes = Attributes(0x30)), "no producer id"),
         ("a marker of two offsets", changed(&control(0), |header| header.last_offset_delta = 1), "does not end"),
         ("too many bytes", built(&at(2, 200)), "above max.message.bytes 1000"),
     ];
