@@ -163,6 +163,9 @@ pub fn paths(tokens: &[Token]) -> Vec<NamedPath> {
     while at < tokens.len() {
         if tokens[at].text == "use" {
             at = use_tree(tokens, at + 1, &[], &mut out);
+        } else if tokens[at].text == "." && tokens.get(at + 2..).is_some_and(|rest| starts_with(rest, &["::", "<"])) {
+            // A method call with type arguments is not a path.
+            at += 2;
         } else if is_name(&tokens[at].text) && tokens.get(at + 1).is_some_and(|next| next.text == "::") {
             let (line, mut segments) = (tokens[at].line, vec![tokens[at].text.clone()]);
             while tokens.get(at + 1).is_some_and(|t| t.text == "::")

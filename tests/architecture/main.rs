@@ -149,6 +149,7 @@ fn allowed_code_has_no_findings() {
         ("server/src/raft/x.rs", "//! x\nuse openraft::Raft;\nuse super::super::log::Log;"),
         ("server/src/api/x.rs", "//! x\nuse tidemark_wire::shape;\nuse tidemark_record::BatchHeader;"),
         ("mirror/src/x.rs", "//! x\nuse tidemark_client::Producer;"),
+        ("server/src/config/x.rs", "//! x\nfn f() { settings.tidemark_value::<u32>(KEY); }"),
         ("server/src/log/x.rs", &long_tests),
     ];
     for (path, text) in fine {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemark_record::{BatchBuilder, Compression, batch};
 use tidemark_server::{
-    log::{CompactionConfig, Log, LogConfig, LogIdentity, Pass, Settled},
+    log::{CompactionConfig, Log, LogConfig, LogIdentity, Pass, SettledMark},
     os::{disk::RealDisk, random::Random},
 };
 use uuid::Uuid;
@@ -42,7 +42,7 @@ fn compacted_segments_are_read_alike() {
     }
     let compaction =
         CompactionConfig { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms: 1000 };
-    let settled = Settled { offset: log.log_end_offset(), next_index: log.next_index() };
+    let settled = SettledMark { offset: log.log_end_offset(), next_index: log.next_index() };
     let plan = log.plan_compaction(&compaction, settled, T0).unwrap().unwrap();
     let mut pass = Pass::begin(&plan, 1 << 20, &Random::os(), &mut |_| true).unwrap();
     while let Some(cleaned) = pass.next_cleaned(&mut |_| true).unwrap() {
