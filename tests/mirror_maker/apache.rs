@@ -13,7 +13,7 @@ use crate::{
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-/// MirrorMaker 2's defaults need three brokers.
+/// MirrorMaker 2's defaults need three brokers. A refresh of the topics could restart its tasks.
 const ONE_REPLICA: &str = "replication.factor=1
 offset-syncs.topic.replication.factor=1
 checkpoints.topic.replication.factor=1
@@ -21,6 +21,7 @@ offset.storage.replication.factor=1
 status.storage.replication.factor=1
 config.storage.replication.factor=1
 offset.storage.partitions=2
+refresh.topics.interval.seconds=3600
 ";
 
 fn java(arguments: &[&str]) -> Command {
@@ -83,11 +84,14 @@ fn adopt_after_a_kill(lines: &str, has_stored_offsets: bool) {
     let await_copied = |to| (0..2).for_each(|partition| drop(target.await_numbers(copy, partition, 0..to)));
     source.create("t", 2, &[]);
     write(0, 1450);
+    source.commit("t", "t", 0, 1450);
     let lines = format!("{ONE_REPLICA}{lines}");
     let file = setup.file(&lines);
     let mirror_maker = Process::start(java(&["org.apache.kafka.connect.mirror.MirrorMaker", &file]));
     until("MirrorMaker 2 has created the copy", || target.partitions(copy) == 2);
     await_copied(1450);
+    // MirrorMaker 2 may restart its tasks while it starts up, which stores their offsets. The last records come later.
+    until("MirrorMaker 2 has settled", || !setup.checkpoints("t", 0).is_empty());
     write(1450, 1500);
     await_copied(1500);
     tidemark(&["mirror", "adopt", &file]).failed_with("still running");
