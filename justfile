@@ -46,7 +46,7 @@ fuzz seconds="60" seed="1":
 
 # Run the benchmarks
 bench *args="":
-    cargo bench {{args}}
+    cargo bench --profile dist {{args}}
 
 # Run the same checks as CI
 ci:
