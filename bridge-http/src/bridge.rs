@@ -20,7 +20,7 @@ use crate::{
     shared_fetch::SharedFetches,
 };
 
-/// What a request carries beside its value: key, headers and the batch's own bytes.
+/// The allowance in a produce request for the key, the headers and the batch header.
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
 
 /// The principal of callers that have not logged in.
@@ -58,7 +58,7 @@ pub(crate) struct Shared {
     /// Reading the cluster id needs no permission.
     pub(crate) cluster_id: OnceCell<String>,
     pub(crate) metrics_page: MetricsPage,
-    /// Turns true when the bridge is to stop: nobody waits for records any more.
+    /// Becomes true at shutdown, which ends long polls and streams.
     pub(crate) stopping: watch::Receiver<bool>,
 }
 
@@ -124,9 +124,9 @@ impl Bridge {
 }
 
 impl Shared {
-    /// Done when the bridge is to stop.
+    /// Resolves at shutdown.
     pub(crate) async fn stopped(&self) {
-        // an error means that the one who says so is gone, which says the same
+        // An error means that the sender was dropped, which is also a shutdown.
         let _ = self.stopping.clone().wait_for(|stopping| *stopping).await;
     }
 }

@@ -1,5 +1,5 @@
-//! Stories of the HTTP bridge, told over raw sockets to the real binary: one file for each. What the bridge refuses before a
-//! broker is asked is tested in its own crate.
+//! Tests the HTTP bridge of the real program over sockets. Requests that are rejected before they reach a broker are
+//! tested in the crate `bridge-http`.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,
