@@ -35,6 +35,12 @@ fn a_byte_order_mark_is_no_part_of_the_first_key() {
 }
 
 #[test]
+fn a_latin_1_comment_does_not_change_the_other_lines() {
+    let file = b"\xef\xbb\xbfnode.id=7\r# \xe4\rbroker.rack=K\xc3\xb6ln";
+    assert_eq!(pairs(file), [pair("node.id", "7"), pair("broker.rack", "Köln")]);
+}
+
+#[test]
 fn utf_8_is_read_as_such_utf_16_by_its_mark_and_the_rest_as_latin_1() {
     assert_eq!(pairs("broker.rack=Köln".as_bytes()), [pair("broker.rack", "Köln")]);
     assert_eq!(pairs(b"# K\xf6ln\nbroker.rack=K\xf6ln"), [pair("broker.rack", "Köln")]);
