@@ -44,6 +44,13 @@ impl FromStr for Position {
     }
 }
 
+/// Whether a number that was given as an offset was probably meant as a time in seconds or milliseconds.
+pub(crate) fn looks_like_time(offset: i64) -> bool {
+    /// The year 2001 in milliseconds. A larger offset that does not exist was probably meant as a time.
+    const TIME_MIN_MS: i64 = 1_000_000_000_000;
+    tidemark_client::timestamp::for_search(offset) != offset || offset > TIME_MIN_MS
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -65,6 +65,8 @@ fn a_group_is_seen_reset_and_deleted() {
     let (_, shown, hint) = tidemark(&broker, &["group", "reset", "readers", "--to", "earliest"]);
     assert_eq!(shown, "TOPIC  PARTITION  FROM  TO\nt      0          10    0\nt      1          10    0\n");
     assert!(hint.contains("add --yes"), "{hint}");
+    let (_, _, hint) = tidemark(&broker, &["group", "reset", "readers", "--to", "1790000000"]);
+    assert!(hint.contains("a time is written @1790000000"), "{hint}");
     let plan = fine(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]);
     assert_eq!(plan, "{\"topic\":\"t\",\"partition\":1,\"from\":10,\"to\":4,\"done\":false}\n", "nothing was changed");
     fine(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--yes"]);

@@ -34,8 +34,9 @@ voter, observer or -, and `lags` has the followers by their ids:
   {\"topic\":\"orders\",\"partition\":0,\"leader\":1,\"leader_epoch\":1,\"replicas\":[1,2],\"isr\":[1],\"offline\":[],\"damaged\":[],\"lags\":\
 {\"2\":{\"records\":1500,\"caught_up_seconds\":12.5}},\"adding\":[],\"removing\":[]}";
 
-/// How long a new partition may take to get a leader and report all its replicas as in sync.
-const SETTLE_MAX: Duration = Duration::from_secs(3);
+/// How long a new partition may take to get a leader and report all its replicas as in sync. This exceeds the 5 s in
+/// which only its preferred replica may be elected.
+const SETTLE_MAX: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shows the brokers, the controller, lagging replicas and moves

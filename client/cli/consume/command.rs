@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::Args;
-use tidemark_client::{Client, Isolation, ReadError, Reader, ReaderConfig, Start, timestamp};
+use tidemark_client::{Client, Isolation, ReadError, Reader, ReaderConfig, Start};
 
 use super::{
     cursor::Cursor,
@@ -31,8 +31,6 @@ use crate::{
 const MEMORY_BYTES: usize = 64 << 20;
 /// The fetch wait time for a range whose records already exist.
 const BOUNDED_WAIT_MAX: Duration = Duration::from_millis(500);
-/// The year 2001 in milliseconds. A larger offset that does not exist was probably meant as a time.
-const TIME_MIN_MS: i64 = 1_000_000_000_000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -86,7 +84,7 @@ pub(crate) struct Consume {
     /// Newest first
     #[arg(long, short, conflicts_with_all = ["follow", "group"])]
     reverse: bool,
-    /// Print each record as JSON: topic, partition, offset, timestamp, time, key, value, headers
+    /// Print each record as JSON: topic, partition, offset, time, key, value, headers
     #[arg(long, short)]
     json: bool,
     /// Print each record with this template
@@ -229,7 +227,7 @@ impl Consume {
                     range.earliest
                 ));
             } else if range.from > range.latest {
-                let looks_like_time = timestamp::for_search(range.from) != range.from || range.from > TIME_MIN_MS;
+                let looks_like_time = crate::position::looks_like_time(range.from);
                 let meant =
                     if looks_like_time { format!("; a time is written @{}", range.from) } else { String::new() };
                 if !self.follow || looks_like_time {

@@ -68,6 +68,12 @@ impl Reset {
             );
         }
         let changes = plan(&admin, places, self.to, time::now_ms()).await?;
+        if let Position::Offset(offset) = self.to
+            && crate::position::looks_like_time(offset)
+            && changes.iter().any(|change| change.to < offset)
+        {
+            output::note(&format!("offset {offset} is beyond the end of a partition; a time is written @{offset}"));
+        }
         let outcomes = if self.yes { Some(set(&admin, group, &changes).await?) } else { None };
         self.print(&changes, outcomes.as_ref())?;
         let Some(outcomes) = outcomes else {
