@@ -103,13 +103,24 @@ fn tidemark_answers_as_kafka_does() {
 /// Compares logs, markers and fetches with transaction verification disabled.
 #[test]
 fn transactions_are_as_in_kafka() {
-    let (key, value) = harness::transactions::UNVERIFIED;
+    compare_with_setting(harness::transactions::UNVERIFIED, stories::transactions::tell);
+}
+
+#[test]
+fn a_static_member_returns_to_a_full_group_as_in_kafka() {
+    compare_with_setting(("group.consumer.max.size", "1"), stories::consumer_groups::full_group);
+}
+
+fn compare_with_setting((key, value): (&str, &str), story: fn(&mut Peer)) {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[KAFKA_SETTINGS, &[(key, value)]].concat());
-    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(key, value).start();
+    let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"))
+        .set(key, value)
+        .set("group.consumer.assignment.interval.ms", "0")
+        .start();
     let prefix = unique("f-");
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-    stories::transactions::tell(&mut theirs);
-    stories::transactions::tell(&mut ours);
+    story(&mut theirs);
+    story(&mut ours);
     let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
     println!("{} cases", theirs.answers.len());
     assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));

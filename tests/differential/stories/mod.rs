@@ -3,7 +3,7 @@
 mod api_versions;
 mod client_quotas;
 mod configs;
-mod consumer_groups;
+pub mod consumer_groups;
 mod consumers_in_transactions;
 pub mod coordinated;
 mod delete_records;

@@ -59,6 +59,9 @@ fn acks(peer: &mut Peer) {
         let request = to_partition(peer, "written", 0, Some(batch(1))).with_acks(acks);
         peer.ask(&format!("Produce, acks {acks}"), &request, 9);
     }
+    create(peer, "strict", 1, &[("min.insync.replicas", "2")]);
+    let request = to_partition(peer, "strict", 0, Some(batch(1))).with_acks(-1);
+    peer.ask("Produce, min.insync.replicas above the replication factor", &request, 9);
     for acks in [2, -2, i16::MAX] {
         let request = to_partition(peer, "written", 0, Some(batch(1))).with_acks(acks);
         peer.ask(&format!("Produce, acks {acks}"), &request, 9);
