@@ -84,7 +84,7 @@ pub(crate) struct Consume {
     /// Newest first
     #[arg(long, short, conflicts_with_all = ["follow", "group"])]
     reverse: bool,
-    /// Print each record as JSON: topic, partition, offset, time, key, value, headers
+    /// Print each record as JSON: topic, partition, offset, timestamp, time, key, value, headers
     #[arg(long, short)]
     json: bool,
     /// Print each record with this template
