@@ -2,7 +2,7 @@
 
 mod authority;
 mod between_brokers;
-mod client;
+pub mod client;
 mod oauthbearer;
 mod sasl;
 mod server;
