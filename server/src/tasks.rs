@@ -85,7 +85,7 @@ where
             Err(panic) if !kind.is_vital() => resume_unwind(panic),
             Err(_) => {
                 eprintln!(
-                    "tidemark: task {kind:?} panicked; ending, so that a supervisor can start anew (exit code {EXIT_PANIC})"
+                    "tidemark: task {kind:?} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
                 );
                 process::exit(EXIT_PANIC)
             }

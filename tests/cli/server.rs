@@ -102,7 +102,7 @@ fn a_wrong_value_in_a_file_is_named_with_its_line_and_what_is_allowed() {
     refused("group.consumer.assignors=fair", "uniform and range");
     refused("listeners=OTHER://localhost:1", "PLAINTEXT");
     refused("listeners=0.0.0.0:0", "--allow-plaintext");
-    refused(r"log.dirs=C:\users", r"write a backslash that is meant as \\");
+    refused(r"log.dirs=C:\users", r"write a literal backslash as \\");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use harness::{
 };
 
 use crate::{
-    brokers::{BINARY, Said, command},
+    brokers::{BINARY, CommandOutput, command},
     pair::{Pair, cli, numbers, values, write},
     sources::delete_below,
     transactions::committed,
@@ -159,7 +159,7 @@ fn produce_until_stopped(pair: &Pair) -> (mpsc::Sender<()>, thread::JoinHandle<u
             written += 20;
         }
         drop(pipe);
-        Said::of(producer.wait_with_output().unwrap()).fine();
+        CommandOutput::of(producer.wait_with_output().unwrap()).fine();
         written
     });
     (stop, thread)

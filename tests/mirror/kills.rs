@@ -14,7 +14,7 @@ use std::{
 use rustix::process::Signal;
 
 use crate::{
-    brokers::{Said, command},
+    brokers::{CommandOutput, command},
     pair::Pair,
 };
 
@@ -36,7 +36,7 @@ fn edge_core_and_mirror_are_killed_while_records_flow_and_the_copy_is_equal() {
                 thread::sleep(Duration::from_millis(5));
             }
             drop(pipe);
-            (written, Said::of(producing.wait_with_output().unwrap()))
+            (written, CommandOutput::of(producing.wait_with_output().unwrap()))
         })
     };
     for round in 0..3 {

@@ -9,7 +9,7 @@ use std::{
 use harness::{Broker, BrokerOptions, Process, eventually, wait::PATIENCE};
 use serde_json::Value;
 
-use crate::brokers::{BINARY, Said, command, free_ports};
+use crate::brokers::{BINARY, CommandOutput, command, free_ports};
 
 /// Two single-broker clusters.
 pub struct Pair {
@@ -52,7 +52,7 @@ impl Pair {
 
     pub fn status(&self, topic: &str) -> Value {
         let to = self.core.kafka().to_string();
-        let said = Said::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
+        let said = CommandOutput::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
         serde_json::from_str(&said.fine()).unwrap()
     }
 }
@@ -64,9 +64,9 @@ pub fn mirror(from: &str, to: &str, topics: &str) -> Process {
     process
 }
 
-pub fn verify(from: &str, to: &str, topics: &str) -> Said {
+pub fn verify(from: &str, to: &str, topics: &str) -> CommandOutput {
     let arguments = ["mirror", "verify", "--from", from, "--to", to, "--topics", topics, "--prefix", "copy.", "--json"];
-    Said::of(command(&arguments).output().unwrap())
+    CommandOutput::of(command(&arguments).output().unwrap())
 }
 
 pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
@@ -82,12 +82,12 @@ pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
 }
 
 /// A client command against one broker.
-pub fn run(broker: &Broker, arguments: &[&str]) -> Said {
-    Said::of(command(arguments).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).output().unwrap())
+pub fn run(broker: &Broker, arguments: &[&str]) -> CommandOutput {
+    CommandOutput::of(command(arguments).env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).output().unwrap())
 }
 
 /// Like [`run`], for a command line that is split at spaces.
-pub fn cli(broker: &Broker, line: &str) -> Said {
+pub fn cli(broker: &Broker, line: &str) -> CommandOutput {
     run(broker, &line.split_whitespace().collect::<Vec<_>>())
 }
 
@@ -108,7 +108,7 @@ pub fn metric(page: &str, name: &str, copy: &str) -> Option<f64> {
 }
 
 /// Writes lines; a line `key=value` has a key with `--key-separator =`.
-pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item = String>) -> Said {
+pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item = String>) -> CommandOutput {
     let mut command = command(&[&["produce"], arguments].concat());
     command.env("TIDEMARK_BOOTSTRAP", broker.kafka().to_string()).stdin(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -120,7 +120,7 @@ pub fn write(broker: &Broker, arguments: &[&str], lines: impl IntoIterator<Item 
         }
     }
     drop(pipe);
-    Said::of(child.wait_with_output().unwrap())
+    CommandOutput::of(child.wait_with_output().unwrap())
 }
 
 pub fn numbers(range: std::ops::Range<usize>) -> impl Iterator<Item = String> {

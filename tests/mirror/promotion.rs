@@ -7,14 +7,14 @@ use harness::{
 };
 
 use crate::{
-    brokers::{Said, command},
+    brokers::{CommandOutput, command},
     pair::{Pair, numbers, run, verify, write},
     transactions::{committed, unverified, write as write_transactions},
 };
 
-fn promote(pair: &Pair, arguments: &[&str]) -> Said {
+fn promote(pair: &Pair, arguments: &[&str]) -> CommandOutput {
     let to = pair.core.kafka().to_string();
-    Said::of(command(&[&["mirror", "promote", "--to", &to], arguments].concat()).output().unwrap())
+    CommandOutput::of(command(&[&["mirror", "promote", "--to", &to], arguments].concat()).output().unwrap())
 }
 
 #[test]

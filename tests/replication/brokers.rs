@@ -17,13 +17,13 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
 
 /// How a command ended, and what it printed.
 #[derive(Debug)]
-pub struct Said {
+pub struct CommandOutput {
     pub code: Option<i32>,
     pub out: String,
     pub err: String,
 }
 
-impl Said {
+impl CommandOutput {
     pub fn of(output: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
         Self { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
@@ -50,7 +50,7 @@ pub fn command(arguments: &[&str]) -> Command {
 }
 
 /// Waits for the end of a process that should end by itself.
-pub fn ended(mut child: Child) -> Said {
+pub fn ended(mut child: Child) -> CommandOutput {
     let what = "the process ends by itself";
     let end = std::time::Instant::now() + PATIENCE;
     while child.try_wait().expect("a child of ours").is_none() {
@@ -60,7 +60,7 @@ pub fn ended(mut child: Child) -> Said {
         }
         thread::sleep(std::time::Duration::from_millis(5));
     }
-    Said::of(child.wait_with_output().expect("the binary"))
+    CommandOutput::of(child.wait_with_output().expect("the binary"))
 }
 
 /// Distinct ports that were free a moment ago.
@@ -209,9 +209,11 @@ impl Three {
     }
 
     /// A client command that knows all brokers that run.
-    pub fn run(&self, arguments: &[&str]) -> Said {
+    pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         let addresses: Vec<_> = self.all_running().map(|broker| broker.kafka().to_string()).collect();
-        Said::of(command(arguments).env("TIDEMARK_BOOTSTRAP", addresses.join(",")).output().expect("the binary"))
+        CommandOutput::of(
+            command(arguments).env("TIDEMARK_BOOTSTRAP", addresses.join(",")).output().expect("the binary"),
+        )
     }
 
     /// Writes lines by way of one broker.
@@ -222,13 +224,14 @@ impl Three {
         let mut pipe = child.stdin.take().expect("piped");
         lines.for_each(|line| writeln!(pipe, "{line}").unwrap());
         drop(pipe);
-        Said::of(child.wait_with_output().expect("the binary")).fine();
+        CommandOutput::of(child.wait_with_output().expect("the binary")).fine();
     }
 
     /// All lines of a topic by way of one broker, sorted.
     pub fn read(&self, by: usize, topic: &str) -> Vec<usize> {
         let address = self.broker(by).kafka().to_string();
-        let said = Said::of(command(&["consume", topic, "--bootstrap", &address]).output().expect("the binary"));
+        let said =
+            CommandOutput::of(command(&["consume", topic, "--bootstrap", &address]).output().expect("the binary"));
         let mut lines: Vec<usize> = said.fine().lines().map(|line| line.parse().unwrap()).collect();
         lines.sort_unstable();
         lines

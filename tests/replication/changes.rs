@@ -3,7 +3,7 @@
 use harness::BrokerOptions;
 
 use crate::{
-    brokers::{BINARY, Said, command},
+    brokers::{BINARY, CommandOutput, command},
     local::Local,
 };
 
@@ -72,7 +72,7 @@ fn a_cluster_is_this_machines_though_its_address_is_exported() {
     local.cluster(&["add"]).fine();
     let mut command = command(&["cluster", "remove", "4"]);
     let said = command.current_dir(local.dir()).env("TIDEMARK_BOOTSTRAP", exported).output();
-    assert!(Said::of(said.expect("the binary")).fine().contains("broker 4 was removed from the cluster"));
+    assert!(CommandOutput::of(said.expect("the binary")).fine().contains("broker 4 was removed from the cluster"));
 }
 
 #[test]
@@ -82,14 +82,14 @@ fn the_directory_of_a_lone_broker_becomes_a_cluster_and_a_lone_brokers_again() {
     let alone = || BrokerOptions::new(BINARY).data(&data).argument("--node-id").argument("2").start();
     let consumed = |address: &str| {
         let said = command(&["consume", "orders", "--bootstrap", address]).output().expect("the binary");
-        Said::of(said).fine().lines().count()
+        CommandOutput::of(said).fine().lines().count()
     };
     let lines = local.dir().join("lines");
     std::fs::write(&lines, (0..500).map(|line| format!("{line}\n")).collect::<String>()).unwrap();
     let mut broker = alone();
     let address = broker.kafka().to_string();
     let produced = command(&["produce", "orders", "--bootstrap", &address, "--file", lines.to_str().unwrap()]).output();
-    Said::of(produced.expect("the binary")).fine();
+    CommandOutput::of(produced.expect("the binary")).fine();
     let from = ["up", "--from", data.to_str().unwrap()];
     let in_use = local.cluster(&from).failed();
     assert!(in_use.contains("cannot be used") && in_use.contains("stop its broker first"), "{in_use}");

@@ -13,7 +13,7 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::{Said, Three, command};
+use crate::brokers::{CommandOutput, Three, command};
 
 /// A producer with manually chosen sequences.
 struct Sequenced {
@@ -222,7 +222,7 @@ fn metadata_bytes(three: &Three, id: usize) -> u64 {
 fn topics(three: &Three, by: usize) -> String {
     let address = three.broker(by).kafka().to_string();
     let said = command(&["topic", "list", "--bootstrap", &address]).output().expect("the binary");
-    Said::of(said).fine()
+    CommandOutput::of(said).fine()
 }
 
 /// Changes a long setting until `bytes` have been written to the metadata log.
@@ -279,6 +279,6 @@ fn the_metadatas_log_is_bounded_and_newcomers_get_its_snapshot() {
         assert_eq!(topics(&three, id), kept, "by way of broker {id}");
         let address = three.broker(id).kafka().to_string();
         let described = command(&["topic", "describe", "kept", "--bootstrap", &address]).output().expect("the binary");
-        assert!(Said::of(described).fine().contains("77000"), "by way of broker {id}");
+        assert!(CommandOutput::of(described).fine().contains("77000"), "by way of broker {id}");
     }
 }

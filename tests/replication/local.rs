@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::brokers::{Said, command};
+use crate::brokers::{CommandOutput, command};
 
 /// A cluster of `cluster up`, ended whatever happens.
 pub struct Local(tempfile::TempDir);
@@ -23,9 +23,9 @@ impl Local {
     }
 
     /// `tidemark cluster …` on it.
-    pub fn cluster(&self, arguments: &[&str]) -> Said {
+    pub fn cluster(&self, arguments: &[&str]) -> CommandOutput {
         let mut command = command(&["cluster"]);
-        Said::of(command.args(arguments).arg("--dir").arg(self.place()).output().expect("the binary"))
+        CommandOutput::of(command.args(arguments).arg("--dir").arg(self.place()).output().expect("the binary"))
     }
 
     pub fn nodes(&self) -> Vec<serde_json::Value> {
@@ -35,9 +35,11 @@ impl Local {
     }
 
     /// Another command against it.
-    pub fn run(&self, arguments: &[&str]) -> Said {
+    pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         let addresses: Vec<_> = self.nodes().iter().map(|node| format!("127.0.0.1:{}", node["kafka"])).collect();
-        Said::of(command(arguments).env("TIDEMARK_BOOTSTRAP", addresses.join(",")).output().expect("the binary"))
+        CommandOutput::of(
+            command(arguments).env("TIDEMARK_BOOTSTRAP", addresses.join(",")).output().expect("the binary"),
+        )
     }
 }
 

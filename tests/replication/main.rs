@@ -10,6 +10,7 @@
 mod brokers;
 mod changes;
 mod coordinated;
+mod corruption;
 mod first_leaders;
 mod grow;
 mod http;
@@ -28,7 +29,6 @@ mod raft_port;
 mod recover;
 mod rest_consumers;
 mod retention;
-mod rot;
 mod taken_back;
 mod told;
 mod torn;

@@ -4,7 +4,7 @@ use std::{process::Child, time::Duration};
 
 use harness::{BrokerOptions, eventually, wait::PATIENCE};
 
-use crate::brokers::{BINARY, Said, Three, command, ended, free_ports, voters};
+use crate::brokers::{BINARY, CommandOutput, Three, command, ended, free_ports, voters};
 
 /// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
@@ -106,7 +106,7 @@ fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
 }
 
 /// Stops a broker that may be waiting for peers, with SIGTERM.
-fn stopped(child: Child) -> Said {
+fn stopped(child: Child) -> CommandOutput {
     let id = rustix::process::Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
     let _ = rustix::process::kill_process(id, rustix::process::Signal::TERM);
     ended(child)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::{
     brokers::{Place, Three},
-    rot::spoil,
+    corruption::spoil,
 };
 
 /// One broker after the other is killed, something happens to its data, and it starts again: what was written before is

@@ -12,18 +12,18 @@ use kafka_protocol::{
 };
 
 use crate::{
-    brokers::{Said, Three, command},
+    brokers::{CommandOutput, Three, command},
     power::{cut_power, damaged},
 };
 
 /// `tidemark cluster recover` over these brokers' directories.
-fn recover(three: &Three, brokers: &[usize], more: &[&str]) -> Said {
+fn recover(three: &Three, brokers: &[usize], more: &[&str]) -> CommandOutput {
     let dirs: Vec<String> = brokers.iter().map(|id| three.data(*id).display().to_string()).collect();
     let dirs = dirs.iter().flat_map(|dir| ["--data", dir]);
     let mut arguments = vec!["cluster", "recover"];
     arguments.extend(dirs);
     arguments.extend(more);
-    Said::of(command(&arguments).output().expect("the binary"))
+    CommandOutput::of(command(&arguments).output().expect("the binary"))
 }
 
 /// Waits until a broker has `records` committed records across the topic's three partitions.
@@ -192,7 +192,7 @@ fn a_directory_that_another_took_the_place_of_is_turned_away() {
     std::fs::rename(three.data(2), &new).unwrap();
     std::fs::rename(&old, three.data(2)).unwrap();
     let refused = three.begin(2).listening().expect_err("it must not start");
-    assert!(refused.contains("another directory took the place of this one"), "{refused}");
+    assert!(refused.contains("another data directory has replaced this one"), "{refused}");
     std::fs::rename(three.data(2), &old).unwrap();
     std::fs::rename(&new, three.data(2)).unwrap();
     three.start_again(&[2]);
@@ -204,5 +204,5 @@ fn a_directory_that_another_took_the_place_of_is_turned_away() {
 fn recover_stopped(one: &Path, other: &Path) -> String {
     let mut command = command(&["cluster", "recover", "--data"]);
     let said = command.arg(one).arg("--data").arg(other).output().expect("the binary");
-    Said::of(said).failed()
+    CommandOutput::of(said).failed()
 }

@@ -38,7 +38,7 @@ pub struct ParseError {
 #[non_exhaustive]
 pub enum Cause {
     /// A `\u` escape lacks four hexadecimal digits, or is an unpaired surrogate.
-    #[error("{0} is not the code of a character; write a backslash that is meant as \\\\")]
+    #[error("{0} is not the code of a character; write a literal backslash as \\\\")]
     Unicode(String),
     /// The file has zero bytes. It may be UTF-16 without a byte-order mark, or damaged by a power cut.
     #[error("the file holds bytes of value 0, so it is not text in UTF-8 or Latin-1; save it again as UTF-8")]

@@ -84,7 +84,7 @@ fn an_escape_that_names_no_character_is_refused_with_its_line() {
         assert_eq!(refused.line, 2, "{text}");
     }
     let said = parse(br"a=C:\users").unwrap_err().to_string();
-    assert_eq!(said, r"line 1: \us is not the code of a character; write a backslash that is meant as \\");
+    assert_eq!(said, r"line 1: \us is not the code of a character; write a literal backslash as \\");
 }
 
 proptest! {

@@ -22,10 +22,10 @@ pub enum ForwardError {
 }
 
 /// The future of [`Forward::forward`].
-pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
+pub type ForwardFuture = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
 
 /// Sends requests to the dispatchers of other brokers.
 pub trait Forward: fmt::Debug + Send + Sync {
     /// Passes a message to [`super::answer_forwarded`] on another broker, and returns the response body.
-    fn forward(&self, to: i32, frame: Bytes) -> Forwarding;
+    fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture;
 }

@@ -47,7 +47,7 @@ pub(crate) mod tests;
 pub use context::{ApiConfig, BrokerServices, ConnectionInfo, RequestContext};
 pub use dispatch::{Dispatched, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;
-pub use forward::{Forward, ForwardError, Forwarding};
+pub use forward::{Forward, ForwardError, ForwardFuture};
 pub use forwarded::answer_forwarded;
 pub use internal_topic::InternalTopic;
 pub use loggers::{Levels, Loggers, ROOT};

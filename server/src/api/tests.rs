@@ -15,8 +15,8 @@ use kafka_protocol::{
 use super::*;
 use crate::{
     controller::{
-        Changing, Committed, Controller, ControllerConfig, ImageHandle, ImageListener, MetadataLog, ProposeError,
-        Quorum, QuorumReplica, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES, VoterChange, VoterError,
+        Committed, Controller, ControllerConfig, ImageHandle, ImageListener, MetadataLog, ProposeError, Quorum,
+        QuorumReplica, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES, VoterChange, VoterChangeFuture, VoterError,
     },
     group::{GroupConfig, GroupCoordinator},
     metadata::{Image, MetadataRecord, topic_config::BrokerDefaults},
@@ -44,7 +44,7 @@ impl MetadataLog for Memory {
         self.0.lock().unwrap().len() as i64
     }
 
-    fn change_voters(&self, change: VoterChange) -> Changing<'_> {
+    fn change_voters(&self, change: VoterChange) -> VoterChangeFuture<'_> {
         Box::pin(std::future::ready(match change {
             VoterChange::Add { broker_id: 1 | 2, .. } => Err(VoterError::Votes),
             VoterChange::Remove { broker_id: 3 } => Err(VoterError::HasNoVote),

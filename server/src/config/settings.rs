@@ -155,7 +155,7 @@ fn tolerated(key: &str, valid: Valid, value: &str) -> Option<String> {
                 key,
                 value,
                 limit = max,
-                "the setting is above the size of the largest batch; the limit counts instead"
+                "the setting is above the size of the largest batch; using that limit instead"
             );
             Some(max.to_string())
         }

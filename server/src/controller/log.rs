@@ -33,10 +33,10 @@ pub struct Committed {
 }
 
 /// The future of [`MetadataLog::propose`].
-pub type Proposing<'a> = Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>>;
+pub type ProposeFuture<'a> = Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>>;
 
 /// The future of [`MetadataLog::change_voters`].
-pub type Changing<'a> = Pin<Box<dyn Future<Output = Result<(), VoterError>> + Send + 'a>>;
+pub type VoterChangeFuture<'a> = Pin<Box<dyn Future<Output = Result<(), VoterError>> + Send + 'a>>;
 
 /// The future of [`MetadataLog::start_at`]. After an error, the start offset is unchanged.
 pub type Starting<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
@@ -44,7 +44,7 @@ pub type Starting<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send +
 /// The log of metadata records.
 pub trait MetadataLog: Send + Sync {
     /// Appends the records as one atomic batch. Resolves when they are committed and durable.
-    fn propose(&self, records: &[MetadataRecord]) -> Proposing<'_>;
+    fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_>;
 
     /// Offset after the last record, committed or not.
     fn end_offset(&self) -> i64;
@@ -63,7 +63,7 @@ pub trait MetadataLog: Send + Sync {
     }
 
     /// Changes the log's replicas. The log of a single broker rejects this.
-    fn change_voters(&self, _: VoterChange) -> Changing<'_> {
+    fn change_voters(&self, _: VoterChange) -> VoterChangeFuture<'_> {
         Box::pin(std::future::ready(Err(VoterError::Alone)))
     }
 }

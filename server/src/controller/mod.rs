@@ -51,10 +51,10 @@ pub use controller::{BALANCE_INTERVAL_MS, Controller, ControllerConfig, SESSION_
 pub use error::ControllerError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use handle::{ImageHandle, ImageListener};
-pub use log::{Changing, Committed, MetadataLog, ProposeError, Proposing, Starting};
+pub use log::{Committed, MetadataLog, ProposeError, ProposeFuture, Starting, VoterChangeFuture};
 pub use message::{Answer, Leadership, MessageError, Order, OrderAnswer, Refused, Registration, Request};
 pub use mirrors::{MirrorChange, MirrorClaim, MirrorStep, MirroredTopic};
-pub use peers::{Calling, MessageKind, Peers};
+pub use peers::{MessageKind, PeerCallFuture, Peers};
 pub use quorum::{Quorum, QuorumReplica};
 pub use reassignment::Reassignment;
 pub use role::Role;

@@ -3,7 +3,7 @@
 use std::{future::Future, pin::Pin};
 
 /// The future of [`Peers::call`]. An error explains why there is no response.
-pub type Calling = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>;
+pub type PeerCallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>;
 
 /// The type of a message, which selects its handler on the receiving broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,14 +18,14 @@ pub enum MessageKind {
 pub trait Peers: Send + Sync {
     /// Sends a message to a broker, which may be this one, and returns the response. Implementations must have a
     /// timeout.
-    fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> Calling;
+    fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> PeerCallFuture;
 }
 
 /// The peers of a single broker. Every call fails.
 pub(super) struct NoPeers;
 
 impl Peers for NoPeers {
-    fn call(&self, _: i32, _: MessageKind, _: Vec<u8>) -> Calling {
+    fn call(&self, _: i32, _: MessageKind, _: Vec<u8>) -> PeerCallFuture {
         Box::pin(async { Err("this broker is not in a cluster".to_owned()) })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 
-use super::{log::Proposing, *};
+use super::{log::ProposeFuture, *};
 use crate::{
     metadata::{Image, MetadataRecord, topic_config::BrokerDefaults},
     os::random::Random,
@@ -19,7 +19,7 @@ use crate::{
 pub(super) struct Memory(pub(super) Arc<Mutex<Vec<MetadataRecord>>>, Arc<AtomicI64>);
 
 impl MetadataLog for Memory {
-    fn propose(&self, records: &[MetadataRecord]) -> Proposing<'_> {
+    fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
         let mut log = self.0.lock().unwrap();
         let base_offset = log.len() as i64;
         log.extend_from_slice(records);

@@ -17,7 +17,7 @@ pub(super) fn of_setting(topic: &str, factor: usize, key: &str, value: &str) {
                 topic,
                 text,
                 factor,
-                "min.insync.replicas is above the replication factor, which counts instead: acks=all needs every replica in sync"
+                "min.insync.replicas is above the replication factor, which is used instead: acks=all needs every replica in sync"
             );
         }
         ("unclean.leader.election.enable", text) if text.eq_ignore_ascii_case("true") => {

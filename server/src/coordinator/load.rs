@@ -36,7 +36,7 @@ pub(super) async fn load<M: Machine>(
     partition: &Arc<Partition>,
     leads: impl Fn() -> bool,
     buffer_bytes: usize,
-) -> Result<(M::Loading, u64), LoadError> {
+) -> Result<(M::LoadState, u64), LoadError> {
     // Every write that an earlier leader acknowledged is below this offset.
     let end = partition.log_end_offset();
     let mut offset = partition.log_start_offset().max(0);
@@ -92,14 +92,14 @@ fn read(partition: &Partition, offset: i64, max_bytes: usize) -> Result<bytes::B
 /// The progress of a load.
 struct Walk<M: Machine> {
     partition: i32,
-    loading: M::Loading,
+    loading: M::LoadState,
     records: u64,
     unreadable: u64,
 }
 
 impl<M: Machine> Default for Walk<M> {
     fn default() -> Self {
-        Self { partition: -1, loading: M::Loading::default(), records: 0, unreadable: 0 }
+        Self { partition: -1, loading: M::LoadState::default(), records: 0, unreadable: 0 }
     }
 }
 
@@ -139,7 +139,7 @@ impl<M: Machine> Walk<M> {
         }
     }
 
-    fn finish(self) -> (M::Loading, u64) {
+    fn finish(self) -> (M::LoadState, u64) {
         let Self { partition, unreadable, .. } = self;
         if unreadable > NAMED_MAX {
             tracing::error!(partition, unreadable, "skipped unreadable records of {}", M::NAME);

@@ -16,25 +16,25 @@ pub trait Machine: Sized + Send + 'static {
     /// The error type of the coordinator's operations.
     type Error: From<CoordinatorError>;
     /// The partial state during a load.
-    type Loading: Default + Send;
+    type LoadState: Default + Send;
     /// Describes a pending write.
-    type Written: Send + 'static;
+    type WriteContent: Send + 'static;
 
     /// Loads one record, which may be a control record. `batch` is the header of its batch.
     ///
     /// # Errors
     /// Fails if the record is invalid. It is then logged and skipped.
-    fn load(loading: &mut Self::Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError>;
+    fn load(loading: &mut Self::LoadState, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError>;
 
     /// Creates the state from the loaded records. It may append from now on.
-    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: OperationContext<'_, Self::Config>) -> Self;
+    fn begin(loading: Self::LoadState, log: ShardLog<Self>, at: OperationContext<'_, Self::Config>) -> Self;
 
     /// Applies a committed write. Writes arrive in log order.
-    fn settle(&mut self, written: Self::Written, at: OperationContext<'_, Self::Config>);
+    fn settle(&mut self, written: Self::WriteContent, at: OperationContext<'_, Self::Config>);
 
     /// Rolls back a write that the log rejected. This happens only to batches with a producer id, so other coordinators
     /// need not implement it.
-    fn refused(&mut self, _written: Self::Written, _error: Self::Error, _at: OperationContext<'_, Self::Config>) {}
+    fn refused(&mut self, _written: Self::WriteContent, _error: Self::Error, _at: OperationContext<'_, Self::Config>) {}
 
     /// The next deadline in [`Now::mono_ms`], or [`u64::MAX`] if there is none.
     fn due_ms(&self) -> u64;

@@ -39,7 +39,7 @@ pub(super) struct PendingWrite<W> {
 pub struct ShardLog<M: Machine> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: i32,
-    pub(super) queue: mpsc::Sender<PendingWrite<M::Written>>,
+    pub(super) queue: mpsc::Sender<PendingWrite<M::WriteContent>>,
     pub(super) batch_bytes_max: usize,
     /// Bytes that are appended and not settled yet.
     pub(super) pending_bytes: Arc<AtomicUsize>,
@@ -79,7 +79,7 @@ impl<M: Machine> ShardLog<M> {
     ///
     /// # Errors
     /// On an error, nothing was appended.
-    pub fn append(&self, now_ms: i64, records: &[RecordBytes], what: M::Written) -> Result<(), M::Error> {
+    pub fn append(&self, now_ms: i64, records: &[RecordBytes], what: M::WriteContent) -> Result<(), M::Error> {
         let mut builder = BatchBuilder::new();
         for (key, value) in records {
             builder.append_plain(now_ms, Some(key), value.as_deref());
@@ -91,7 +91,12 @@ impl<M: Machine> ShardLog<M> {
     ///
     /// # Errors
     /// On an error, nothing was appended.
-    pub fn append_batch(&self, batch: BatchBuilder, options: &AppendOptions, what: M::Written) -> Result<(), M::Error> {
+    pub fn append_batch(
+        &self,
+        batch: BatchBuilder,
+        options: &AppendOptions,
+        what: M::WriteContent,
+    ) -> Result<(), M::Error> {
         // An operator may have raised the topic's limit for a group with large metadata.
         if batch.size_in_bytes() > self.batch_bytes_max.max(self.partition.max_message_bytes()) {
             return Err(CoordinatorError::TooLarge.into());
@@ -105,7 +110,7 @@ impl<M: Machine> ShardLog<M> {
     ///
     /// # Errors
     /// On an error, nothing was appended.
-    pub fn append_under(&self, batch: &Bytes, options: &AppendOptions, what: M::Written) -> Result<(), M::Error> {
+    pub fn append_under(&self, batch: &Bytes, options: &AppendOptions, what: M::WriteContent) -> Result<(), M::Error> {
         // Reserve the queue slot first, because every appended write must be applied.
         let place = self.queue.try_reserve().map_err(|_| CoordinatorError::NotAvailable)?;
         if self.pending_bytes.load(Ordering::Relaxed) > PENDING_BYTES_MAX {
@@ -113,9 +118,9 @@ impl<M: Machine> ShardLog<M> {
         }
         let append = self.partition.append(batch, options).map_err(|error| {
             let refused = CoordinatorError::from(&error);
-            if let Some(unsaid) = self.refusals.allow() {
+            if let Some(suppressed) = self.refusals.allow() {
                 let partition = self.partition_index();
-                tracing::warn!(partition, %error, %refused, unsaid, "{} could not be written", M::NAME);
+                tracing::warn!(partition, %error, %refused, suppressed, "{} could not be written", M::NAME);
             }
             refused
         })?;

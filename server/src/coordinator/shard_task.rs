@@ -126,7 +126,12 @@ impl<M: Machine> ShardTask<M> {
     }
 
     /// Applies committed writes in log order. Returns at the first write whose outcome is unknown.
-    async fn settle(&self, mut written: mpsc::Receiver<PendingWrite<M::Written>>, pending: &AtomicUsize, epoch: i32) {
+    async fn settle(
+        &self,
+        mut written: mpsc::Receiver<PendingWrite<M::WriteContent>>,
+        pending: &AtomicUsize,
+        epoch: i32,
+    ) {
         let mut last_offset = -1;
         while let Some(PendingWrite { append, what, bytes }) = written.recv().await {
             #[cfg(test)]

@@ -15,7 +15,7 @@ use super::{
 
 /// The groups loaded so far.
 #[derive(Default)]
-pub(super) struct Loading {
+pub(super) struct LoadState {
     by_id: HashMap<String, (Option<GroupMetadataValue>, GroupOffsets)>,
     /// The consumer-protocol groups. Their earlier classic state is in `by_id`.
     consumers: HashMap<String, consumer::Group>,
@@ -23,7 +23,7 @@ pub(super) struct Loading {
     in_transaction: HashMap<i64, HashSet<String>>,
 }
 
-impl Loading {
+impl LoadState {
     /// Applies one record.
     pub fn take(&mut self, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
         if batch.attributes.is_control() {

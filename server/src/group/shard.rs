@@ -13,7 +13,7 @@ use super::{
     error::GroupError,
     groups::{GroupEntry, Groups},
     kind::GroupKind,
-    load::Loading,
+    load::LoadState,
     message::{
         CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinError, JoinGroup, JoinResponse,
         LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, SyncResponse, TopicCommit,
@@ -275,14 +275,14 @@ impl Machine for GroupShard {
     const NAME: &'static str = "groups";
     type Config = GroupContext;
     type Error = GroupError;
-    type Loading = Loading;
-    type Written = GroupWrite;
+    type LoadState = LoadState;
+    type WriteContent = GroupWrite;
 
-    fn load(loading: &mut Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
+    fn load(loading: &mut LoadState, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
         loading.take(batch, record)
     }
 
-    fn begin(loading: Loading, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
+    fn begin(loading: LoadState, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
         let groups = loading.finish(log.partition_index(), at.now);
         let retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
         let mut led = Self { groups, log, waiting: HashMap::new(), next_token: 0, retention_ms };

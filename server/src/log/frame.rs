@@ -18,7 +18,7 @@ use crate::os::disk::SharedFile;
 
 /// The format of a segment whose frames have consecutive Raft indexes.
 const PLAIN_FORMAT: u16 = 1;
-/// The format of a compacted segment, which has gaps and ends with a [`CompactionTrailer`] trailer.
+/// The format of a compacted segment, which has gaps and ends with a [`CompactionTrailer`].
 const COMPACTED_FORMAT: u16 = 2;
 /// The newest segment format there is.
 pub(super) const SEGMENT_FORMAT: u16 = COMPACTED_FORMAT;

@@ -69,8 +69,8 @@ pub(super) async fn accept_loop(
                 }
             }
             Err(error) => {
-                if let Some(unsaid) = net.log_limit.allow() {
-                    tracing::warn!(%error, unsaid, "connection not accepted");
+                if let Some(suppressed) = net.log_limit.allow() {
+                    tracing::warn!(%error, suppressed, "connection not accepted");
                 }
                 sleep(ACCEPT_BACKOFF).await;
             }
@@ -182,8 +182,8 @@ impl Drop for ConnectionGuard {
 
 fn not_admitted(net: &Net, peer: IpAddr, why: NotAdmitted) {
     net.metrics.not_admitted(why.reason());
-    if let Some(unsaid) = net.log_limit.allow() {
-        tracing::warn!(%peer, %why, unsaid, "connection refused");
+    if let Some(suppressed) = net.log_limit.allow() {
+        tracing::warn!(%peer, %why, suppressed, "connection refused");
     }
 }
 
@@ -191,7 +191,7 @@ fn closed(net: &Net, peer: IpAddr, why: &Close) {
     net.metrics.closed(why.reason());
     if !why.is_notable() {
         tracing::debug!(%peer, %why, "connection closed");
-    } else if let Some(unsaid) = net.log_limit.allow() {
-        tracing::warn!(%peer, %why, unsaid, "connection closed");
+    } else if let Some(suppressed) = net.log_limit.allow() {
+        tracing::warn!(%peer, %why, suppressed, "connection closed");
     }
 }

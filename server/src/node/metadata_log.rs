@@ -8,13 +8,14 @@ use uuid::Uuid;
 use super::error::StartError;
 use crate::{
     controller::{
-        Changing, Committed, MetadataLog, ProposeError, Proposing, Quorum, QuorumReplica, Starting, VoterChange,
+        Committed, MetadataLog, ProposeError, ProposeFuture, Quorum, QuorumReplica, Starting, VoterChange,
+        VoterChangeFuture,
     },
     log::Log,
     metadata::{Image, MetadataRecord, NO_BROKER},
     os::clock::Clock,
     partition::{AppendError, AppendOptions, FetchParams, Partition},
-    raft::{NodeId, Replica, Role, Standing},
+    raft::{MemberProgress, NodeId, Replica, Role},
 };
 
 /// How long a change of the metadata may wait for a majority.
@@ -32,7 +33,7 @@ pub(super) struct PartitionLog {
 }
 
 impl MetadataLog for PartitionLog {
-    fn propose(&self, records: &[MetadataRecord]) -> Proposing<'_> {
+    fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
         let now_ms = self.clock.wall_ms();
         let mut builder = BatchBuilder::new();
         for record in records {
@@ -64,7 +65,7 @@ impl MetadataLog for PartitionLog {
         })
     }
 
-    fn change_voters(&self, change: VoterChange) -> Changing<'_> {
+    fn change_voters(&self, change: VoterChange) -> VoterChangeFuture<'_> {
         Box::pin(self.change_members(change))
     }
 
@@ -116,7 +117,7 @@ impl PartitionLog {
 }
 
 /// Describes another replica. Only the leader knows its progress.
-fn there(node: NodeId, known: Option<&Standing>, now_ms: i64) -> QuorumReplica {
+fn there(node: NodeId, known: Option<&MemberProgress>, now_ms: i64) -> QuorumReplica {
     let at = |age_ms: Option<u64>| age_ms.and_then(|ms| i64::try_from(ms).ok()).map_or(-1, |ms| now_ms - ms);
     let heard = known.and_then(|standing| standing.contact_ms);
     // A replica counts as caught up only until its last response, even if nothing was written since.
@@ -134,13 +135,13 @@ fn there(node: NodeId, known: Option<&Standing>, now_ms: i64) -> QuorumReplica {
 /// # Errors
 /// The log is damaged or has a record of a newer version.
 pub(super) fn replay(partition: &Partition) -> Result<(Image, i64), StartError> {
-    let mut replayed = Replayed::from(partition.log_start_offset().max(0));
+    let mut replayed = ReplayState::from(partition.log_start_offset().max(0));
     read_batches(partition, replayed.start, |base_offset, records, next_offset| {
         replayed.take(base_offset, records, next_offset);
     })?;
-    let Replayed { image, start, next, whole } = replayed;
+    let ReplayState { image, start, next, whole } = replayed;
     if !whole {
-        return Err(unreadable(format!("it begins at offset {start}, and not with a snapshot")));
+        return Err(unreadable(format!("it begins at offset {start} without a snapshot")));
     }
     Ok((image, next))
 }
@@ -167,7 +168,7 @@ pub(super) fn deleted_topics(partition: &Partition) -> HashSet<Uuid> {
 pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
     let bounds = |log: &Log| (log.log_start_offset(), log.log_end_offset());
     let (start, end) = replica.look(bounds).map_err(unreadable)?;
-    let mut replayed = Replayed::from(start);
+    let mut replayed = ReplayState::from(start);
     let read = |offset| {
         let read = replica.look(|log| log.read(offset, READ_BYTES, true, end)).map_err(unreadable)?;
         let mut bytes = Vec::new();
@@ -190,7 +191,7 @@ pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
 }
 
 /// The state of a replay.
-struct Replayed {
+struct ReplayState {
     image: Image,
     /// The log start offset.
     start: i64,
@@ -199,7 +200,7 @@ struct Replayed {
     whole: bool,
 }
 
-impl Replayed {
+impl ReplayState {
     fn from(start: i64) -> Self {
         Self { image: Image::default(), start, next: start, whole: true }
     }
@@ -287,7 +288,7 @@ mod tests {
     fn a_replica_that_lags_is_told_with_its_end_and_its_times() {
         let node = NodeId::new(2, 0);
         let last_logged = |caught_up_ms, contact_ms| {
-            let standing = Standing { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };
+            let standing = MemberProgress { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };
             let QuorumReplica { broker_id, log_end_offset, last_fetch_ms, last_caught_up_ms } =
                 there(node, Some(&standing), 10_000);
             assert_eq!((broker_id, log_end_offset), (2, 7));

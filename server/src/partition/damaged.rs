@@ -41,8 +41,7 @@ pub fn renew_metadata(storage: &Storage, random: &Random) -> Result<(), StorageE
     let incarnation = random_incarnation(random);
     tracing::error!(
         incarnation,
-        "this broker's copy of the cluster's metadata cannot be trusted: it is set aside, and filled anew \
-        by the others; if most of the voters say so, `tidemark cluster recover` shows what survives"
+        "this broker's copy of the cluster's metadata cannot be trusted: it is set aside, and copied again from other brokers; if most voters report this, `tidemark cluster recover` shows what survives"
     );
     // The new incarnation is stored first, so that a restart cannot mistake an empty log for the old replica.
     storage.join_cluster(&properties.cluster_id, &properties.quorum, incarnation)?;
@@ -77,8 +76,7 @@ impl Partitions {
             let (since, mut told) = before.get(&key).copied().unwrap_or_else(|| (Instant::now(), false));
             if !told && since.elapsed() > LEADERLESS_TIMEOUT {
                 told = true;
-                tracing::error!(topic_id = %key.0, partition = key.1, %node, "this replica cannot be trusted, and nobody leads \
-                    its partition who could fill another: start the other brokers that hold it; if they cannot be trusted \
+                tracing::error!(topic_id = %key.0, partition = key.1, %node, "this replica cannot be trusted, and its partition has no leader to copy a replacement from: start the other brokers that hold it; if they cannot be trusted \
                     either, `tidemark cluster recover` shows what survives");
             }
             orphans.insert(key, (since, told));

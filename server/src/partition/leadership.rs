@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{partition::Partition, partitions::Partitions};
 use crate::{
     metadata::{PartitionInfo, Replica},
-    raft::{NodeId, RaftGroupError, RaftGroupStatus, Role, Standing},
+    raft::{MemberProgress, NodeId, RaftGroupError, RaftGroupStatus, Role},
 };
 
 /// The in-sync replicas change without an event, so cached values expire after this time.
@@ -178,13 +178,13 @@ impl Partition {
     ///
     /// # Errors
     /// The change is not complete, but may still take effect.
-    pub async fn go_on_alone(&self, info: &PartitionInfo) -> Result<bool, RaftGroupError> {
+    pub async fn become_sole_voter(&self, info: &PartitionInfo) -> Result<bool, RaftGroupError> {
         let groups = self.groups.get().ok_or(RaftGroupError::NotRunning)?;
-        groups.go_on_alone(&self.replica, |node| info.is_gone(node.into())).await
+        groups.become_sole_voter(&self.replica, |node| info.is_gone(node.into())).await
     }
 
     /// Returns the replication state of all members. It is empty unless this broker is the leader.
-    pub fn standings(&self) -> Vec<Standing> {
+    pub fn standings(&self) -> Vec<MemberProgress> {
         let standings = self.groups.get().map(|groups| groups.standings(&self.replica, self.lag_ms_max));
         standings.and_then(Result::ok).unwrap_or_default()
     }
@@ -201,7 +201,7 @@ impl Partition {
     /// Returns the state of the other replicas. It is empty unless this broker is the leader.
     pub fn followers(&self) -> Vec<Follower> {
         let others = self.standings().into_iter().filter(|standing| standing.node.broker() != self.broker_id);
-        let follower = |Standing { node, in_sync, log_end_offset, caught_up_ms, .. }| Follower {
+        let follower = |MemberProgress { node, in_sync, log_end_offset, caught_up_ms, .. }| Follower {
             broker_id: node.broker(),
             in_sync,
             log_end_offset,

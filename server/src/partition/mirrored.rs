@@ -16,7 +16,7 @@ use super::{
     append::{AckLevel, Append, AppendError},
     partition::Partition,
     settings::PartitionSettings,
-    validate::{PACKED_RECORDS_MAX, Validated, invalid},
+    validate::{PACKED_RECORDS_MAX, ValidatedBatch, invalid},
 };
 use crate::raft::Condition;
 
@@ -64,7 +64,7 @@ impl Partition {
 }
 
 /// Splits the bytes into batches and validates each one.
-fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<Validated>, AppendError> {
+fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<ValidatedBatch>, AppendError> {
     let (mut rest, mut end, mut batches) = (records.clone(), 0, Vec::new());
     while !rest.is_empty() {
         let corrupt = |error: batch::BatchError| AppendError::CorruptMessage(error.to_string());
@@ -77,7 +77,7 @@ fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<Validate
         check_header(&header, end)?;
         check_records(&header, &batch, settings)?;
         end = header.next_offset();
-        batches.push(Validated { batch, header, log_append_time_ms: -1 });
+        batches.push(ValidatedBatch { batch, header, log_append_time_ms: -1 });
     }
     Ok(batches)
 }

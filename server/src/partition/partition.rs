@@ -16,7 +16,7 @@ use super::{
     presence::Presence,
     reassignment::ReassignmentTarget,
     settings::PartitionSettings,
-    validate::{Validated, validate},
+    validate::{ValidatedBatch, validate},
     waiters::{CommitError, FetchWaiter, WaitCondition, Waiters},
 };
 use crate::{
@@ -166,7 +166,7 @@ impl Partition {
 
     pub(super) fn propose(
         &self,
-        validated: &Validated,
+        validated: &ValidatedBatch,
         condition: Condition,
         (acks, needed): (AckLevel, usize),
         now_ms: i64,

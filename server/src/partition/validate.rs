@@ -30,7 +30,7 @@ pub struct RecordErrors {
 
 /// A batch that may be appended.
 #[derive(Debug)]
-pub(super) struct Validated {
+pub(super) struct ValidatedBatch {
     /// As sent, unless the topic asked for a rewrite.
     pub(super) batch: Bytes,
     /// The header of `batch`.
@@ -60,11 +60,11 @@ pub(super) fn validate(
     settings: &PartitionSettings,
     options: &AppendOptions,
     now_ms: i64,
-) -> Result<Validated, AppendError> {
+) -> Result<ValidatedBatch, AppendError> {
     let bytes = only_batch(bytes, options)?;
     let header = checked(&bytes, header, settings, options)?;
     if options.origin == AppendOrigin::Coordinator {
-        return Ok(Validated { batch: bytes, header, log_append_time_ms: NO_TIMESTAMP });
+        return Ok(ValidatedBatch { batch: bytes, header, log_append_time_ms: NO_TIMESTAMP });
     }
     client_rules(&header, settings, options)?;
     let seen = record_rules(&header, &bytes, settings, now_ms)?;
@@ -103,7 +103,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
         return Ok(None);
     };
     if length < LEGACY_OVERHEAD {
-        return Err(AppendError::CorruptMessage(format!("batch length {length} is below the smallest there is")));
+        return Err(AppendError::CorruptMessage(format!("batch length {length} is below the minimum")));
     }
     let size = batch::LENGTH_PREFIX + length as usize;
     Ok((bytes.len() >= size.max(MAGIC_END)).then_some(size))
@@ -335,7 +335,7 @@ fn rewritten(
     settings: &PartitionSettings,
     max_timestamp: Option<i64>,
     now_ms: i64,
-) -> Result<Validated, AppendError> {
+) -> Result<ValidatedBatch, AppendError> {
     let mut batch = bytes;
     if let CompressionSetting::Codec(codec, level) = settings.compression
         && header.compression() != Some(codec)
@@ -360,7 +360,7 @@ fn rewritten(
         batch = builder::sealed(header, batch.get(HEADER_LEN..).unwrap_or_default());
         header = BatchHeader::parse(&batch).map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
     }
-    Ok(Validated { batch, header, log_append_time_ms })
+    Ok(ValidatedBatch { batch, header, log_append_time_ms })
 }
 
 fn bad_timestamps(errors: Vec<(i32, String)>) -> AppendError {

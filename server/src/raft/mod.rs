@@ -30,8 +30,8 @@ mod storage;
 pub use commit::{CommitListener, VisibleData};
 pub use condition::Condition;
 pub use consensus::{
-    Carrier, CarrierError, FollowerStatus, Lane, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus,
-    RaftGroupTiming, RaftGroups, ServeError, SpreadError, Standing,
+    Carrier, CarrierError, FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError,
+    RaftGroupStatus, RaftGroupTiming, RaftGroups, ServeError, SpreadError,
 };
 pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;

@@ -19,7 +19,7 @@ use super::{
     error::{CallError, NotAdmitted, REFUSAL_BYTES_MAX},
     frame::{Form, Frame},
     hello::{Answer, Envelope, Hello},
-    line::{Line, ResponseSender},
+    line::{PeerConnection, ResponseSender},
     metrics::ConnectionGuard,
     reader::FrameReader,
     shared::IdTaken,
@@ -36,7 +36,7 @@ const LINE_BYTES_PER_MS: usize = 256;
 const NO_CALL: u64 = u64::MAX;
 
 /// Runs one connection of a line, from connecting until it closes.
-pub(super) async fn run(line: Arc<Line>) {
+pub(super) async fn run(line: Arc<PeerConnection>) {
     let mut unfinished = TaskGuard(Some(line.clone()));
     match open(&line).await {
         Err(error) => line.not_opened(&error),
@@ -55,7 +55,7 @@ pub(super) async fn run(line: Arc<Line>) {
 }
 
 /// Makes the line usable again if its task panics or is cancelled.
-struct TaskGuard(Option<Arc<Line>>);
+struct TaskGuard(Option<Arc<PeerConnection>>);
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {
@@ -65,7 +65,7 @@ impl Drop for TaskGuard {
     }
 }
 
-async fn open(line: &Line) -> Result<Box<dyn Wire>, CallError> {
+async fn open(line: &PeerConnection) -> Result<Box<dyn Wire>, CallError> {
     let unreachable = |why: String| CallError::Unreachable { broker_id: line.to, why };
     let handshake_max = line.shared.config.handshake_max;
     let opening = async {
@@ -86,7 +86,7 @@ async fn open(line: &Line) -> Result<Box<dyn Wire>, CallError> {
 }
 
 /// Sends the handshake and checks the response.
-async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError> {
+async fn greet(line: &PeerConnection, stream: &mut Box<dyn Wire>) -> Result<(), CallError> {
     let unreachable = |close: Close| CallError::Unreachable { broker_id: line.to, why: close.to_string() };
     let us = line.shared.us();
     let hello = Hello {
@@ -114,7 +114,7 @@ async fn greet(line: &Line, stream: &mut Box<dyn Wire>) -> Result<(), CallError>
 
 /// A connection and its pending calls.
 struct OutboundConnection<S> {
-    line: Arc<Line>,
+    line: Arc<PeerConnection>,
     stream: S,
     reader: FrameReader,
     writer: FrameWriter,
@@ -135,7 +135,7 @@ struct PendingCall {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
-    fn new(line: Arc<Line>, stream: S) -> Self {
+    fn new(line: Arc<PeerConnection>, stream: S) -> Self {
         let reader = FrameReader::new(line.shared.budget.clone(), line.shared.config.frame_bytes_max);
         let (writer, watchdog) = (FrameWriter::default(), Watchdog::default());
         let (waiting, first_since) = (VecDeque::new(), Instant::now());

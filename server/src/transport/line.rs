@@ -41,7 +41,7 @@ pub(super) struct QueuedCall {
 
 /// Calls to one broker on one lane.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct PeerConnection {
     pub(super) shared: Arc<Shared>,
     pub(super) to: i32,
     pub(super) lane: Lane,
@@ -71,7 +71,7 @@ struct LineState {
     ended: Option<CallError>,
 }
 
-impl Line {
+impl PeerConnection {
     pub(super) fn new(shared: Arc<Shared>, to: i32, lane: Lane, host: String, port: u16) -> Self {
         let state = LineState {
             queue: VecDeque::new(),
@@ -185,8 +185,8 @@ impl Line {
             self.log_once(&error);
         } else if !close.is_notable() {
             tracing::debug!(broker = self.to, lane = self.lane.name(), %close, "connection to a broker ended");
-        } else if let Some(unsaid) = self.shared.log_limit.allow() {
-            tracing::warn!(broker = self.to, lane = self.lane.name(), %close, unsaid, "connection to a broker closed");
+        } else if let Some(suppressed) = self.shared.log_limit.allow() {
+            tracing::warn!(broker = self.to, lane = self.lane.name(), %close, suppressed, "connection to a broker closed");
         }
         let calls = self.back_off(&CallError::Unreachable { broker_id: self.to, why: why.clone() });
         let unsent = if close.is_stall() { error.clone() } else { CallError::Unreachable { broker_id: self.to, why } };

@@ -59,13 +59,13 @@ pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
             }
             (Ok((_, peer)), Err(_)) => {
                 port.shared.metrics.closed("handshakes");
-                if let Some(unsaid) = port.shared.log_limit.allow() {
-                    tracing::warn!(%peer, unsaid, "too many handshakes are pending; closing the new connection");
+                if let Some(suppressed) = port.shared.log_limit.allow() {
+                    tracing::warn!(%peer, suppressed, "too many handshakes are pending; closing the new connection");
                 }
             }
             (Err(error), _) => {
-                if let Some(unsaid) = port.shared.log_limit.allow() {
-                    tracing::warn!(%error, unsaid, "connection of a broker not accepted");
+                if let Some(suppressed) = port.shared.log_limit.allow() {
+                    tracing::warn!(%error, suppressed, "connection of a broker not accepted");
                 }
                 sleep(ACCEPT_BACKOFF).await;
             }
@@ -91,11 +91,11 @@ impl Port {
             audit::login_failed(None, peer, "broker TLS", &close);
         } else if !close.is_notable() {
             tracing::debug!(%peer, %close, "connection of a broker ended");
-        } else if let Some(unsaid) = shared.log_limit.allow() {
+        } else if let Some(suppressed) = shared.log_limit.allow() {
             if let Close::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } = &close {
-                tracing::error!(%peer, %close, unsaid, next_step = why.next_step(), "connection of a broker refused");
+                tracing::error!(%peer, %close, suppressed, next_step = why.next_step(), "connection of a broker refused");
             } else {
-                tracing::warn!(%peer, %close, unsaid, "connection of a broker closed");
+                tracing::warn!(%peer, %close, suppressed, "connection of a broker closed");
             }
         }
     }

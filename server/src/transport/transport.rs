@@ -21,7 +21,7 @@ use super::{
     dial::{Dialer, TcpDialer, Wire},
     error::CallError,
     identity::{Identity, Lane},
-    line::{Line, QueuedCall},
+    line::{PeerConnection, QueuedCall},
     listener::{Port, accept_loop},
     metrics::TransportMetrics,
     serving::Service,
@@ -59,7 +59,7 @@ pub struct Transport {
 
 #[derive(Debug, Default)]
 struct Peers {
-    lines: HashMap<i32, [Arc<Line>; Lane::ALL.len()]>,
+    lines: HashMap<i32, [Arc<PeerConnection>; Lane::ALL.len()]>,
     closed: bool,
 }
 
@@ -90,8 +90,8 @@ impl Transport {
         if known || peers.closed || broker_id == self.shared.identity.broker_id {
             return;
         }
-        let lines =
-            Lane::ALL.map(|lane| Arc::new(Line::new(self.shared.clone(), broker_id, lane, host.to_owned(), port)));
+        let lines = Lane::ALL
+            .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), broker_id, lane, host.to_owned(), port)));
         let former = peers.lines.insert(broker_id, lines);
         drop(peers);
         end(former.iter().flatten(), &CallError::NoAddress(broker_id));
@@ -101,11 +101,12 @@ impl Transport {
     pub fn join_cluster(&self, cluster_id: &str) {
         self.shared.join(cluster_id);
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
-        let former: Vec<[Arc<Line>; Lane::ALL.len()]> = peers.lines.values().cloned().collect();
+        let former: Vec<[Arc<PeerConnection>; Lane::ALL.len()]> = peers.lines.values().cloned().collect();
         for lines in peers.lines.values_mut() {
             let [line, _] = lines.clone();
             let (host, port) = (line.host.clone(), line.port);
-            *lines = Lane::ALL.map(|lane| Arc::new(Line::new(self.shared.clone(), line.to, lane, host.clone(), port)));
+            *lines = Lane::ALL
+                .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), line.to, lane, host.clone(), port)));
         }
         drop(peers);
         end(former.iter().flatten(), &CallError::Stopped);
@@ -196,7 +197,7 @@ impl Transport {
     }
 }
 
-fn end<'a>(lines: impl Iterator<Item = &'a Arc<Line>>, error: &CallError) {
+fn end<'a>(lines: impl Iterator<Item = &'a Arc<PeerConnection>>, error: &CallError) {
     for line in lines {
         line.end(error);
     }

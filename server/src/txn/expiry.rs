@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{
     error::TxnError,
     record,
-    shard::{OperationContext, TxnShard, Written, weight},
+    shard::{OperationContext, TxnShard, WriteContent, weight},
     transaction::Transaction,
 };
 
@@ -77,7 +77,7 @@ impl TxnShard {
         for chunk in ids.chunks(TOMBSTONES_MAX) {
             let keys = chunk.iter().filter_map(|id| record::encode_key(id).ok());
             let records: Vec<_> = keys.map(|key| (key, None)).collect();
-            if let Err(error) = self.log.append(at.now.wall_ms, &records, Written::Forgotten(chunk.to_vec())) {
+            if let Err(error) = self.log.append(at.now.wall_ms, &records, WriteContent::Forgotten(chunk.to_vec())) {
                 tracing::warn!(%error, "failed to delete transactional ids; retrying later");
                 return;
             }

@@ -73,7 +73,7 @@ pub(super) struct TxnShard {
 
 /// The content of a pending write.
 #[derive(Debug)]
-pub(super) enum Written {
+pub(super) enum WriteContent {
     /// The new state of a transactional id.
     Becomes { id: Arc<str>, next: Box<Transaction>, done: oneshot::Sender<()> },
     /// Tombstones for these ids.
@@ -224,7 +224,7 @@ impl TxnShard {
         let id: Arc<str> = self.by_id.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
         let (done, receiver) = oneshot::channel();
         let fresh = Transaction::new(next.producer.id, next.update_ms);
-        let what = Written::Becomes { id: id.clone(), next: Box::new(next), done };
+        let what = WriteContent::Becomes { id: id.clone(), next: Box::new(next), done };
         self.log.append(at.now.wall_ms, &[record], what)?;
         let entry = self.by_id.entry(id);
         if let std::collections::hash_map::Entry::Vacant(vacant) = &entry {
@@ -295,10 +295,10 @@ impl Machine for TxnShard {
     const NAME: &'static str = "transactions";
     type Config = Shared;
     type Error = TxnError;
-    type Loading = HashMap<Arc<str>, Transaction>;
-    type Written = Written;
+    type LoadState = HashMap<Arc<str>, Transaction>;
+    type WriteContent = WriteContent;
 
-    fn load(loading: &mut Self::Loading, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
+    fn load(loading: &mut Self::LoadState, batch: &BatchHeader, record: &Record<'_>) -> Result<(), RecordError> {
         if batch.attributes.is_control() {
             return Ok(());
         }
@@ -310,7 +310,7 @@ impl Machine for TxnShard {
         Ok(())
     }
 
-    fn begin(loading: Self::Loading, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
+    fn begin(loading: Self::LoadState, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
         let (by_id, config) = (HashMap::with_capacity(loading.len()), &at.config.config);
         let abort_ms = at.now.mono_ms + config.abort_interval_ms;
         let expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
@@ -319,14 +319,14 @@ impl Machine for TxnShard {
         led
     }
 
-    fn settle(&mut self, written: Written, at: OperationContext<'_>) {
+    fn settle(&mut self, written: WriteContent, at: OperationContext<'_>) {
         match written {
-            Written::Becomes { id, next, done } => {
+            WriteContent::Becomes { id, next, done } => {
                 self.becomes(&id, *next, at.config);
                 // The receiver may have been dropped.
                 let _ = done.send(());
             }
-            Written::Forgotten(ids) => ids.iter().for_each(|id| self.forget(id)),
+            WriteContent::Forgotten(ids) => ids.iter().for_each(|id| self.forget(id)),
         }
     }
 

@@ -15,8 +15,8 @@ use kafka_protocol::{
 use super::{super::answer_forwarded, *};
 use crate::{
     controller::{
-        Answer, Calling, Heartbeat, Leadership, MessageKind, Order, OrderAnswer, Peers, Registration, Request as Said,
-        Role,
+        Answer, Heartbeat, Leadership, MessageKind, Order, OrderAnswer, PeerCallFuture, Peers, Registration,
+        Request as ControllerRequest, Role,
     },
     metadata::{Endpoint, first_replicas},
 };
@@ -27,7 +27,7 @@ use uuid::Uuid;
 struct Reach(Arc<Mutex<BTreeMap<i32, Arc<BrokerServices>>>>);
 
 impl Forward for Reach {
-    fn forward(&self, to: i32, frame: Bytes) -> Forwarding {
+    fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture {
         let broker = self.0.lock().unwrap().get(&to).cloned();
         Box::pin(async move {
             let broker = broker.ok_or(ForwardError::Unreachable("cut off".into()))?;
@@ -40,7 +40,7 @@ impl Forward for Reach {
 struct AcceptingLeaders;
 
 impl Peers for AcceptingLeaders {
-    fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> Calling {
+    fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let order = Order::decode(&message).map_err(|error| error.to_string());
         Box::pin(async move { order.map(|_| OrderAnswer::Done.encode()) })
     }
@@ -76,7 +76,7 @@ impl Pair {
                 raft: endpoint(9093),
                 rack: Some(format!("r{id}")),
             };
-            assert_eq!(pair.say(&Said::Register(registration)).await, Answer::Done);
+            assert_eq!(pair.say(&ControllerRequest::Register(registration)).await, Answer::Done);
             pair.beat(id, false).await;
         }
         pair.beat(3, true).await;
@@ -93,7 +93,7 @@ impl Pair {
         }
     }
 
-    async fn say(&self, said: &Said) -> Answer {
+    async fn say(&self, said: &ControllerRequest) -> Answer {
         let answer = self.brokers[0].controller.serve(said.broker_id(), &said.encode()).await;
         Answer::decode(&answer).unwrap()
     }
@@ -101,7 +101,10 @@ impl Pair {
     async fn beat(&self, broker_id: i32, wants_fence: bool) {
         let (incarnation, metadata_offset) = (incarnation(broker_id), 1000);
         let beat = Heartbeat { broker_id, incarnation, metadata_offset, wants_fence, wants_shutdown: false };
-        assert_eq!(self.say(&Said::Heartbeat(beat)).await, Answer::Heard { fenced: wants_fence, may_stop: false });
+        assert_eq!(
+            self.say(&ControllerRequest::Heartbeat(beat)).await,
+            Answer::Heard { fenced: wants_fence, may_stop: false }
+        );
     }
 
     /// Applies the records of broker 1 on broker 2.
@@ -123,7 +126,7 @@ impl Pair {
         let voters = first_replicas(&[1, 2, 3]);
         let led =
             Leadership { topic_id: made.topic_id, partition: 0, leader_epoch: 4, isr: vec![2, 1, 3], members: voters };
-        let report = Said::Report { broker_id: 2, incarnation: incarnation(2), leaderships: vec![led] };
+        let report = ControllerRequest::Report { broker_id: 2, incarnation: incarnation(2), leaderships: vec![led] };
         assert_eq!(self.say(&report).await, Answer::Done);
         self.follow();
         made.topic_id
@@ -162,7 +165,7 @@ fn metadata(name: &str) -> MetadataRequest {
 struct OlderRelease(Reach);
 
 impl Forward for OlderRelease {
-    fn forward(&self, to: i32, frame: Bytes) -> Forwarding {
+    fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture {
         match frame[0] {
             0xff => Box::pin(async { Err(ForwardError::Refused("unknown API key".into())) }),
             _ => self.0.forward(to, frame),

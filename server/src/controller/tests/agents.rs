@@ -17,7 +17,7 @@ type RaftGroups = Arc<Mutex<Vec<(i32, i32)>>>;
 struct HandOver(RaftGroups);
 
 impl Peers for HandOver {
-    fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> Calling {
+    fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let Order::Transfer { partition, to, .. } = Order::decode(&message).unwrap();
         let (leader, epoch) = &mut self.0.lock().unwrap()[partition as usize];
         let answer = if *leader == broker_id { OrderAnswer::Done } else { OrderAnswer::NotLeader };

@@ -14,7 +14,7 @@ struct Leaders(Arc<Mutex<(Sent, BTreeMap<i32, OrderAnswer>)>>);
 type Sent = Vec<(i32, Order)>;
 
 impl Peers for Leaders {
-    fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> Calling {
+    fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let mut state = self.0.lock().unwrap();
         state.0.push((broker_id, Order::decode(&message).unwrap()));
         let answer = state.1.get(&broker_id).cloned();
@@ -331,7 +331,7 @@ async fn a_lost_log_is_replaced_while_most_others_are_in_sync() {
 struct Slow(Memory, Arc<AtomicBool>);
 
 impl MetadataLog for Slow {
-    fn propose(&self, records: &[MetadataRecord]) -> Proposing<'_> {
+    fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
         let committed = self.0.propose(records);
         if self.1.load(Ordering::Relaxed) { Box::pin(std::future::pending()) } else { committed }
     }
@@ -439,7 +439,7 @@ async fn a_broker_stops_once_others_lead_what_it_led() {
 struct LocalPeers(Arc<Mutex<Option<Arc<Controller>>>>);
 
 impl Peers for LocalPeers {
-    fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> Calling {
+    fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let controller = self.0.lock().unwrap().clone();
         Box::pin(async move {
             let from = Request::decode(&message).unwrap().broker_id();

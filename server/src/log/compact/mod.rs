@@ -9,7 +9,8 @@
 //! A pass reads the dirty records into a map from key to last offset. It then rewrites each segment below the cleanable
 //! end without the superseded records, merging small neighbours. It works from the oldest segment on, so an old value
 //! never outlives its tombstone, even if the pass is interrupted. Each compacted segment ends with a trailer
-//! ([`super::CompactionTrailer`]) that records the range it covers and how far it is clean, so no other state is persisted.
+//! ([`super::CompactionTrailer`]) that records the range it covers and how far it is clean, so no other state is
+//! persisted.
 //!
 //! Records of aborted transactions are removed, and those of committed ones are compacted normally. A marker stays
 //! while any record of its transaction does, and then for `delete.retention.ms`, because a consumer may be waiting for

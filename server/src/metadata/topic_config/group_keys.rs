@@ -24,8 +24,8 @@ const fn acting(key: TopicKey) -> TopicKey {
 }
 
 const ASSIGNMENT_INTERVAL: &str = "shortest time between two assignments";
-const HEARTBEAT_INTERVAL: &str = "how often members are to be heard from";
-const SESSION_TIMEOUT: &str = "how long a member may be silent";
+const HEARTBEAT_INTERVAL: &str = "the interval between a member's heartbeats";
+const SESSION_TIMEOUT: &str = "how long a member may send no heartbeat before it is removed";
 const ASSIGNMENT_INTERVALS: Valid = Valid::Range(0, 15_000);
 const HEARTBEAT_INTERVALS: Valid = Valid::Range(5_000, 15_000);
 const SESSION_TIMEOUTS: Valid = Valid::Range(45_000, 60_000);
@@ -67,8 +67,8 @@ pub static GROUP_KEYS: &[TopicKey] = &[
         acts: false,
         doc: "whether a share group sees records of open and aborted transactions",
     },
-    number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Valid::Range(100, 4_000), "records of a partition that may be out at once"),
-    number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Valid::Range(15_000, 60_000), "how long a record is lent"),
+    number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Valid::Range(100, 4_000), "how many records of a partition may be locked at once"),
+    number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Valid::Range(15_000, 60_000), "how long an acquired record stays locked"),
     TopicKey {
         name: "share.renew.acknowledge.enable",
         kind: Boolean,
@@ -76,7 +76,7 @@ pub static GROUP_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: false,
-        doc: "whether a record may be lent for longer",
+        doc: "whether a record's lock may be renewed",
     },
     number("share.session.timeout.ms", "group.share.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
     number("streams.assignment.interval.ms", "group.streams.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL),
@@ -104,7 +104,7 @@ pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: false,
-        doc: "which clients, as selector=pattern; none is all",
+        doc: "which clients, as selector=pattern; an empty list matches all",
     },
     TopicKey {
         name: "metrics",
@@ -113,7 +113,7 @@ pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: false,
-        doc: "which metrics, by the beginnings of their names; none is none",
+        doc: "which metrics, by name prefix; an empty list selects none",
     },
 ];
 

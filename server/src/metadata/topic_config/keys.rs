@@ -38,7 +38,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("compression.lz4.level"),
         valid: Valid::Range(1, 17),
         acts: false,
-        doc: "level for lz4 where the broker compresses; accepted, one level is used",
+        doc: "level for lz4 where the broker compresses; has no effect, because the level is fixed",
     },
     TopicKey {
         name: "compression.type",
@@ -74,7 +74,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.segment.delete.delay.ms"),
         valid: Valid::Min(0),
         acts: false,
-        doc: "accepted; files are removed at once, readers keep theirs open",
+        doc: "has no effect, because files are removed at once and readers keep them open",
     },
     TopicKey {
         name: "flush.messages",
@@ -128,7 +128,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.local.retention.bytes"),
         valid: Valid::Min(-2),
         acts: false,
-        doc: "accepted; there is no remote storage",
+        doc: "has no effect, because there is no remote storage",
     },
     TopicKey {
         name: "local.retention.ms",
@@ -137,7 +137,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.local.retention.ms"),
         valid: Valid::Min(-2),
         acts: false,
-        doc: "accepted; there is no remote storage",
+        doc: "has no effect, because there is no remote storage",
     },
     TopicKey {
         name: "max.compaction.lag.ms",
@@ -155,7 +155,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("message.max.bytes"),
         valid: Valid::Range(0, BATCH_BYTES_MAX as i64),
         acts: true,
-        doc: "largest batch that is taken, in bytes as stored",
+        doc: "largest batch that is accepted, in bytes as stored",
     },
     TopicKey {
         name: "message.timestamp.after.max.ms",
@@ -164,7 +164,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.message.timestamp.after.max.ms"),
         valid: Valid::Min(0),
         acts: true,
-        doc: "how far ahead of the broker a record time may lie",
+        doc: "how far ahead of the broker a record's timestamp may be",
     },
     TopicKey {
         name: "message.timestamp.before.max.ms",
@@ -173,7 +173,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.message.timestamp.before.max.ms"),
         valid: Valid::Min(0),
         acts: true,
-        doc: "how far behind the broker a record time may lie",
+        doc: "how far behind the broker a record's timestamp may be",
     },
     TopicKey {
         name: "message.timestamp.type",
@@ -218,7 +218,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.preallocate"),
         valid: Valid::Any,
         acts: false,
-        doc: "accepted; segments grow as they are written",
+        doc: "has no effect, because segments grow as they are written",
     },
     TopicKey {
         name: "remote.log.copy.disable",
@@ -227,7 +227,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: false,
-        doc: "accepted; there is no remote storage",
+        doc: "has no effect, because there is no remote storage",
     },
     TopicKey {
         name: "remote.log.delete.on.disable",
@@ -236,7 +236,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: false,
-        doc: "accepted; there is no remote storage",
+        doc: "has no effect, because there is no remote storage",
     },
     TopicKey {
         name: "remote.storage.enable",
@@ -254,7 +254,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.retention.bytes"),
         valid: Valid::Any,
         acts: true,
-        doc: "size a partition may have before old segments go, -1 for no bound",
+        doc: "size a partition may have before old segments are deleted, -1 for no limit",
     },
     TopicKey {
         name: "retention.ms",
@@ -263,7 +263,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.retention.ms"),
         valid: Valid::Min(-1),
         acts: true,
-        doc: "age at which records may go, -1 to keep them",
+        doc: "age at which records may be deleted, -1 to keep them",
     },
     TopicKey {
         name: "segment.bytes",
@@ -281,7 +281,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.index.size.max.bytes"),
         valid: Valid::Min(4),
         acts: false,
-        doc: "accepted; the index grows with the segment",
+        doc: "has no effect, because the index grows with the segment",
     },
     TopicKey {
         name: "segment.jitter.ms",
@@ -290,7 +290,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("log.roll.jitter.ms"),
         valid: Valid::Min(0),
         acts: false,
-        doc: "accepted; segments of many partitions may be closed together",
+        doc: "has no effect, because segments of many partitions may be closed together",
     },
     TopicKey {
         name: "segment.ms",
@@ -335,7 +335,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::OneOf(&["durable", "volatile"]),
         acts: true,
-        doc: "volatile keeps the log in memory: gone after a restart",
+        doc: "volatile keeps the log in memory, so a restart loses it",
     },
     TopicKey {
         name: "tidemark.validate.compressed",
@@ -344,7 +344,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: true,
-        doc: "unpacks what producers compressed, and refuses it if it is damaged",
+        doc: "decompresses produced batches and rejects corrupt ones",
     },
     TopicKey {
         name: "unclean.leader.election.enable",
@@ -353,7 +353,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: Some("unclean.leader.election.enable"),
         valid: Valid::Any,
         acts: false,
-        doc: "accepted; a replica that lacks acknowledged records never leads",
+        doc: "has no effect, because a replica that lacks acknowledged records never leads",
     },
     TopicKey {
         name: "write.caching",
@@ -362,6 +362,6 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         broker_key: None,
         valid: Valid::Any,
         acts: true,
-        doc: "acks=all from page caches, without a sync",
+        doc: "acknowledges acks=all writes from the page cache, before fsync",
     },
 ];

@@ -47,8 +47,8 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
     if voters != [node] {
         let voters: Vec<String> = voters.iter().map(|voter| voter.broker().to_string()).collect();
         return Err(StartError::Cluster(format!(
-            "the directory is of a cluster whose metadata broker {} keeps: start with --voters; \
-             what is left of a cluster starts without once all others were removed (`tidemark cluster remove`)",
+            "the directory belongs to a cluster whose metadata is on broker {}: start with --voters; \
+             a broker can start without it only after all others were removed (`tidemark cluster remove`)",
             voters.join(", ")
         )));
     }
@@ -111,8 +111,7 @@ fn not_alone(image: &Image, broker_id: i32) -> Option<String> {
     let other = image.brokers().find(|broker| broker.id != broker_id);
     let what = elsewhere.or_else(|| other.map(|broker| format!("broker {}", broker.id)))?;
     Some(format!(
-        "the directory is of a cluster with other brokers ({what} is not of this one alone): start with --voters, give every \
-         partition this broker only (`tidemark partition move`), and remove the others (`tidemark cluster remove`)"
+        "the directory belongs to a cluster with other brokers ({what} involves another broker): start with --voters, move every partition to this broker (`tidemark partition move`), and remove the others (`tidemark cluster remove`)"
     ))
 }
 

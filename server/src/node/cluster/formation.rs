@@ -121,7 +121,7 @@ fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i3
     }
     if !voters.contains(&node_id) {
         return refused(format!(
-            "and --voters does not name broker {node_id}: name it to make a cluster of these data, or join another with an empty directory"
+            "and --voters does not name broker {node_id}: add it to form a cluster from this data, or join another cluster with an empty directory"
         ));
     }
     match missing(node_id, voters, responses) {

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 
 use super::{kind::Kind, links::Links, peer_service::ResponseFuture};
 use crate::{
-    api::{BrokerServices, Forward, ForwardError, Forwarding, answer_forwarded},
+    api::{BrokerServices, Forward, ForwardError, ForwardFuture, answer_forwarded},
     transport::{Caller, Lane},
 };
 
@@ -19,7 +19,7 @@ const REFUSED: u8 = 2;
 const NOBODY: i32 = -1;
 
 impl Forward for Links {
-    fn forward(&self, to: i32, frame: Bytes) -> Forwarding {
+    fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture {
         let called = self.call(to, Lane::Bulk, Kind::Forward, frame);
         Box::pin(async move {
             let answer = called.await.map_err(|error| ForwardError::Unreachable(error.to_string()))?;

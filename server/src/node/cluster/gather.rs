@@ -68,7 +68,7 @@ pub(in crate::node) async fn discover_cluster(
             Verdict::Wait(missing) => {
                 if last_logged.elapsed() > LOG_INTERVAL {
                     last_logged = Instant::now();
-                    tracing::info!(?missing, "a new cluster is formed once every voter has answered: waiting");
+                    tracing::info!(?missing, "waiting for all voters to respond before forming a new cluster");
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;
                 continue;
@@ -84,7 +84,7 @@ pub(in crate::node) async fn discover_cluster(
                 "the cluster grew from a single broker, which is its only voter; run the command to add the others"
             );
         }
-        tracing::info!(cluster_id, ?quorum, incarnation, "this broker belongs to its cluster");
+        tracing::info!(cluster_id, ?quorum, incarnation, "this broker is a member of the cluster");
         return Ok(Origin::of(incarnation));
     }
 }
@@ -140,7 +140,7 @@ pub(in crate::node) async fn foreign_cluster(
                 Err(CallError::NotAdmitted { why: NotAdmitted::Cluster { theirs }, .. }) if !theirs.is_empty() => {
                     if own.was_left_out_of(&theirs) {
                         return StartError::Cluster(format!(
-                            "the cluster was recovered without this directory, as broker {id} says: join it with an empty directory"
+                            "the cluster was recovered without this directory, according to broker {id}: join it with an empty directory"
                         ));
                     }
                     tracing::warn!(broker = id, theirs, own = own.cluster_id, "voter belongs to another cluster");

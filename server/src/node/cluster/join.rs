@@ -113,7 +113,7 @@ impl JoinClient<'_> {
     fn judged(&self) -> Result<(), StartError> {
         let broker = self.joining.node.broker();
         let why = format!(
-            "another directory took the place of this one as that of broker {broker}: start with that one, or with an empty one"
+            "another data directory has replaced this one for broker {broker}: start with that one, or with an empty one"
         );
         if self.replaced { Err(StartError::Cluster(why)) } else { Ok(()) }
     }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{kind::Kind, peer_service::PeerService};
 use crate::{
-    controller::{Calling, MessageKind, Peers},
+    controller::{MessageKind, PeerCallFuture, Peers},
     metadata::{Broker, Endpoint},
     raft::{Carrier, CarrierError, Lane as GroupLane, NodeId},
     transport::{CallError, Caller, Lane, Service, Transport},
@@ -80,7 +80,7 @@ fn carrier_error(error: &CallError) -> CarrierError {
 }
 
 impl Peers for Links {
-    fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> Calling {
+    fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let kind = match kind {
             MessageKind::Request => Kind::Controller,
             MessageKind::Order => Kind::Order,

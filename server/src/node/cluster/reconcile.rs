@@ -31,9 +31,9 @@ type Key = (Uuid, i32);
 
 /// The time of the first failure, by partition.
 #[derive(Debug, Default)]
-struct Failing(Mutex<HashMap<Key, Instant>>);
+struct FailureTimes(Mutex<HashMap<Key, Instant>>);
 
-impl Failing {
+impl FailureTimes {
     fn ended(&self, key: &Key) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
@@ -48,7 +48,7 @@ impl Failing {
 /// Never returns.
 pub(in crate::node) async fn reconcile(partitions: Arc<Partitions>, image: ImageHandle) {
     let look = || wanted(&image.load(), &partitions);
-    let failing = Failing::default();
+    let failing = FailureTimes::default();
     let carry_out = |key, change: Change| {
         let (partitions, image, failing) = (partitions.clone(), image.clone(), &failing);
         async move { change.carry_out(&partitions, key, &image, failing).await }
@@ -145,7 +145,7 @@ fn nodes(replicas: &[Replica]) -> Vec<NodeId> {
 
 impl Change {
     /// Returns whether the change succeeded.
-    async fn carry_out(&self, partitions: &Partitions, key: Key, image: &ImageHandle, failing: &Failing) -> bool {
+    async fn carry_out(&self, partitions: &Partitions, key: Key, image: &ImageHandle, failing: &FailureTimes) -> bool {
         let (topic_id, index) = key;
         let changed = match (self, partitions.get(topic_id, index)) {
             (_, None) => Ok(()),
@@ -153,7 +153,7 @@ impl Change {
                 changed = partition.change_members(members) => changed,
                 () = others_wanted(image, topic_id, index, members) => Ok(()),
             },
-            (Self::Alone(info), Some(partition)) => partition.go_on_alone(info).await.map(drop),
+            (Self::Alone(info), Some(partition)) => partition.become_sole_voter(info).await.map(drop),
         };
         match &changed {
             Ok(()) => failing.ended(&key),
@@ -192,7 +192,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_change_that_fails_for_long_is_worth_a_warning() {
-        let (failing, key) = (Failing::default(), (Uuid::nil(), 0));
+        let (failing, key) = (FailureTimes::default(), (Uuid::nil(), 0));
         assert!(!failing.is_lasting(key));
         tokio::time::advance(PATIENCE + RETRY_EVERY).await;
         assert!(failing.is_lasting(key) && !failing.is_lasting((Uuid::nil(), 1)));

@@ -11,10 +11,10 @@ pub enum RecoverError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The path is not a data directory.
-    #[error("{0} holds no data of a broker")]
+    #[error("{0} is not a broker's data directory")]
     NoData(PathBuf),
     /// The directory belongs to a single broker.
-    #[error("{0} belongs to a broker that is alone, so there is nothing to recover")]
+    #[error("{0} belongs to a standalone broker, so there is nothing to recover")]
     Alone(PathBuf),
     /// Two directories belong to different clusters.
     #[error("{one} belongs to cluster {cluster_id}, but {other} belongs to {other_id}")]
@@ -29,7 +29,7 @@ pub enum RecoverError {
         other_id: String,
     },
     /// Two directories of one broker.
-    #[error("{one} and {other} are both of broker {broker_id}; leave out the older one")]
+    #[error("{one} and {other} both belong to broker {broker_id}; leave out the older one")]
     SameBroker {
         /// The broker.
         broker_id: i32,
@@ -40,7 +40,7 @@ pub enum RecoverError {
     },
     /// An earlier recovery excluded the directory.
     #[error(
-        "{0} was left out when its cluster was recovered: its broker starts with an empty directory, and is filled"
+        "{0} was left out when its cluster was recovered: start its broker with an empty directory, and the replicas are copied to it"
     )]
     LeftOut(PathBuf),
     /// No metadata log is left, so the partitions are unknown.

@@ -84,7 +84,7 @@ fn refusal(batch: Bytes, settings: &PartitionSettings, options: &AppendOptions) 
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "cases are made where they are judged")]
-fn ok(batch: Bytes, settings: &PartitionSettings) -> Validated {
+fn ok(batch: Bytes, settings: &PartitionSettings) -> ValidatedBatch {
     validate(&batch, None, settings, &options(), NOW_MS).unwrap()
 }
 

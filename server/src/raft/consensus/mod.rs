@@ -67,5 +67,5 @@ pub use serve::ServeError;
 pub(super) use snapshot::replace_dir;
 pub(super) use sole::{append_sole, vote_for_itself, voters};
 pub use spread::SpreadError;
-pub use standing::Standing;
+pub use standing::MemberProgress;
 pub use status::{FollowerStatus, RaftGroupStatus};

@@ -41,7 +41,7 @@ impl RaftGroups {
     /// # Errors
     /// Fails if the group is not running here, or if its log or the journal has failed. The group then restarts soon,
     /// with either the old or the new membership.
-    pub async fn go_on_alone(
+    pub async fn become_sole_voter(
         &self,
         replica: &Arc<Replica>,
         is_gone: impl Fn(NodeId) -> bool,

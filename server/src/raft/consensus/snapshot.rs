@@ -42,7 +42,7 @@ pub enum Snapshot {
     /// A log that has been received, verified and synced in a separate directory.
     Received(Box<ReceivedLog>),
     /// A local log that cannot be sent. Its snapshot metadata is still valid.
-    Withheld(Withheld),
+    Withheld(WithholdReason),
 }
 
 /// The open files of a log, with the state that is not stored in them.
@@ -76,7 +76,7 @@ impl Source for Replica {
 
 /// Why a log is not sent.
 #[derive(Debug)]
-pub enum Withheld {
+pub enum WithholdReason {
     /// The log's files cannot be opened at the moment.
     Lacking(String),
     /// The log is damaged, and the receiver would reject the whole snapshot.
@@ -142,12 +142,12 @@ impl Replica {
             held.member.as_ref().ok_or_else(|| io::Error::other("the replica is not a member of a Raft group"))?;
         let meta = SnapshotMeta { last_log_id: member.applied, last_membership: member.applied_membership.clone() };
         let (log_start_offset, of) = (log.log_start_offset(), Arc::clone(self) as Arc<dyn Source>);
-        let damaged = |what: String| Snapshot::Withheld(Withheld::Damaged(Arc::clone(&of), what));
+        let damaged = |what: String| Snapshot::Withheld(WithholdReason::Damaged(Arc::clone(&of), what));
         let pinned = log.pin(member.applied.map_or(0, |applied| applied.index + 1));
         let snapshot = match (log.quarantined().first(), pinned) {
             (Some((from, to)), _) => damaged(format!("offsets {from}..{to} are damaged")),
             (None, Ok(files)) => Snapshot::Pinned(PinnedLog { files, log_start_offset, of: Arc::clone(&of) }),
-            (None, Err(error)) if error.is_shortage() => Snapshot::Withheld(Withheld::Lacking(error.to_string())),
+            (None, Err(error)) if error.is_shortage() => Snapshot::Withheld(WithholdReason::Lacking(error.to_string())),
             (None, Err(error)) if member.is_sole_voter() => damaged(error.to_string()),
             (None, Err(error)) => {
                 drop(held);

@@ -7,7 +7,7 @@ use crate::raft::{node_id::NodeId, replica::Replica};
 
 /// The progress of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standing {
+pub struct MemberProgress {
     /// The member's id.
     pub node: NodeId,
     /// Whether the member is a voter and was recently caught up.
@@ -25,7 +25,7 @@ impl RaftGroups {
     ///
     /// # Errors
     /// Fails if this member is not the leader.
-    pub fn standings(&self, replica: &Replica, within_ms: u64) -> Result<Vec<Standing>, RaftGroupError> {
+    pub fn standings(&self, replica: &Replica, within_ms: u64) -> Result<Vec<MemberProgress>, RaftGroupError> {
         let (status, in_sync) = self.status_and_in_sync(replica, within_ms)?;
         let group = replica.group.load_full().ok_or(RaftGroupError::NotRunning)?;
         let caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +47,7 @@ impl RaftGroups {
                     known.and_then(|one| one.last_contact_ms),
                 ),
             };
-            Standing { node: *node, in_sync: in_sync.contains(node), log_end_offset, caught_up_ms, contact_ms }
+            MemberProgress { node: *node, in_sync: in_sync.contains(node), log_end_offset, caught_up_ms, contact_ms }
         };
         Ok(status.voters.iter().chain(&status.learners).map(of).collect())
     }

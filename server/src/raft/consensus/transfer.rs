@@ -30,7 +30,7 @@ use super::{
     message::{BeginResponse, Chunk, Malformed, SnapshotStart},
     peer::Peer,
     serve::ServeError,
-    snapshot::{PinnedLog, ReceivedLog, Snapshot, SnapshotMeta, StagingDir, Withheld},
+    snapshot::{PinnedLog, ReceivedLog, Snapshot, SnapshotMeta, StagingDir, WithholdReason},
     store::UNREADABLE_PAUSE,
 };
 use crate::{
@@ -130,13 +130,13 @@ impl Peer {
 }
 
 /// Waits until a retry is worthwhile, and returns the error for a snapshot that cannot be sent.
-async fn withheld(why: &Withheld) -> StreamingError<RaftTypes> {
+async fn withheld(why: &WithholdReason) -> StreamingError<RaftTypes> {
     let reason = match why {
-        Withheld::Lacking(reason) => {
+        WithholdReason::Lacking(reason) => {
             tracing::warn!(reason, "cannot send a snapshot to another broker at the moment");
             reason
         }
-        Withheld::Damaged(of, reason) => {
+        WithholdReason::Damaged(of, reason) => {
             of.cannot_fill(reason);
             reason
         }

@@ -26,6 +26,7 @@ use crate::{
 };
 
 mod compacted;
+mod corruption;
 mod descriptors;
 mod failed_sync;
 mod full_disk;
@@ -33,7 +34,6 @@ mod late;
 mod leftovers;
 mod random;
 mod replayed;
-mod rot;
 mod scrub;
 
 /// The seeds for a randomised test: `$SEEDS` of them (default `usual`), starting at `$SEEDS_FROM`.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::{cluster::*, members::agree, *};
 use crate::raft::{Role, consensus::RaftGroupError};
 
-async fn go_on_alone(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> Result<bool, RaftGroupError> {
+async fn become_sole_voter(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> Result<bool, RaftGroupError> {
     let broker = &cluster.running[&broker];
-    broker.groups.go_on_alone(&broker.replica, |node| gone.contains(&node)).await
+    broker.groups.become_sole_voter(&broker.replica, |node| gone.contains(&node)).await
 }
 
 /// Writes ten rounds to a group of two. Returns the cluster, the broker to remove and the survivor.
@@ -25,8 +25,8 @@ async fn pair(leader_goes: bool) -> (Cluster, i32, i32) {
 async fn the_last_of_two_goes_on_and_has_company_again() {
     for leader_goes in [false, true] {
         let (mut cluster, gone, stays) = pair(leader_goes).await;
-        assert!(!go_on_alone(&cluster, stays, &[]).await.unwrap(), "the other may come back");
-        assert!(!go_on_alone(&cluster, stays, &[node(1), node(2)]).await.unwrap(), "it is gone itself");
+        assert!(!become_sole_voter(&cluster, stays, &[]).await.unwrap(), "the other may come back");
+        assert!(!become_sole_voter(&cluster, stays, &[node(1), node(2)]).await.unwrap(), "it is gone itself");
         if leader_goes {
             // The entry that the survivor misses is never acknowledged.
             cluster.net.isolate(stays, &[1, 2], true);
@@ -34,8 +34,8 @@ async fn the_last_of_two_goes_on_and_has_company_again() {
             assert!(!matches!(unknown, Ok(Ok(_))), "{unknown:?}");
         }
         cluster.kill(gone, SimDisk::process_killed).await;
-        assert!(go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap());
-        assert!(!go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap(), "once is enough");
+        assert!(become_sole_voter(&cluster, stays, &[node(gone)]).await.unwrap());
+        assert!(!become_sole_voter(&cluster, stays, &[node(gone)]).await.unwrap(), "once is enough");
         cluster.write_somewhere(10).await;
         cluster.kill(stays, |disk| disk.power_cut(3)).await;
         cluster.start(stays).await;
@@ -72,7 +72,7 @@ async fn a_member_that_was_being_replaced_is_not_waited_for() {
     let voters = [node(stays), again];
     let change = broker.groups.change(&broker.replica, &voters);
     assert!(tokio::time::timeout(Duration::from_millis(300), change).await.is_err(), "it needs the one that is gone");
-    assert!(go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap());
+    assert!(become_sole_voter(&cluster, stays, &[node(gone)]).await.unwrap());
     let broker = &cluster.running[&stays];
     until("it leads", || broker.replica.role().leads()).await;
     broker.groups.change(&broker.replica, &[node(stays), again]).await.unwrap();
@@ -88,7 +88,7 @@ async fn one_of_three_never_goes_on_alone() {
     for broker in [2, 3] {
         cluster.kill(broker, SimDisk::process_killed).await;
     }
-    assert!(!go_on_alone(&cluster, 1, &[node(2), node(3)]).await.unwrap());
+    assert!(!become_sole_voter(&cluster, 1, &[node(2), node(3)]).await.unwrap());
     assert!(matches!(cluster.replica(1).role(), Role::Follower { .. } | Role::Leader { .. }));
 }
 
@@ -105,11 +105,11 @@ async fn a_power_cut_on_the_way_loses_nothing() {
         cluster.start(stays).await;
         let disk = &cluster.disks[&stays];
         disk.crash_at(disk.steps() + step);
-        let done = go_on_alone(&cluster, stays, &[node(gone)]).await;
+        let done = become_sole_voter(&cluster, stays, &[node(gone)]).await;
         cluster.kill(stays, |disk| disk.power_cut(step)).await;
         cluster.start(stays).await;
         // Repeating the operation works whether or not the first attempt took effect.
-        go_on_alone(&cluster, stays, &[node(gone)]).await.unwrap();
+        become_sole_voter(&cluster, stays, &[node(gone)]).await.unwrap();
         cluster.write_somewhere(10).await;
         assert_eq!(rounds(cluster.replica(stays)), (0..=10).collect::<Vec<_>>(), "step {step}");
         cluster.kill(stays, SimDisk::process_killed).await;
