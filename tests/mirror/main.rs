@@ -11,6 +11,7 @@
 #[path = "../replication/brokers.rs"]
 mod brokers;
 mod copying;
+mod data_loss;
 mod differences;
 mod failback;
 mod faults;

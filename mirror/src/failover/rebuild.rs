@@ -3,7 +3,8 @@
 //! A log never truncates committed records, so the topic is rebuilt within its own cluster:
 //! 1. All its batches are copied to the topic `unmirrored.EPOCH.NAME`.
 //! 2. It is replaced by an empty topic with the same name and settings.
-//! 3. The batches before the fork point are copied back, and deleted from the other topic.
+//! 3. The batches before the fork point are copied back, and deleted from the other topic. A compacted topic skips
+//!    this step.
 //!
 //! The states of the two topics show which step is next, so an interrupted rebuild can continue.
 
@@ -78,9 +79,7 @@ impl Rebuild<'_> {
         if is_unfinished && !self.is_compacted {
             for_each_partition(&topic, async |index| self.copy(&name, &topic, index, self.fork.end_of(index)).await)
                 .await?;
-        }
-        if is_unfinished {
-            for_each_partition(&backup, async |index| self.delete_common_records(&backup, index).await).await?;
+            for_each_partition(&topic, async |index| self.delete_common_records(&topic, &backup, index).await).await?;
         }
         promote(self.target, &name, &Promotion { source: None, now: true, timeout: Duration::ZERO }, self.progress)
             .await?;
@@ -122,8 +121,17 @@ impl Rebuild<'_> {
         Ok(())
     }
 
-    async fn delete_common_records(&self, backup: &MirroredTopic, partition: i32) -> Result<(), CopyError> {
+    /// Deletes the restored records from the backup, up to the first transaction that is open at the fork point. The
+    /// promotion aborted that transaction, so if this cluster committed it, only the backup has it as committed.
+    async fn delete_common_records(
+        &self,
+        rebuilt: &MirroredTopic,
+        backup: &MirroredTopic,
+        partition: i32,
+    ) -> Result<(), CopyError> {
         let before = self.links.log_end(&CopyHandle::of(backup), partition).await?.min(self.fork.end_of(partition));
+        let producers = self.links.producers(&CopyHandle::of(rebuilt), partition).await?;
+        let before = producers.iter().filter_map(|producer| producer.transaction_start).fold(before, i64::min);
         for (.., deleted) in self.target.admin().delete_records(&[(&backup.topic, partition, before)]).await {
             deleted.requires(Side::Target, "Delete", &backup.topic)?;
         }
