@@ -65,15 +65,15 @@ pub fn tell(peer: &mut Peer) {
     both_protocols(peer, topic);
 }
 
-/// A static member restarts. The broker must have `group.consumer.max.size=1`.
-pub fn full_group(peer: &mut Peer) {
+/// Returns the error codes for a new member and for a restarted static member, with `group.consumer.max.size=1`.
+pub fn full_group(peer: &mut Peer) -> [i16; 2] {
     let (group, instance) = ("consumers-full", Some(text("static")));
     create(peer, TOPIC, 1, &[]);
     peer.await_group(group);
     ask(peer, "the only member", &join(peer, group, "a").with_instance_id(instance.clone()));
     ask(peer, "the only member stops", &beat(peer, group, "a", -2).with_instance_id(instance.clone()));
-    ask(peer, "another member of a full group", &join(peer, group, "b"));
-    ask(peer, "the static member of a full group", &join(peer, group, "c").with_instance_id(instance));
+    let joins = [join(peer, group, "b"), join(peer, group, "c").with_instance_id(instance)];
+    joins.map(|request| peer.prepare(&request, 1).error_code)
 }
 
 fn refusals(peer: &mut Peer, topic: Uuid) {
