@@ -2,12 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::{Ipv4Addr, TcpListener},
+    net::Ipv4Addr,
     thread,
 };
 
 use harness::{
-    Broker, BrokerOptions,
+    Broker, BrokerOptions, free_ports,
     wait::{PATIENCE, eventually},
 };
 use kafka_protocol::messages::{
@@ -75,11 +75,6 @@ impl Three {
     pub fn start_again(&mut self, id: usize) {
         self.brokers[id - 1] = Some(self.options[id - 1].clone().start());
     }
-}
-
-fn free_ports(count: usize) -> Vec<u16> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
-    held.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
 }
 
 pub fn create(three: &Three, topic: &str, partitions: i32) {

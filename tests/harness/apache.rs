@@ -122,7 +122,7 @@ fn installed_jars(script: &Path) -> PathBuf {
 fn free_port() -> u16 {
     let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let pairs = (0..100).filter_map(|_| {
-        let port = bind(0).ok()?.local_addr().ok()?.port();
+        let port = crate::free_ports(1)[0];
         bind(port.checked_add(CONTROLLER_PORT_OFFSET)?).ok().map(|_| port)
     });
     pairs.into_iter().next().expect("two free ports")

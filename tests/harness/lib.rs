@@ -22,6 +22,7 @@ pub mod documented;
 pub mod files;
 pub mod http;
 pub mod http_retries;
+mod ports;
 pub mod process;
 pub mod rest;
 #[path = "../rig/mod.rs"]
@@ -33,5 +34,6 @@ pub use apache::Apache;
 pub use broker::{Broker, BrokerOptions, Starting};
 pub use connection::{Connection, encode_request, frame};
 pub use files::copy_dir;
+pub use ports::free_ports;
 pub use process::Process;
 pub use wait::eventually;

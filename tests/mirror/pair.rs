@@ -6,10 +6,10 @@ use std::{
     process::Stdio,
 };
 
-use harness::{Broker, BrokerOptions, Process, eventually, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, Process, eventually, free_ports, wait::PATIENCE};
 use serde_json::Value;
 
-use crate::brokers::{BINARY, CommandOutput, command, free_ports};
+use crate::brokers::{BINARY, CommandOutput, command};
 
 /// Two single-broker clusters.
 pub struct Pair {

@@ -3,14 +3,14 @@
 use std::{
     fs::File,
     io::Write,
-    net::{Ipv4Addr, TcpListener},
+    net::Ipv4Addr,
     os::unix::fs::MetadataExt,
     path::PathBuf,
     process::{Child, Command, Output, Stdio},
     thread,
 };
 
-use harness::{Broker, BrokerOptions, Starting, eventually, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, Starting, eventually, free_ports, wait::PATIENCE};
 use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
@@ -61,12 +61,6 @@ pub fn ended(mut child: Child) -> CommandOutput {
         thread::sleep(std::time::Duration::from_millis(5));
     }
     CommandOutput::of(child.wait_with_output().expect("the binary"))
-}
-
-/// Distinct ports that were free a moment ago.
-pub fn free_ports(count: usize) -> Vec<u16> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
-    held.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
 }
 
 /// `1@127.0.0.1:PORT,…`

@@ -2,9 +2,9 @@
 
 use std::{process::Child, time::Duration};
 
-use harness::{BrokerOptions, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, eventually, free_ports, wait::PATIENCE};
 
-use crate::brokers::{BINARY, CommandOutput, Three, command, ended, free_ports, voters};
+use crate::brokers::{BINARY, CommandOutput, Three, command, ended, voters};
 
 /// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
