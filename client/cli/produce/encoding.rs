@@ -18,7 +18,8 @@ pub(super) fn utf8(mut input: Box<dyn Read + Send>) -> io::Result<Box<dyn Read +
         .any(|mark| mark.len() > head.len() && mark.starts_with(&head))
     {
         if (&mut input).take(1).read_to_end(&mut head)? == 0 {
-            break;
+            // A terminal reports the end only once, so another read would wait.
+            return Ok(Box::new(Cursor::new(head)));
         }
     }
     Ok(match head.as_slice() {
