@@ -16,8 +16,13 @@ fn free_ports(from: u16) -> u16 {
 
 /// Runs `cert init` and returns the command line of each broker.
 fn init(workspace: &Workspace, arguments: &str) -> Vec<String> {
-    let created: Value =
-        serde_json::from_str(&workspace.run(&format!("cert init certs {arguments} --json")).success()).unwrap();
+    // A broker that has just started is fenced until it has caught up, and the command reports it as down.
+    let output = eventually("all brokers are unfenced", PATIENCE, || {
+        let output = workspace.command(&format!("cert init certs {arguments} --json")).output().unwrap();
+        (!String::from_utf8_lossy(&output.stderr).contains("is down")).then_some(output)
+    });
+    assert!(output.status.success(), "{output:?}");
+    let created: Value = serde_json::from_slice(&output.stdout).unwrap();
     let line = |node: &Value| format!("server --config {}", node["config"].as_str().unwrap());
     created["nodes"].as_array().unwrap().iter().map(line).collect()
 }
