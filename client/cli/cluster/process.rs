@@ -149,10 +149,17 @@ impl LocalNode {
         Ok(true)
     }
 
+    /// An exiting process loses its memory and command line first, but keeps its ports until its last thread has ended.
+    fn is_exiting(&self) -> bool {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
+        let has_ended = status.contains("State:\tZ") && status.contains("Threads:\t1\n");
+        status.starts_with("Name:\ttidemark") && !status.contains("VmSize:") && !has_ended
+    }
+
     /// Waits until the process has exited.
     pub async fn wait_for_exit(&self, cluster: &LocalCluster) -> Result<(), Failure> {
         let deadline = Instant::now() + STOP_MAX;
-        while self.is_running(cluster) {
+        while self.is_running(cluster) || self.is_exiting() {
             if Instant::now() > deadline {
                 return Err(Failure::new(format!("broker {} (process {}) does not stop", self.id, self.pid))
                     .next(format!("`tidemark cluster kill {}` ends it at once", self.id)));
