@@ -6,7 +6,7 @@ use clap::Args;
 use tidemark_client::{Client, ClientConfig, ClientError};
 use tokio::time::timeout;
 
-use crate::{address, client_file::ClientFile, failure::Failure, logging, output};
+use crate::{address, client_file::ClientFile, failure::Failure, logging, output, runtime::block_on};
 
 /// The options that select a cluster.
 #[derive(Debug, Clone, Args)]
@@ -112,7 +112,7 @@ pub(crate) fn run<T>(command: impl Future<Output = Result<T, Failure>>) -> Resul
         .enable_all()
         .build()
         .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-    let result = runtime.block_on(command);
+    let result = block_on(&runtime, command);
     // A normal shutdown would wait forever for a thread that is blocked on stdin.
     runtime.shutdown_background();
     result

@@ -1,51 +1,6 @@
-//! The `tidemark` program, with one file or folder per command.
-//!
-//! Most commands are Kafka clients and work with any compatible broker. `server` assembles the broker, and `log` and
-//! `cert` work on files. All of them use only the public APIs of the other crates.
+//! The `tidemark` program. Its commands are a library (`lib.rs`), because cargo can compile a library while the broker
+//! is still being optimised, whereas a binary has to wait.
 
-mod acl;
-mod address;
-mod cert;
-mod client_file;
-mod cluster;
-mod command;
-mod completion;
-mod connect;
-mod consume;
-mod failure;
-mod group;
-mod json;
-mod log;
-mod logging;
-mod mirror;
-mod output;
-mod partition;
-mod position;
-mod produce;
-mod progress;
-mod quota;
-mod report;
-mod separator;
-mod server;
-mod time;
-mod topic;
-mod txn;
-mod user;
-
-use std::process::ExitCode;
-
-use clap::Parser;
-
-fn main() -> ExitCode {
-    match command::Cli::try_parse() {
-        Ok(cli) => match cli.run() {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(failure) => failure.report(),
-        },
-        Err(said) => {
-            // A closed pipe while printing help is not a failure.
-            let _ = said.print();
-            if said.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
-        }
-    }
+fn main() -> std::process::ExitCode {
+    tidemark::run()
 }

@@ -1,4 +1,7 @@
 //! The metadata cache: brokers, topics and leaders. `pool` holds the connections.
+//!
+//! The slow paths return boxed futures. Nearly every request awaits them, and the compiler would otherwise copy their
+//! code into each calling crate and their state into each request.
 
 mod metadata;
 mod pool;
@@ -8,6 +11,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
+use futures_util::future::BoxFuture;
 pub use metadata::{Broker, PartitionMetadata, TopicMetadata};
 use pool::Pool;
 pub(crate) use pool::Purpose;
@@ -73,56 +77,79 @@ impl Cluster {
     /// Returns a topic from the cache or from a broker. An unknown topic is retried for `unknown_topic_wait`, because a
     /// new topic does not reach all brokers at once.
     pub(crate) async fn topic(&self, name: &str, creation: Creation) -> Result<Arc<TopicMetadata>, ClientError> {
-        if let Some(topic) = self.cached(name) {
-            return Ok(topic);
+        match self.cached(name) {
+            Some(topic) => Ok(topic),
+            None => self.fetch_topic_with_retries(name, creation).await,
         }
-        let mut backoff = Backoff::new(&self.config.retry);
-        let believed = after(self.config.unknown_topic_wait);
-        // An automatically created topic appears in the next response, so one retry is allowed after any delay.
-        let mut may_be_made = creation == Creation::Allowed;
-        loop {
-            match self.fetch_topic(name, creation).await {
-                Err(error) if is_unknown(&error) && !std::mem::take(&mut may_be_made) && Instant::now() >= believed => {
-                    return Err(error.into_permanent());
+    }
+
+    fn fetch_topic_with_retries<'a>(
+        &'a self,
+        name: &'a str,
+        creation: Creation,
+    ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
+        Box::pin(async move {
+            let mut backoff = Backoff::new(&self.config.retry);
+            let believed = after(self.config.unknown_topic_wait);
+            // An automatically created topic appears in the next response, so one retry is allowed after any delay.
+            let mut may_be_made = creation == Creation::Allowed;
+            loop {
+                match self.fetch_topic(name, creation).await {
+                    Err(error)
+                        if is_unknown(&error) && !std::mem::take(&mut may_be_made) && Instant::now() >= believed =>
+                    {
+                        return Err(error.into_permanent());
+                    }
+                    Err(error) if error.retryable() => backoff.pause(error).await?,
+                    done => return done,
                 }
-                Err(error) if error.retryable() => backoff.pause(error).await?,
-                done => return done,
             }
-        }
+        })
     }
 
     /// Fetches a topic's metadata without retries.
-    pub(crate) async fn fetch_topic(&self, name: &str, creation: Creation) -> Result<Arc<TopicMetadata>, ClientError> {
-        let connection = self.any().await?;
-        let answer = metadata::fetch(&connection, Some(&[name]), creation).await?;
-        let found = answer.topics.into_iter().find(|(topic, _)| topic == name);
-        let result = match found {
-            Some((_, Ok(topic))) => Ok(Arc::new(topic)),
-            Some((_, Err(error))) => Err(ClientError::kafka(Subject::Topic(name.to_owned()), error)),
-            None => Err(ClientError::kafka(
-                Subject::Topic(name.to_owned()),
-                KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
-            )),
-        };
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        known.learn_brokers(answer.brokers, answer.controller);
-        match &result {
-            Ok(topic) => {
-                let cached = Cached { topic: Arc::clone(topic), fetched: Some(Instant::now()) };
-                known.topics.insert(name.to_owned(), cached);
+    pub(crate) fn fetch_topic<'a>(
+        &'a self,
+        name: &'a str,
+        creation: Creation,
+    ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
+        Box::pin(async move {
+            let connection = self.any().await?;
+            let answer = metadata::fetch(&connection, Some(&[name]), creation).await?;
+            let found = answer.topics.into_iter().find(|(topic, _)| topic == name);
+            let result = match found {
+                Some((_, Ok(topic))) => Ok(Arc::new(topic)),
+                Some((_, Err(error))) => Err(ClientError::kafka(Subject::Topic(name.to_owned()), error)),
+                None => Err(ClientError::kafka(
+                    Subject::Topic(name.to_owned()),
+                    KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
+                )),
+            };
+            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            known.learn_brokers(answer.brokers, answer.controller);
+            match &result {
+                Ok(topic) => {
+                    let cached = Cached { topic: Arc::clone(topic), fetched: Some(Instant::now()) };
+                    known.topics.insert(name.to_owned(), cached);
+                }
+                Err(_) => drop(known.topics.remove(name)),
             }
-            Err(_) => drop(known.topics.remove(name)),
-        }
-        result
+            result
+        })
     }
 
     /// Fetches metadata. It updates the cached brokers but not the cached topics.
-    pub(crate) async fn describe(&self, topics: Option<&[&str]>) -> Result<metadata::Answer, ClientError> {
-        let connection = self.any().await?;
-        let answer = metadata::fetch(&connection, topics, Creation::Never).await?;
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        known.learn_brokers(answer.brokers.clone(), answer.controller);
-        Ok(answer)
+    pub(crate) fn describe<'a>(
+        &'a self,
+        topics: Option<&'a [&'a str]>,
+    ) -> BoxFuture<'a, Result<metadata::Answer, ClientError>> {
+        Box::pin(async move {
+            let connection = self.any().await?;
+            let answer = metadata::fetch(&connection, topics, Creation::Never).await?;
+            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            known.learn_brokers(answer.brokers.clone(), answer.controller);
+            Ok(answer)
+        })
     }
 
     /// The leader of a partition, by node id, and its topic.
@@ -153,8 +180,8 @@ impl Cluster {
     }
 
     /// A connection to a broker by node id.
-    pub(crate) async fn broker(&self, id: i32) -> Result<Connection, ClientError> {
-        self.pool.connection(&self.address_of(id)?, &self.config).await
+    pub(crate) fn broker(&self, id: i32) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move { self.pool.connection(&self.address_of(id)?, &self.config).await })
     }
 
     /// Borrows an exclusive connection for a request that the broker may delay. Return it with [`Self::give_back`].
@@ -177,27 +204,29 @@ impl Cluster {
 
     /// Connects to any broker, trying known brokers before the bootstrap list. It prefers connections that are not
     /// throttled.
-    pub(crate) async fn any(&self) -> Result<Connection, ClientError> {
-        let known: Vec<_> = {
-            let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-            known.brokers.values().map(Broker::address).collect()
-        };
-        let addresses = || known.iter().chain(&self.config.bootstrap);
-        let open = addresses().filter_map(|address| self.pool.open_one(address));
-        if let Some(open) = open.min_by_key(Connection::throttled_until) {
-            return Ok(open);
-        }
-        let mut errors = Vec::new();
-        for address in addresses() {
-            match self.pool.connection(address, &self.config).await {
-                Ok(connection) => return Ok(connection),
-                // All brokers have the same users, and each failed login delays the next one.
-                Err(error) if error.is_login_failure() => return Err(error),
-                Err(error) => errors.push(error),
+    pub(crate) fn any(&self) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let known: Vec<_> = {
+                let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+                known.brokers.values().map(Broker::address).collect()
+            };
+            let addresses = || known.iter().chain(&self.config.bootstrap);
+            let open = addresses().filter_map(|address| self.pool.open_one(address));
+            if let Some(open) = open.min_by_key(Connection::throttled_until) {
+                return Ok(open);
             }
-        }
-        let error = errors.into_iter().max_by_key(precedence);
-        Err(error.unwrap_or_else(|| ClientError::Invalid("no bootstrap broker is given".to_owned())))
+            let mut errors = Vec::new();
+            for address in addresses() {
+                match self.pool.connection(address, &self.config).await {
+                    Ok(connection) => return Ok(connection),
+                    // All brokers have the same users, and each failed login delays the next one.
+                    Err(error) if error.is_login_failure() => return Err(error),
+                    Err(error) => errors.push(error),
+                }
+            }
+            let error = errors.into_iter().max_by_key(precedence);
+            Err(error.unwrap_or_else(|| ClientError::Invalid("no bootstrap broker is given".to_owned())))
+        })
     }
 
     /// Connects to the controller, or else to any broker, which forwards the request (KIP-590).

@@ -17,6 +17,7 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
@@ -59,6 +60,9 @@ struct Shared {
     versions: HashMap<i16, (i16, i16)>,
     state: Arc<State>,
 }
+
+/// The body of a pending response. The future is boxed so that it is compiled once for all request types.
+type ResponseBody<'a> = BoxFuture<'a, Result<Bytes, ClientError>>;
 
 /// Whether a request has a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,8 +149,11 @@ impl Connection {
     /// # Errors
     /// There is no common version, the request timed out, the connection was lost, or the response is invalid. Except
     /// in the first case, the broker may have executed the request.
-    pub async fn call<C: Call>(&self, build: impl FnOnce(i16) -> C) -> Result<C::Response, ClientError> {
-        self.call_within(self.0.request_timeout, build).await
+    pub fn call<C: Call>(
+        &self,
+        build: impl FnOnce(i16) -> C,
+    ) -> impl Future<Output = Result<C::Response, ClientError>> {
+        self.call_within(self.0.request_timeout, build)
     }
 
     /// As [`Self::call`], with another timeout, for requests that the broker may hold back.
@@ -159,7 +166,8 @@ impl Connection {
         build: impl FnOnce(i16) -> C,
     ) -> Result<C::Response, ClientError> {
         let version = self.version_of::<C>()?;
-        self.0.exchange(version, &build(version), wait_max).await
+        let response = self.0.transmit(version, &build(version), wait_max)?;
+        self.0.decoded::<C>(version, response.await?)
     }
 
     /// Like [`Self::call`], with a version that was not negotiated through ApiVersions.
@@ -167,7 +175,8 @@ impl Connection {
     /// # Errors
     /// As [`Self::call`].
     pub(crate) async fn call_at<C: Call>(&self, version: i16, request: &C) -> Result<C::Response, ClientError> {
-        self.0.exchange(version, request, self.0.request_timeout).await
+        let body = self.0.transmit(version, request, self.0.request_timeout)?.await?;
+        self.0.decoded::<C>(version, body)
     }
 
     /// Queues a request immediately, after all earlier ones. The returned handle waits for the response, or with
@@ -261,7 +270,7 @@ impl Shared {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(StrBytes::from_static_str(env!("CARGO_PKG_NAME")))
                 .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-            let body = self.transmit(version, &request, self.request_timeout).await?;
+            let body = self.transmit(version, &request, self.request_timeout)?.await?;
             // A broker that does not support the version responds in version 0 with this code.
             let refused = body.starts_with(&KafkaError::UNSUPPORTED_VERSION.to_be_bytes());
             let answer: ApiVersionsResponse =
@@ -280,16 +289,6 @@ impl Shared {
         }
     }
 
-    async fn exchange<C: Call>(
-        &self,
-        version: i16,
-        request: &C,
-        wait_max: Duration,
-    ) -> Result<C::Response, ClientError> {
-        let body = self.transmit(version, request, wait_max).await?;
-        self.decoded::<C>(version, body)
-    }
-
     fn decoded<C: Call>(&self, version: i16, body: Bytes) -> Result<C::Response, ClientError> {
         let answer = decode_answer::<C>(version, body).map_err(|error| {
             let cause = error.to_string();
@@ -300,23 +299,25 @@ impl Shared {
         Ok(answer)
     }
 
-    async fn transmit<C: Call>(&self, version: i16, request: &C, wait_max: Duration) -> Result<Bytes, ClientError> {
+    fn transmit<C: Call>(
+        &self,
+        version: i16,
+        request: &C,
+        wait_max: Duration,
+    ) -> Result<ResponseBody<'_>, ClientError> {
         let frame = encode_request(&self.client_id, version, request).map_err(ClientError::Invalid)?;
-        self.transmit_frame(C::NAME, frame, wait_max).await
+        Ok(self.transmit_frame(C::NAME, frame, wait_max))
     }
 
-    async fn transmit_frame(
-        &self,
-        api: &'static str,
-        frame: BytesMut,
-        wait_max: Duration,
-    ) -> Result<Bytes, ClientError> {
-        let exchange = async {
-            let permit = Arc::clone(&self.in_flight).acquire_owned().await.map_err(|_| self.lost())?;
-            let replied = self.enqueue(frame, Reply::Frame, permit)?;
-            replied.await.map_err(|_| self.lost())
-        };
-        self.state.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(api, wait_max)))
+    fn transmit_frame(&self, api: &'static str, frame: BytesMut, wait_max: Duration) -> ResponseBody<'_> {
+        Box::pin(async move {
+            let exchange = async {
+                let permit = Arc::clone(&self.in_flight).acquire_owned().await.map_err(|_| self.lost())?;
+                let replied = self.enqueue(frame, Reply::Frame, permit)?;
+                replied.await.map_err(|_| self.lost())
+            };
+            self.state.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(api, wait_max)))
+        })
     }
 
     /// The queue has one slot per permit, so it is never full.

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::{messages::FindCoordinatorRequest, protocol::StrBytes};
 
 use crate::{
@@ -110,23 +111,25 @@ impl Coordinator {
     }
 
     /// Returns the coordinator's id and an exclusive connection, so that a delayed response blocks no other request.
-    async fn connect(&self) -> Result<(i32, Connection), ClientError> {
-        let id = match self.known.load(Ordering::Relaxed) {
-            NOBODY => self.find().await?,
-            id => id,
-        };
-        let connected = match self.cluster.lend(id, Purpose::Coordinator).await {
-            Ok(connection) => Ok(connection),
-            Err(_) => {
-                // The coordinator may be newer than the cached list of brokers.
-                self.known.store(NOBODY, Ordering::Relaxed);
-                self.cluster.describe(Some(&[])).await?;
-                self.cluster.lend(id, Purpose::Coordinator).await
-            }
-        };
-        let connection = connected?;
-        self.known.store(id, Ordering::Relaxed);
-        Ok((id, connection))
+    fn connect(&self) -> BoxFuture<'_, Result<(i32, Connection), ClientError>> {
+        Box::pin(async move {
+            let id = match self.known.load(Ordering::Relaxed) {
+                NOBODY => self.find().await?,
+                id => id,
+            };
+            let connected = match self.cluster.lend(id, Purpose::Coordinator).await {
+                Ok(connection) => Ok(connection),
+                Err(_) => {
+                    // The coordinator may be newer than the cached list of brokers.
+                    self.known.store(NOBODY, Ordering::Relaxed);
+                    self.cluster.describe(Some(&[])).await?;
+                    self.cluster.lend(id, Purpose::Coordinator).await
+                }
+            };
+            let connection = connected?;
+            self.known.store(id, Ordering::Relaxed);
+            Ok((id, connection))
+        })
     }
 
     async fn find(&self) -> Result<i32, ClientError> {

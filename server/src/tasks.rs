@@ -6,7 +6,7 @@ use std::{
     process,
 };
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio::task::JoinHandle;
 
 /// The exit code after a panic in a vital task.
@@ -71,13 +71,18 @@ impl TaskKind {
     }
 }
 
-/// Starts a task of a kind.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+/// Starts a task of the given kind.
 pub fn spawn<F>(kind: TaskKind, future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    spawn_boxed(kind, Box::pin(future))
+}
+
+/// The future is boxed so that tokio's task code is compiled once per output type instead of once per caller.
+#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+fn spawn_boxed<T: Send + 'static>(kind: TaskKind, future: BoxFuture<'static, T>) -> JoinHandle<T> {
     tokio::spawn(async move {
         // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.
         match AssertUnwindSafe(future).catch_unwind().await {

@@ -16,6 +16,7 @@ use crate::{
     failure::Failure,
     logging::{self, LogFormat},
     output,
+    runtime::block_on,
     server::stop_signal,
 };
 
@@ -63,7 +64,7 @@ pub(crate) struct Reverse {
 impl Reverse {
     pub(super) fn run(self) -> Result<(), Failure> {
         logging::for_server(&self.log, LogFormat::default())?;
-        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(self.prepare_and_mirror())
+        block_on(&tokio::runtime::Builder::new_current_thread().enable_all().build()?, self.prepare_and_mirror())
     }
 
     async fn prepare_and_mirror(self) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use crate::{
     address,
     failure::Failure,
     logging::{self, LogFormat},
+    runtime::block_on,
     server::stop_signal,
 };
 
@@ -87,7 +88,7 @@ impl Run {
             .enable_all()
             .build()
             .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))?;
-        runtime.block_on(self.mirror())
+        block_on(&runtime, self.mirror())
     }
 
     async fn mirror(self) -> Result<(), Failure> {

@@ -23,6 +23,7 @@ use super::{
 use crate::{
     failure::{EXIT_DISK, Failure},
     logging::{self, LogFormat},
+    runtime::block_on,
 };
 
 const EXAMPLES: &str = "\
@@ -111,7 +112,7 @@ impl Server {
     /// Serves until a signal.
     pub(crate) fn run(self) -> Result<(), Failure> {
         let loggers = logging::for_server(&self.log, self.log_format)?;
-        runtime()?.block_on(self.serve(loggers))
+        block_on(&runtime()?, self.serve(loggers))
     }
 
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {

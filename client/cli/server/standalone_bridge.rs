@@ -31,6 +31,7 @@ use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
     logging::{self, LogFormat},
+    runtime::block_on,
 };
 
 /// Kafka's default for `socket.request.max.bytes`. It bounds `tidemark.http.body.bytes.max`.
@@ -82,7 +83,7 @@ pub(crate) struct StandaloneBridge {
 impl StandaloneBridge {
     pub(crate) fn run(self) -> Result<(), Failure> {
         logging::for_server(&self.log, self.log_format)?;
-        runtime()?.block_on(self.serve())
+        block_on(&runtime()?, self.serve())
     }
 
     async fn serve(self) -> Result<(), Failure> {

@@ -9,6 +9,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use futures_util::future::BoxFuture;
 use tokio::sync::OnceCell;
 
 use crate::{
@@ -108,9 +109,16 @@ impl Pool {
         &self.throttles[traffic as usize]
     }
 
-    async fn open(&self, address: &str, traffic: Traffic, config: &ClientConfig) -> Result<Connection, ClientError> {
-        let connection = Connection::connect(address, config).await?;
-        connection.report_throttling_to(self.throttle(traffic));
-        Ok(connection)
+    fn open<'a>(
+        &'a self,
+        address: &'a str,
+        traffic: Traffic,
+        config: &'a ClientConfig,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let connection = Connection::connect(address, config).await?;
+            connection.report_throttling_to(self.throttle(traffic));
+            Ok(connection)
+        })
     }
 }

@@ -1,0 +1,53 @@
+//! The commands of the `tidemark` program, with one file or folder for each.
+//!
+//! Most commands are Kafka clients and work with any compatible broker. `server` assembles the broker, and `log` and
+//! `cert` work on files. All of them use only the public APIs of the other crates.
+
+mod acl;
+mod address;
+mod cert;
+mod client_file;
+mod cluster;
+mod command;
+mod completion;
+mod connect;
+mod consume;
+mod failure;
+mod group;
+mod json;
+mod log;
+mod logging;
+mod mirror;
+mod output;
+mod partition;
+mod position;
+mod produce;
+mod progress;
+mod quota;
+mod report;
+mod runtime;
+mod separator;
+mod server;
+mod time;
+mod topic;
+mod txn;
+mod user;
+
+use std::process::ExitCode;
+
+use clap::Parser;
+
+/// Parses the arguments of the process, runs the command and returns its exit code.
+pub fn run() -> ExitCode {
+    match command::Cli::try_parse() {
+        Ok(cli) => match cli.run() {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(failure) => failure.report(),
+        },
+        Err(usage) => {
+            // A closed pipe while printing help is not a failure.
+            let _ = usage.print();
+            if usage.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+        }
+    }
+}
