@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bodies_are_bounded_whatever_they_claim() {
+    async fn bodies_are_limited_regardless_of_their_declared_length() {
         let budget = BodyLimits::new(1000, 1 << 20);
         let taken = budget.take(&HeaderMap::new(), pieces(100, 10)).await.unwrap();
         assert_eq!(taken.bytes.len(), 1000);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_bodies_share_a_room_and_small_ones_need_none() {
+    async fn only_large_bodies_use_the_memory_budget() {
         let budget = BodyLimits::new(1 << 20, 100_000);
         let held = budget.take(&HeaderMap::new(), pieces(10_000, 12)).await.unwrap();
         assert_eq!(status(budget.take(&HeaderMap::new(), pieces(10_000, 8)).await.unwrap_err()), 503);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_small_body_inflates_to_takes_its_share() {
+    async fn the_decompressed_size_counts_against_the_budget() {
         let budget = BodyLimits::new(1 << 20, 100_000);
         let small = Compression::Gzip.compress(&vec![0; 120_000], None).unwrap();
         assert!(small.len() < FREE_BYTES);

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_what_gets_smaller_is_compressed() {
+    async fn a_response_is_compressed_only_if_it_shrinks() {
         let mut state = 1_u64;
         let noise: Vec<u8> = std::iter::repeat_with(|| {
             // The output of xorshift is incompressible.

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn cursors_round_trip() {
         let cursor: Cursor = [(0, 16), (1, 0), (7, 8)].into_iter().collect();
         assert_eq!(cursor.to_string(), "0:15,7:7");
         let read = Cursor::parse("0:15, 7:7").unwrap();
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_cursor_is_refused() {
+    fn invalid_cursors_are_rejected() {
         for text in ["", "0", "0:", ":1", "0:1,", "0:1,0:2", "-1:0", "0:-2", "x:1", "0:9223372036854775807", "0:1;1:2"]
         {
             assert_eq!(Cursor::parse(text), None, "{text}");

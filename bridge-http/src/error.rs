@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_broker_refuses_has_its_status() {
+    async fn broker_errors_map_to_http_statuses() {
         let rows = [
             (3, 404, "unknown-topic", None),
             (5, 503, "broker-unavailable", Some("1")),
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_record_that_may_be_there_is_called_so() {
+    async fn an_unknown_write_outcome_is_reported_as_unknown() {
         let (topic, cause) = ("t".to_owned(), "10.0.0.1:9092 is silent".to_owned());
         let after = Duration::from_secs(15);
         let error = ProduceError::Timeout { topic, partition: 0, after, cause, maybe_written: true };
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_outside_the_log_says_what_there_is() {
+    async fn an_offset_out_of_range_reports_the_valid_range() {
         for (offset, status) in [(4, 410), (11, 416)] {
             let (topic, partition) = ("t".to_owned(), 0);
             let error = ReadError::OffsetOutOfRange { topic, partition, offset, earliest: 5, latest: 10 };

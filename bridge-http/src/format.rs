@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn json_stands_as_it_was_sent() {
+    fn json_values_are_returned_verbatim() {
         let value = br#"{ "t":21.50,"u":1e2 }"#;
         let text = written(&record(Some(value), Some("application/json; charset=utf-8")), Encoding::Json, true);
         assert_eq!(
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_or_not_called_so_stands_as_text() {
+    fn invalid_or_undeclared_json_is_returned_as_text() {
         let cases: [(&[u8], Option<&str>, bool, &str); 6] = [
             (b"{}", None, false, r#""value":"{}","value_encoding":"text""#),
             (b"{}", Some("text/plain"), false, r#""value":"{}","value_encoding":"text""#),
@@ -241,7 +241,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_byte_comes_back(
+        fn binary_values_round_trip(
             key: Option<Vec<u8>>,
             value in prop_oneof![any::<Option<Vec<u8>>>(), ".*".prop_map(|text| Some(text.into_bytes()))],
             header: (String, Option<Vec<u8>>),

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_are_told_apart() {
+    fn media_types_are_recognised() {
         let of = |value: &'static str| {
             let headers = HeaderMap::from_iter([(CONTENT_TYPE, axum::http::HeaderValue::from_static(value))]);
             MediaType::of(&headers).ok()

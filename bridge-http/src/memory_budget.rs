@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn shares_are_held_by_the_bytes_and_bounded_together() {
+    async fn reservations_follow_their_bytes_and_share_one_limit() {
         let budget = MemoryBudget::new(1_000_000);
         let reservation = budget.reserve(900_000).await.unwrap();
         assert!(budget.reserve(200_000).await.is_err());

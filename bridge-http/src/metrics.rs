@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_counted_is_exposed() {
+    fn counters_are_exposed() {
         let counters = Counters::default();
         counters.request("POST", 201);
         counters.request("PATCH", 405);

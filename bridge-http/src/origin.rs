@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_the_same_host_may_ask() {
+    fn the_same_origin_is_allowed() {
         let edge = at("edge.example:8080", None);
         let own = |origins| validated(origins, &edge, &[]) == Some(RequestOrigin::Own);
         assert!(own(&[]));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_allow_others() {
+    fn settings_allow_other_origins() {
         let edge = at("edge.example", None);
         let allowed = |origin| validated(&[origin], &edge, &["https://App.example:443/", "http://10.1.2.3:3000"]);
         assert_eq!(

@@ -62,7 +62,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_comes_back(bytes: Vec<u8>) {
+        fn encoding_round_trips(bytes: Vec<u8>) {
             let value = encode_value(&bytes);
             prop_assert_eq!(decode(value.as_bytes()).unwrap(), Cow::Borrowed(bytes.as_slice()));
             prop_assert_eq!(value.trim(), value.as_str());

@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_says_where_the_record_is() {
+    fn the_response_says_where_the_record_is() {
         let position = RecordPosition { partition: 2, offset: Some(7), timestamp_ms: 9 };
         let position = Stored { position, is_repeat: false };
         let full = written(None, "t", &position, false);

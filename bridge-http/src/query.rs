@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_known_parameters_stand_there_once() {
+    fn unknown_and_repeated_parameters_are_rejected() {
         let query = Query::parse(Some("offset=7&format=a%20b&"), &["offset", "format"]).unwrap();
         assert_eq!((query.text("offset"), query.text("format"), query.text("limit")), (Some("7"), Some("a b"), None));
         for text in ["x=1", "offset=1&offset=1", "offset=%zz", "offset=%ff", "Offset=1"] {

@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_start_is_given_or_none() {
+    fn at_most_one_start_position_is_accepted() {
         let begin = |text| {
             let parameters = [&PARAMETERS[..], &["cursor"]].concat();
             Start::parse(&Query::parse(Some(text), &parameters).unwrap()).ok()

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sound_json_is_taken() {
+    fn valid_json_is_accepted() {
         let deep = format!("{}1{}", "[".repeat(64), "]".repeat(64));
         for text in ["1", " {\"a\":[1,2.5e3,\"x\\u00e9\\ud83d\\ude00\",null,true,{}]}\n", "\"\"", "-0", deep.as_str()] {
             assert_eq!(check(text.as_bytes()), Ok(()), "{text}");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_readers_could_take_differently_is_refused() {
+    fn ambiguous_json_is_rejected() {
         let deep = format!("{}1{}", "[".repeat(65), "]".repeat(65));
         let deepest = "[".repeat(10_000);
         let bad = [

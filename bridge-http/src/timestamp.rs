@@ -58,13 +58,13 @@ mod tests {
     }
 
     #[test]
-    fn seconds_are_looked_for_and_never_stored() {
+    fn seconds_are_accepted_for_searches_but_not_for_records() {
         assert_eq!(for_search("1795860000"), Ok(1_795_860_000_000));
         assert!(for_record("1795860000").is_err_and(|cause| cause.contains("1795860000000")));
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn timestamps_round_trip() {
         for timestamp_ms in [0, 1_641_600_000, 1_795_860_000, 1_795_860_000_123, 200_000_000_000_000] {
             assert_eq!(for_record(&for_writing(timestamp_ms)), Ok(timestamp_ms));
         }

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_alone_gets_the_usual_port() {
+    fn a_host_without_a_port_gets_the_default_port() {
         for (text, expected) in [
             ("localhost", "localhost:9092"),
             (" core-1 ", "core-1:9092"),

@@ -108,12 +108,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_commands_fit_together() {
+    fn the_command_definitions_are_consistent() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn whoever_prints_json_says_in_which_shape() {
+    fn commands_with_json_output_document_its_shape() {
         fn check(command: &clap::Command) {
             let prints = command.get_arguments().any(|one| one.get_long() == Some("json") && one.get_id() == "json");
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_that_does_something_can_say_it_in_json() {
+    fn every_leaf_command_supports_json() {
         fn check(command: &clap::Command) {
             let has_json = command.get_arguments().any(|one| one.get_long() == Some("json"));
             let is_leaf = !command.has_subcommands();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_without_commands_of_its_own_shows_examples() {
+    fn every_leaf_command_shows_examples() {
         fn check(command: &clap::Command) {
             let leaf = !command.has_subcommands();
             let shown = command.get_after_help().map(ToString::to_string).unwrap_or_default();

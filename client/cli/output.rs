@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_stand_under_each_other() {
+    fn columns_are_aligned() {
         let mut out = Vec::new();
         table(&mut out, &[vec!["a".into(), "größe".into()], vec!["long".into(), "x".into(), "y".into()]]).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "a     größe\nlong  x      y\n");

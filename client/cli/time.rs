@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn times_back_from_now_are_sums() {
+    fn relative_durations_add_up() {
         assert_eq!(Moment::parse("-1h30m"), Ok(Moment::Ago(5_400_000)));
         assert_eq!(Moment::parse("1h"), Ok(Moment::Ago(3_600_000)));
         assert_eq!(Moment::parse("-250ms"), Ok(Moment::Ago(250)));
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_gets_no_time_in_seconds() {
+    fn a_record_timestamp_in_seconds_is_rejected() {
         assert_eq!(of_record("1795428000000"), Ok(TEN));
         assert_eq!(of_record("2026-11-23T10:00:00Z"), Ok(TEN));
         assert_eq!(of_record("1970-01-21T18:43:48Z"), Ok(TEN / 1000));

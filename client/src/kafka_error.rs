@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_brokers_words_replace_the_tables() {
+    fn the_brokers_message_replaces_the_default_text() {
         let error = KafkaError::new(6).with_message(Some("moved"));
         assert_eq!(error.to_string(), "NOT_LEADER_OR_FOLLOWER (6): moved");
         assert!(error.retryable && error.metadata_stale());

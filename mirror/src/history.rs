@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_lost_what_was_copied_is_seen_by_its_epochs() {
+    fn epochs_reveal_that_the_source_lost_copied_records() {
         let history = history(&[(2, 0), (5, 40)]);
         assert_eq!(history.check(50, Some((5, 50))), Ok(()));
         assert_eq!(history.check(50, Some((5, 90))), Ok(()));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_bounded_and_read_back() {
+    fn the_history_is_bounded_and_round_trips() {
         let mut history = History::default();
         for place in 0..250 {
             history.note_epoch(place, i64::from(place) * 10).unwrap();

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_and_differ() {
+    fn the_backoff_grows_and_has_jitter() {
         for (failures, longest_ms) in [(1, 250), (2, 500), (8, 30_000), (u32::MAX, 30_000)] {
             let pauses: Vec<_> = (0..50).map(|_| pause(failures).as_millis()).collect();
             assert!(pauses.iter().all(|pause| (longest_ms / 2..=longest_ms).contains(pause)), "{failures}: {pauses:?}");

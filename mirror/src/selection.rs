@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_fit_whole_names_and_no_topic_of_the_clusters_own() {
+    fn patterns_match_whole_names_and_skip_internal_topics() {
         let selection = Selection::new(&["sensors.*", "events|logs"], "plant-7.").unwrap();
         for (topic, is_mirrored) in
             [("sensors", true), ("sensors.temp", true), ("logs", true), ("logs2", false), ("my.sensors", false)]

@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "not a task's")]
-    fn a_panic_beside_a_vital_task_is_not_its_own() {
+    fn a_panic_outside_a_vital_task_does_not_exit_the_process() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async { drop(spawn(TaskKind::Listener, pending::<()>())) });
         // The runtime and its tasks are dropped while this thread unwinds.

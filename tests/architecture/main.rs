@@ -64,7 +64,7 @@ fn planted_bugs_are_in_builds_for_tests_only() {
 }
 
 #[test]
-fn manifests_keep_the_arrows_between_packages() {
+fn manifests_follow_the_allowed_package_dependencies() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for (folder, allowed) in tables::PACKAGES {
         let text = std::fs::read_to_string(root.join(folder).join("Cargo.toml")).expect("a package's manifest");

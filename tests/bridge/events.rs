@@ -82,7 +82,7 @@ async fn idle_streams_share_a_fetch_and_each_applies_its_own_key_filter() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_comes_first_and_what_comes_follows() {
+async fn existing_records_precede_new_ones() {
     let (broker, mut http) = with_topic(3).await;
     let expected: Vec<_> = (0..30).map(|at| format!("value {at}")).collect();
     for (at, value) in expected[..10].iter().enumerate() {

@@ -26,7 +26,7 @@ fn scrape(http: &mut Http) -> (BTreeMap<String, f64>, BTreeMap<String, String>) 
 }
 
 #[test]
-fn every_number_has_its_words_and_moves() {
+fn every_metric_has_help_text_and_changes() {
     let broker = broker().start();
     let mut http = Http::open(&broker);
     let (before, _) = scrape(&mut http);

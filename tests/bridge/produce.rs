@@ -55,7 +55,7 @@ async fn a_kafka_client_reads_what_was_posted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_broker_refuses_says_why() {
+async fn a_rejection_by_the_broker_has_its_reason() {
     let broker = broker().set("auto.create.topics.enable", "false").start();
     let admin = client(&broker).await.admin();
     let topics = [

@@ -42,7 +42,7 @@ fn value_of(record: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn every_form_gives_every_byte() {
+fn every_format_preserves_all_bytes() {
     let broker = broker().start();
     let mut http = Http::open(&broker);
     fill(&mut http);
@@ -77,7 +77,7 @@ fn every_form_gives_every_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_place_can_be_named() {
+async fn every_start_position_works() {
     let broker = broker().start();
     let mut http = Http::open(&broker);
     fill(&mut http);
@@ -122,7 +122,7 @@ async fn every_place_can_be_named() {
 }
 
 #[test]
-fn answers_are_compressed_for_who_understands_it() {
+fn responses_are_compressed_if_the_client_accepts_it() {
     let broker = broker().start();
     let mut http = Http::open(&broker);
     for _ in 0..50 {

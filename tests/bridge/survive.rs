@@ -25,7 +25,7 @@ fn a_waiting_reader_is_answered_when_the_broker_stops() {
 }
 
 #[test]
-fn what_was_answered_survives_a_kill() {
+fn acknowledged_records_survive_a_kill() {
     let mut broker = broker().start();
     let mut http = Http::open(&broker);
     for at in 0..50 {
@@ -56,7 +56,7 @@ fn the_page_shows_broker_and_bridge() {
 }
 
 #[test]
-fn too_much_is_refused_without_being_held() {
+fn oversized_bodies_are_rejected_without_buffering() {
     let broker = broker().start();
     let mut bystander = Http::open(&broker);
     assert_eq!(bystander.get("/healthy").status, 200);
@@ -87,7 +87,7 @@ fn too_much_is_refused_without_being_held() {
 }
 
 #[test]
-fn answers_that_nobody_takes_are_bounded_together() {
+fn unread_responses_share_one_memory_limit() {
     let broker = broker().start();
     let mut bystander = Http::open(&broker);
     for _ in 0..5 {

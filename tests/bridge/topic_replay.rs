@@ -86,7 +86,7 @@ async fn a_reader_waits_for_any_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn places_that_are_none_are_named() {
+async fn invalid_positions_are_reported() {
     let (broker, mut http) = with_topic(2).await;
     for at in 0..6 {
         post(&mut http, at % 2, 1_000 + at, "x");

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_certain_is_a_failure() {
+    fn only_definite_errors_count_as_failures() {
         assert_eq!(refusal(29, false), Kind::Fail);
         assert_eq!(refusal(29, true), Kind::Info);
         // REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS_AFTER_APPEND, COORDINATOR_NOT_AVAILABLE.

@@ -24,7 +24,7 @@ fn flip(path: &Path, position: u64) {
 }
 
 #[test]
-fn a_running_broker_refuses_and_its_files_are_whole_after_any_end() {
+fn tools_refuse_a_running_broker_and_verify_its_files_after_any_exit() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let mut broker = filled(&data);
@@ -61,7 +61,7 @@ fn a_dump_shows_every_record_once() {
 }
 
 #[test]
-fn damage_is_named_left_alone_and_dropped_only_when_told_so() {
+fn damage_is_reported_and_dropped_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     filled(&data).terminate();

@@ -46,7 +46,7 @@ fn a_bad_line_stops_it_and_the_lines_before_are_written() {
 }
 
 #[test]
-fn a_line_that_is_refused_takes_no_other_with_it() {
+fn a_rejected_line_does_not_fail_other_lines() {
     let broker = broker().start();
     tidemark(&broker, &["topic", "create", "small", "--config", "max.message.bytes=200"]).success();
     let printed = tidemark_with(&broker, &["produce", "small"], &format!("a\n{}\nb\n", "x".repeat(500)));
@@ -69,7 +69,7 @@ fn a_rejected_record_is_reported_with_its_line() {
 }
 
 #[test]
-fn a_record_above_the_limit_is_told_with_the_limit_it_needs() {
+fn a_record_above_the_limit_is_reported_with_the_limit_it_needs() {
     let broker = broker().start();
     tidemark(&broker, &["topic", "create", "small", "--config", "max.message.bytes=1000"]).success();
     let line = "x".repeat(5000);
@@ -91,7 +91,7 @@ fn json_is_stored_as_it_was_typed() {
 }
 
 #[test]
-fn a_message_stands_on_the_command_line() {
+fn a_message_can_be_an_argument() {
     let broker = broker().start();
     assert!(tidemark(&broker, &["produce", "t", "two\nlines"]).success().starts_with("1 record written to t\n"));
     tidemark(&broker, &["produce", "t", "roof\t21.5", "-k", r"\t"]).success();

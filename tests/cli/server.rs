@@ -49,7 +49,7 @@ fn unknown_settings_are_named_once_each_and_known_ones_act() {
 }
 
 #[test]
-fn help_is_no_failure_and_wrong_use_is() {
+fn help_succeeds_and_wrong_usage_fails() {
     assert!(without_broker(&["--help"]).success().contains("First steps"));
     assert!(without_broker(&["consume", "--help"]).success().contains("--from -1h"));
     assert!(without_broker(&["server", "--bogus"]).failed().contains("--bogus"));

@@ -41,7 +41,7 @@ fn directories(data: &Path, topic: &str) -> Vec<String> {
 
 /// A topic name may have 249 characters. From 214 on, a long deletion suffix would exceed the limit for file names.
 #[test]
-fn a_topic_with_a_long_name_is_deleted_at_once_and_can_be_made_again() {
+fn a_topic_with_a_long_name_is_deleted_at_once_and_can_be_recreated() {
     let topics = [213, 214, 249].map(|len| char::from(b'a' + (len % 26) as u8).to_string().repeat(len));
     let mut running = broker().start();
     for _ in 0..3 {

@@ -54,7 +54,7 @@ fn a_journal_corrupted_after_kill_is_repaired_from_the_segments() {
 }
 
 #[test]
-fn a_damaged_stretch_is_refused_and_the_rest_is_served_and_written_to() {
+fn a_damaged_range_is_refused_while_other_reads_and_writes_work() {
     let mut first = broker().start();
     write(&first, 0, 60);
     assert!(first.terminate().success());
@@ -77,7 +77,7 @@ fn a_damaged_stretch_is_refused_and_the_rest_is_served_and_written_to() {
 /// The response header is already sent when the read fails, so the broker closes the connection and reports the error
 /// on the next fetch.
 #[test]
-fn a_segment_whose_bytes_the_disk_does_not_give_is_no_broken_connection() {
+fn an_unreadable_segment_does_not_break_the_connection() {
     let broker = broker().start();
     write(&broker, 0, 60);
     let segment = files(&broker.data().join(format!("{TOPIC}-0")), ".log").remove(0);

@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outcome_fits_its_own_answer_only() {
+    fn an_outcome_fits_its_own_result_only() {
         let leaves = |leaves: &[(&str, &str)]| {
             leaves.iter().map(|(path, value)| ((*path).to_owned(), (*value).to_owned())).collect::<Leaves>()
         };

@@ -122,13 +122,13 @@ fn lied_to(name: &'static str, lie: &str, acks: u64) {
 
 /// Tests the rig itself: without file syncs, it must detect lost records.
 #[test]
-fn bytes_that_are_not_synced_are_missed() {
+fn skipped_data_syncs_are_detected() {
     lied_to("lies-bytes", "bytes", 500);
 }
 
 /// Without directory syncs, the rig must detect the loss of journal files.
 #[test]
-fn names_that_are_not_synced_are_missed() {
+fn skipped_directory_syncs_are_detected() {
     lied_to("lies-names", "names", 8_000);
 }
 

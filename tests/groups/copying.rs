@@ -79,7 +79,7 @@ fn each_record_is_copied_once_with_aborted_transactions_between() {
 
 /// After a kill between any two steps, the state is either durable or redone.
 #[test]
-fn a_copy_goes_on_over_kills() {
+fn copying_continues_across_kills() {
     for copier in ALL {
         let mut broker = start(options(), 2);
         let mut copier = copier(broker.kafka(), "id", FOR_LONG);
@@ -95,7 +95,7 @@ fn a_copy_goes_on_over_kills() {
 
 /// Two copiers have different transactional ids, so the group must do the fencing.
 #[test]
-fn a_member_that_was_too_slow_cannot_commit_its_place() {
+fn a_member_that_was_too_slow_cannot_commit_offsets() {
     for copier in ALL {
         let broker = start(options(), 3);
         let mut slow = copier(broker.kafka(), "slow", SHORTLY);
@@ -121,7 +121,7 @@ fn a_member_that_was_too_slow_cannot_commit_its_place() {
 
 /// A second copier with the same transactional id aborts the first one's transaction.
 #[test]
-fn a_producer_that_was_replaced_cannot_commit_a_place() {
+fn a_fenced_producer_cannot_commit_offsets() {
     for copier in ALL {
         let broker = start(options(), 2);
         let mut first = copier(broker.kafka(), "id", FOR_LONG);

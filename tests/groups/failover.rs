@@ -103,12 +103,12 @@ fn acknowledged(members: &[&Member]) -> BTreeMap<i32, i64> {
 }
 
 #[test]
-fn a_group_goes_on_when_its_coordinator_is_killed_and_no_offset_goes_back() {
+fn a_group_continues_when_its_coordinator_is_killed_and_no_offset_goes_back() {
     goes_on(&[]);
 }
 
 #[test]
-fn a_consumer_group_goes_on_when_its_coordinator_is_killed_and_no_offset_goes_back() {
+fn a_consumer_group_continues_when_its_coordinator_is_killed_and_no_offset_goes_back() {
     goes_on(&[CONSUMER_PROTOCOL]);
 }
 
@@ -151,7 +151,7 @@ fn goes_on(settings: &[(&str, &str)]) {
 }
 
 #[test]
-fn the_topic_of_groups_is_made_with_three_replicas_when_it_is_needed() {
+fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     let three = Three::start();
     let named = MetadataRequestTopic::default().with_name(Some(TopicName(text("__consumer_offsets"))));
     let request = MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false);

@@ -69,7 +69,7 @@ fn a_cooperative_member_keeps_what_is_not_taken_from_it() {
 }
 
 #[test]
-fn a_static_member_that_comes_again_disturbs_nobody() {
+fn a_returning_static_member_causes_no_rebalance() {
     let broker = broker_with("t", 4);
     let bootstrap = broker.kafka().to_string();
     let name = |name: &'static str| [("group.instance.id", name)];

@@ -26,7 +26,7 @@ fn acknowledged(members: &[&Member], partitions: usize) -> Vec<i64> {
 }
 
 #[test]
-fn a_group_goes_on_where_it_was_when_the_broker_comes_back_from_kill_9() {
+fn a_group_resumes_at_its_offsets_after_kill_9() {
     let broker = broker_with("t", 2);
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..40).map(|n| n % 2));
@@ -50,7 +50,7 @@ fn a_group_goes_on_where_it_was_when_the_broker_comes_back_from_kill_9() {
 }
 
 #[test]
-fn a_new_group_begins_where_it_is_told() {
+fn a_new_group_follows_auto_offset_reset() {
     let broker = broker_with("t", 1);
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..5).map(|_| 0));
@@ -86,7 +86,7 @@ fn offsets_are_kept_verbatim_and_forgotten_one_by_one() {
 }
 
 #[test]
-fn offsets_go_with_their_topic() {
+fn offsets_are_deleted_with_their_topic() {
     let broker = broker_with("t", 1);
     create(&broker, "kept", 1);
     let mut group = Group::of(&broker, "simple");

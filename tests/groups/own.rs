@@ -76,7 +76,7 @@ async fn a_poll_marks_the_previous_records_as_processed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_static_member_keeps_its_place_and_has_it_alone() {
+async fn a_static_member_keeps_its_assignment_exclusively() {
     let broker = written(4, 4);
     let named = |name: &str| ConsumerConfig { instance_id: Some(name.to_owned()), ..config() };
     let mut one = join(&broker, named("one")).await;

@@ -146,7 +146,7 @@ fn a_group_goes_from_one_protocol_to_the_other_and_back_while_it_reads() {
 }
 
 #[test]
-fn a_group_goes_by_its_own_settings() {
+fn a_group_uses_its_own_settings() {
     // Without the group's override, the session would outlast the test.
     let options = options().set("group.consumer.min.session.timeout.ms", "100");
     let options = options.set("group.consumer.max.session.timeout.ms", "600000");

@@ -100,7 +100,7 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
 }
 
 #[test]
-fn readers_go_on_when_a_broker_is_killed_and_nothing_is_missed() {
+fn readers_continue_when_a_broker_is_killed_and_nothing_is_missed() {
     let mut three = Three::start();
     create(&three, "t", 4);
     let bootstrap = three.bootstrap();

@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[test]
-fn joins_are_refused_with_kafkas_numbers() {
+fn joins_are_refused_with_kafkas_error_codes() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
     let leader = group.lead(&MemberRef::outside());
@@ -57,7 +57,7 @@ fn a_member_is_given_an_id_first_from_version_4_on() {
 }
 
 #[test]
-fn members_are_refused_with_kafkas_numbers() {
+fn members_are_refused_with_kafkas_error_codes() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
     let unknown = MemberRef { member_id: "unknown".to_owned(), generation: 1, instance: None };
@@ -82,7 +82,7 @@ fn members_are_refused_with_kafkas_numbers() {
 }
 
 #[test]
-fn commits_are_judged_by_partition() {
+fn commits_are_validated_by_partition() {
     let broker = broker_with("t", 2);
     let mut group = Group::of(&broker, "group");
     let long = "x".repeat(4097);

@@ -104,7 +104,7 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
 }
 
 #[test]
-fn a_static_member_is_fenced_by_the_next_of_its_name() {
+fn a_static_member_is_fenced_by_a_new_one_with_its_instance_id() {
     let broker = broker_with("t", 1);
     let mut group = Group::of(&broker, "group");
     let old = group.lead(&MemberRef::instance("one"));

@@ -46,7 +46,7 @@ fn copies_have_their_sources_records_settings_and_partitions() {
 }
 
 #[test]
-fn a_replicated_core_keeps_copies_while_their_leaders_fall() {
+fn a_replicated_core_keeps_copies_while_leaders_fail() {
     let mut core = Three::start_with(|_, options| options.set("default.replication.factor", "3"));
     let edge = harness::BrokerOptions::new(crate::brokers::BINARY).start();
     run(&edge, &["topic", "create", "a", "-p", "2"]).fine();

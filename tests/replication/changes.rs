@@ -65,7 +65,7 @@ fn brokers_that_were_all_killed_start_one_by_one() {
 }
 
 #[test]
-fn a_cluster_is_this_machines_though_its_address_is_exported() {
+fn a_cluster_stays_local_when_its_address_is_exported() {
     let local = Local::new();
     local.cluster(&["up"]).fine();
     let exported = format!("127.0.0.1:{}", local.nodes()[0]["kafka"]);
@@ -76,7 +76,7 @@ fn a_cluster_is_this_machines_though_its_address_is_exported() {
 }
 
 #[test]
-fn the_directory_of_a_lone_broker_becomes_a_cluster_and_a_lone_brokers_again() {
+fn a_single_brokers_directory_converts_to_a_cluster_and_back() {
     let local = Local::new();
     let data = local.dir().join("data");
     let alone = || BrokerOptions::new(BINARY).data(&data).argument("--node-id").argument("2").start();

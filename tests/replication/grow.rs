@@ -132,7 +132,7 @@ fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
 }
 
 #[test]
-fn a_list_of_three_with_data_at_one_makes_a_cluster_of_that_one() {
+fn three_voters_form_a_cluster_from_the_data_of_one() {
     let mut three = Three::of_none();
     lone(&mut three);
     three.kill(1);
@@ -145,7 +145,7 @@ fn a_list_of_three_with_data_at_one_makes_a_cluster_of_that_one() {
 }
 
 #[test]
-fn a_kill_at_any_moment_leaves_a_lone_broker_or_a_cluster_of_one() {
+fn a_kill_at_any_moment_leaves_a_single_broker_or_a_cluster_of_one() {
     let mut three = Three::of_none();
     let producer = lone(&mut three);
     three.kill(1);
@@ -169,7 +169,7 @@ fn a_kill_at_any_moment_leaves_a_lone_broker_or_a_cluster_of_one() {
 }
 
 #[test]
-fn a_lone_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write() {
+fn a_single_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write() {
     let mut three = Three::of_none();
     let producer = lone(&mut three);
     three.kill(1);
@@ -243,7 +243,7 @@ fn churn(three: &Three, by: usize, bytes: u64) {
 }
 
 #[test]
-fn the_metadatas_log_is_bounded_and_newcomers_get_its_snapshot() {
+fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
     const BETWEEN: u64 = 128 << 10;
     let set = format!("metadata.log.max.record.bytes.between.snapshots={BETWEEN}");
     let bounded = |three: &Three, id: usize| {

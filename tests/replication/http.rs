@@ -33,7 +33,7 @@ fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
 }
 
 #[test]
-fn each_broker_takes_and_gives_records_of_a_partition_that_one_leads() {
+fn each_broker_serves_http_for_partitions_that_others_lead() {
     let three = Three::start_with(|_, options| options.http());
     three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).fine();
     for (offset, broker) in three.all_running().enumerate() {

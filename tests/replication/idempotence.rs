@@ -8,7 +8,7 @@ use crate::brokers::Three;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 
 #[test]
-fn a_batch_that_is_not_the_first_has_to_come_twice() {
+fn an_unknown_producer_must_retry_a_batch_with_a_nonzero_sequence() {
     let three = Three::start();
     three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
     three.write(1, "t", 0..1);

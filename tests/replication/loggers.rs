@@ -35,7 +35,7 @@ fn level(asked: &Broker, id: usize) -> Option<String> {
 }
 
 #[test]
-fn each_broker_has_its_own() {
+fn each_broker_has_its_own_log_levels() {
     let three = Three::start();
     for (id, own) in [(1, "WARN"), (2, "ERROR"), (3, "DEBUG")] {
         assert_eq!(set(three.broker(id), id, own), 0, "broker {id}");

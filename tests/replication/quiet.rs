@@ -37,7 +37,7 @@ fn worrying(said: &str) -> Vec<&str> {
 }
 
 #[test]
-fn a_cluster_in_everyday_life_warns_of_nothing() {
+fn routine_operations_log_no_warnings() {
     // A producer would make a topic again that is gone.
     let mut three = Three::start_with(|_, options| options.set("auto.create.topics.enable", "false"));
     for (name, factor) in [("kept", "3"), ("solo", "1")] {

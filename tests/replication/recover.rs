@@ -179,7 +179,7 @@ fn without_a_trusted_replica_recovery_uses_the_longest_log() {
 
 /// R11 without a recovery: a broker came back with an empty directory, and then with the one that was thought lost.
 #[test]
-fn a_directory_that_another_took_the_place_of_is_turned_away() {
+fn a_replaced_directory_is_rejected() {
     let mut three = Three::start();
     three.run(&["topic", "create", "orders", "--replication-factor", "3"]).fine();
     three.write(1, "orders", 0..100);

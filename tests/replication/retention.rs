@@ -5,7 +5,7 @@ use harness::{eventually, wait::PATIENCE};
 use crate::brokers::Three;
 
 #[test]
-fn a_partition_without_a_majority_keeps_nothing_of_others() {
+fn a_partition_without_a_majority_does_not_block_retention_of_others() {
     let mut three = Three::start_with(|_, options| options.set("log.retention.check.interval.ms", "50"));
     three.run(&["topic", "create", "stuck", "--replication-factor", "2"]).fine();
     three.run(&["topic", "create", "t"]).fine();

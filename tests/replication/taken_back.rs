@@ -39,7 +39,7 @@ fn a_move_to_a_silent_broker_leaves_no_member_behind() {
 
 /// The leader may change the membership before it learns of the cancellation.
 #[test]
-fn a_move_that_is_taken_back_as_it_comes_about_loses_nothing() {
+fn cancelling_a_reassignment_as_it_completes_loses_nothing() {
     let three = Three::start();
     three.run(&["topic", "create", "t", "--replication-factor", "2"]).fine();
     three.write(1, "t", 0..100);

@@ -7,7 +7,7 @@ use harness::documented::hold;
 use crate::{brokers::BINARY, local::Local};
 
 #[test]
-fn a_stopped_cluster_is_called_stopped_at_once() {
+fn a_stopped_cluster_is_reported_at_once() {
     let local = Local::new();
     local.cluster(&["up"]).fine();
     local.cluster(&["down"]).fine();
@@ -22,7 +22,7 @@ fn a_stopped_cluster_is_called_stopped_at_once() {
 }
 
 #[test]
-fn new_topics_are_well_as_soon_as_they_are_there() {
+fn new_topics_are_healthy_as_soon_as_they_exist() {
     let local = Local::new();
     local.cluster(&["up"]).fine();
     for topic in ["a", "b", "c"] {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_of_ours_is_ours_and_an_unknown_one_is_nobodys() {
+    fn connections_are_attributed_to_their_process() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let peer = stream.local_addr().unwrap();

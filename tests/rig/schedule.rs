@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_a_plan() {
+    fn the_seed_determines_the_schedule() {
         let plan = Schedule::draw(7, PACE, &everything());
         assert_eq!(plan, Schedule::draw(7, PACE, &everything()));
         assert_eq!(plan.to_string(), Schedule::draw(7, PACE, &everything()).to_string());

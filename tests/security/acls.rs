@@ -221,7 +221,7 @@ fn the_audit_log_names_principal_and_address_and_is_limited_in_rate() {
 }
 
 #[test]
-fn a_mistake_in_the_authorizer_s_settings_stops_the_start() {
+fn a_mistake_in_the_authorizers_settings_stops_the_start() {
     for (key, value, advice) in [
         ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer", "StandardAuthorizer"),
         ("super.users", "admin", "User:alice"),

@@ -30,7 +30,7 @@ fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
 }
 
 #[test]
-fn the_longest_batch_of_all_topics() {
+fn the_default_batch_size_limit_is_applied() {
     let broker = broker().start();
     let mut connection = broker.connect();
     requests::create(&mut connection, "sized", 1, &[]);
@@ -52,7 +52,7 @@ fn is_let_in(broker: &Broker) -> bool {
 }
 
 #[test]
-fn how_many_connections_an_address_may_have() {
+fn the_default_connection_limit_per_address_is_applied() {
     let broker = broker().start();
     let mut connection = broker.connect();
     set(&mut connection, "max.connections.per.ip", Some("1"));
@@ -62,7 +62,7 @@ fn how_many_connections_an_address_may_have() {
 }
 
 #[test]
-fn how_many_connections_a_single_address_may_have() {
+fn connection_limit_overrides_are_applied() {
     let broker = broker().set("max.connections.per.ip", "1").set("max.connections.per.ip.overrides", "localhost:2");
     let broker = broker.start();
     let mut connection = broker.connect();
@@ -74,7 +74,7 @@ fn how_many_connections_a_single_address_may_have() {
 }
 
 #[test]
-fn how_many_connections_are_made_in_a_second() {
+fn the_connection_rate_limit_is_applied() {
     let broker = broker().start();
     let mut connection = broker.connect();
     set(&mut connection, "max.connection.creation.rate", Some("1"));
@@ -85,7 +85,7 @@ fn how_many_connections_are_made_in_a_second() {
 }
 
 #[test]
-fn how_often_compacted_logs_are_looked_at() {
+fn the_cleaner_backoff_is_applied() {
     let broker = broker().set("log.cleaner.backoff.ms", "3600000").start();
     let mut connection = broker.connect();
     let eager = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.bytes", "1048576")];

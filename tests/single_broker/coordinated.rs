@@ -84,7 +84,7 @@ fn consumers_see_committed_records_and_fenced_producers_fail() {
 }
 
 #[test]
-fn a_transaction_goes_on_over_kills_between_any_two_steps() {
+fn a_transaction_survives_kills_between_any_two_steps() {
     let mut broker = broker().start();
     requests::create(&mut broker.connect(), TOPIC, 1, &[]);
     let producer = Transactional::start(broker.kafka(), 60_000);
@@ -128,7 +128,7 @@ fn a_transaction_that_takes_too_long_holds_readers_back_no_longer() {
 
 /// After the id has expired, its producer fails and another can use it.
 #[test]
-fn an_id_that_nobody_has_used_for_long_is_forgotten() {
+fn an_unused_transactional_id_expires() {
     let every = "transaction.remove.expired.transaction.cleanup.interval.ms";
     let broker = broker().set("transactional.id.expiration.ms", "1000").set(every, "100").start();
     requests::create(&mut broker.connect(), TOPIC, 1, &[]);

@@ -149,7 +149,7 @@ fn a_clean_stop_keeps_everything_and_ends_with_status_0() {
 }
 
 #[test]
-fn a_directory_in_use_is_refused_and_the_first_goes_on() {
+fn a_directory_in_use_is_refused_and_the_first_continues() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let first = broker().data(&data).start();

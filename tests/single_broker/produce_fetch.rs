@@ -140,7 +140,7 @@ fn damage_inside_of_a_compressed_batch_is_refused_where_the_topic_asks_for_it() 
 }
 
 #[test]
-fn a_topic_is_made_by_its_first_record_unless_that_is_off() {
+fn a_topic_is_created_by_its_first_record_unless_that_is_off() {
     let on = broker().start();
     for client in clients(on.kafka()) {
         let topic = format!("made-by-{}", client.name());

@@ -80,7 +80,7 @@ fn check_interleaved(connection: &mut Connection) {
 }
 
 #[test]
-fn readers_of_committed_records_see_no_other_also_after_kills() {
+fn read_committed_hides_other_records_even_after_kills() {
     let mut broker = start();
     interleaved(&mut broker.connect());
     for ending in [Broker::kill, Broker::terminate, Broker::kill] {

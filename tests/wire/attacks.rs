@@ -94,7 +94,7 @@ fn large_frames_of_tiny_elements_stay_small() {
 
 /// Record and header counts inside a batch whose checksum is true.
 #[test]
-fn counts_inside_records_are_not_believed() {
+fn counts_inside_records_are_validated() {
     let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let mut builder = BatchBuilder::new();

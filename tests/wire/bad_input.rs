@@ -184,7 +184,7 @@ fn sequences_and_acks() {
 }
 
 #[test]
-fn topics_that_may_not_be() {
+fn invalid_topics_are_rejected() {
     let mut attacked = TargetBroker::start(&[]);
     let mut connection = attacked.broker.connect();
     let plain = |name: &str| {

@@ -100,7 +100,7 @@ fn pipelined_requests_are_answered_in_order() {
 }
 
 #[test]
-fn crowds_from_one_address_are_refused_above_the_limit() {
+fn connections_above_the_limit_per_address_are_refused() {
     let mut attacked = TargetBroker::start(&[("max.connections.per.ip", "20")]);
     let address = attacked.broker.kafka();
     let crowd: Vec<_> = (0..60).map(|_| TcpStream::connect(address).unwrap()).collect();

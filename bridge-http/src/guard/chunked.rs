@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_parsers_could_read_differently_is_refused() {
+    fn ambiguous_chunks_are_rejected() {
         let bad: [&[u8]; 12] = [
             b"5\nhello\r\n",
             b"\r\n",

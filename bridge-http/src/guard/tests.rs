@@ -85,7 +85,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn sound_requests_pass_unchanged(
+    fn valid_requests_pass_unchanged(
         requests in proptest::collection::vec(request(), 1..5),
         sizes in proptest::collection::vec(1..80_usize, 1..6),
     ) {

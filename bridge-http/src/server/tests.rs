@@ -280,7 +280,7 @@ async fn hostile_paths_and_names_are_refused() {
 }
 
 #[tokio::test]
-async fn bodies_are_judged_before_anything_is_stored() {
+async fn bodies_are_validated_before_anything_is_stored() {
     let config = BridgeConfig { body_bytes_max: 1000, ..BridgeConfig::default() };
     let bridge = start(config).await;
     let mut other = bridge.connect().await;
@@ -343,7 +343,7 @@ async fn a_client_can_finish_sending_an_oversized_body_before_it_reads_the_413()
 }
 
 #[tokio::test]
-async fn slow_senders_are_cut() {
+async fn slow_senders_are_disconnected() {
     let config = BridgeConfig {
         head_timeout: Duration::from_millis(150),
         body_timeout: Duration::from_millis(150),
@@ -383,7 +383,7 @@ async fn slow_senders_are_cut() {
 }
 
 #[tokio::test]
-async fn requests_sent_ahead_are_answered_in_their_turn() {
+async fn pipelined_requests_are_answered_in_order() {
     let bridge = start(BridgeConfig::default()).await;
     let mut stream = bridge.connect().await;
     let requests = format!(
@@ -404,7 +404,7 @@ async fn requests_sent_ahead_are_answered_in_their_turn() {
 }
 
 #[tokio::test]
-async fn a_refusal_waits_for_the_answers_before_it() {
+async fn a_refusal_waits_for_the_responses_before_it() {
     let bridge = start(BridgeConfig::default()).await;
     let mut stream = bridge.connect().await;
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\nGET / HTTP/1.1\nHost: x\n\n").await.unwrap();
@@ -455,7 +455,7 @@ async fn readiness_follows_the_broker() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_limit_are_told_so() {
+async fn connections_beyond_the_limit_get_a_503() {
     let bridge = start(BridgeConfig { connections_max: 2, ..BridgeConfig::default() }).await;
     let (mut first, mut second) = (bridge.connect().await, bridge.connect().await);
     unaffected(&mut first).await;
@@ -492,7 +492,7 @@ async fn stopping_ends_idle_connections_at_once() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_nothing_is_cut() {
+async fn a_client_that_reads_nothing_is_disconnected() {
     let write_timeout = Duration::from_millis(100);
     let config = BridgeConfig { write_timeout, shutdown_timeout: PATIENCE * 2, ..BridgeConfig::default() };
     let bridge = start_with_page(config, "x 1\n".repeat(8 << 20)).await;
@@ -507,7 +507,7 @@ async fn a_client_that_reads_nothing_is_cut() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_first_is_told_to_go_on() {
+async fn expect_100_continue_is_honoured() {
     let bridge = start(BridgeConfig { body_bytes_max: 1000, ..BridgeConfig::default() }).await;
     let mut stream = bridge.connect().await;
     stream.write_all(format!("{POST}Content-Length: 5\r\nExpect: 100-continue\r\n\r\n").as_bytes()).await.unwrap();

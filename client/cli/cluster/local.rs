@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lone_brokers_data_keep_their_place_and_their_number() {
+    fn a_single_broker_keeps_its_directory_and_its_id() {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("tidemark-data");
         assert!(LocalCluster::plan_from(dir.path(), &data, 3).is_err());

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_that_is_not_there_yet_is_waited_for_and_not_undercut() {
+    fn a_future_offset_is_awaited_and_earlier_records_are_skipped() {
         let range = Range::new(0, (10, 20), Some(30), None);
         assert_eq!((range.start, range.from, range.offsets()), (20, 30, 0));
     }

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_template_is_refused() {
+    fn invalid_templates_are_rejected() {
         for text in ["{", "}", "{key", "{keys}", "{header:}", r"\x", "\\"] {
             assert!(text.parse::<Template>().is_err(), "{text}");
         }

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_partitions_are_led_in_turn() {
+    fn leaders_rotate_across_partitions() {
         let moves = spread("t", 4, &[1, 2, 3]);
         let brokers: Vec<_> = moves.iter().map(|one| one.brokers.clone().unwrap()).collect();
         assert_eq!(brokers, [[1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 2, 3]]);

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_left_out_and_utf16_is_converted() {
+    fn byte_order_marks_are_removed_and_utf16_is_converted() {
         let text = format!("größe 👩‍💻\r\n{}", "x👩".repeat(5000));
         let units = || text.encode_utf16();
         let little: Vec<u8> = units().flat_map(u16::to_le_bytes).collect();

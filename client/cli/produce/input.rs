@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_lose_their_ends_and_nothing_else() {
+    fn only_line_endings_are_removed() {
         let (records, bytes, failure) = read_all(b"a\r\n\n b\r\r\nlast", LineFormat::default());
         let values: Vec<_> = records.iter().map(|(_, record)| record.value.clone().unwrap()).collect();
         assert_eq!(values, ["a", "", " b\r", "last"]);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_and_blank_lines_become_no_part_of_a_record() {
+    fn byte_order_marks_and_blank_lines_are_not_stored() {
         let keyed = LineFormat { key_separator: Some(":".into()), ..LineFormat::default() };
         // This is two concatenated files, each with a byte-order mark.
         let (records, _, failure) = read_all(b"\xef\xbb\xbfa:1\r\n\r\n  \n\xef\xbb\xbfb:2\n\n", keyed.clone());

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_reads_back_to_the_last_byte() {
+    fn json_lines_round_trip_exactly() {
         let header = |name: &[u8], value: Option<&[u8]>| Header {
             name: Bytes::copy_from_slice(name),
             value: value.map(Bytes::copy_from_slice),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn json_that_is_no_string_stays_as_it_was_typed() {
+    fn non_string_json_is_kept_verbatim() {
         let record = read(
             r#"{"key":327267367867168100000,"value":{ "price":21.50,"e":1E2 },"headers":{"h":1.0},"timestamp":"2026-11-23T10:00:00Z"}"#,
         );
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_programs_write_is_read() {
+    fn the_formats_of_other_programs_are_accepted() {
         let headers = vec![Header::new("a", "1"), Header { name: "b".into(), value: None }, Header::new("a", "2")];
         let kcat = r#"{"topic":"x","partition":0,"offset":3,"tstype":"create","ts":1795428000000,"broker":1,"#;
         for (line, headers) in [

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_separator_cuts_and_the_marker_is_null() {
+    fn the_first_separator_splits_and_the_null_marker_is_recognised() {
         let format = LineFormat {
             key_separator: Some("::".into()),
             null_value: Some("-".into()),

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_said_sets_nothing() {
+    fn no_options_produce_no_settings() {
         assert_eq!(gathered(&[]), BTreeMap::new());
     }
 

@@ -53,7 +53,7 @@ fn utf_8_is_read_as_such_utf_16_by_its_mark_and_the_rest_as_latin_1() {
 }
 
 #[test]
-fn every_system_ends_its_lines_in_its_own_way() {
+fn all_line_endings_are_accepted() {
     for text in ["a=1\nb=2\n", "a=1\r\nb=2\r\n", "a=1\rb=2\r", "a=1\n\rb=2"] {
         assert_eq!(pairs(text.as_bytes()), [pair("a", "1"), pair("b", "2")], "{text:?}");
     }
@@ -62,7 +62,7 @@ fn every_system_ends_its_lines_in_its_own_way() {
 }
 
 #[test]
-fn a_backslash_at_the_end_continues_a_line_unless_it_is_one_itself() {
+fn an_unescaped_trailing_backslash_continues_a_line() {
     assert_eq!(pairs(b"log.dirs=/a,\\\n    /b\nnext=1"), [pair("log.dirs", "/a,/b"), pair("next", "1")]);
     assert_eq!(pairs(b"path=c:\\\\\nnext=1"), [pair("path", "c:\\"), pair("next", "1")]);
     assert_eq!(pairs(b"last=1\\"), [pair("last", "1")]);

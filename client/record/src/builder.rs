@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_built_batch_is_whole_and_says_what_is_in_it() {
+    fn a_built_batch_is_valid_and_its_header_matches_its_records() {
         for codec in Compression::ALL {
             let bytes = batch_of(codec);
             let header = batch::verify(&bytes).unwrap();

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_the_whole_and_the_cap_is_exact() {
+    fn chunked_output_is_complete_and_the_limit_is_exact() {
         let text: Vec<u8> = (0..100_000_u32).map(|n| (n / 7) as u8).collect();
         for codec in Compression::ALL {
             let small = codec.compress(&text, None).unwrap();

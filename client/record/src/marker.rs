@@ -99,7 +99,7 @@ mod tests {
     use crate::{BatchBuilder, batch};
 
     #[test]
-    fn a_marker_reads_back_and_says_it_as_kafka_does() {
+    fn markers_round_trip_in_kafkas_format() {
         for result in [TransactionResult::Abort, TransactionResult::Commit] {
             let marker = EndTransactionMarker { result, coordinator_epoch: 0x0102_0304 };
             let bytes = marker.batch(7, 3, 1_700_000_000_000);

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_that_are_not_the_records_are_found() {
+    fn wrong_record_counts_are_detected() {
         let bytes = two_records();
         assert_eq!(Records::new(&bytes, 3).check_dense(), Err(RecordError::Malformed { index: 2 }));
         assert!(matches!(Records::new(&bytes, 1).check_dense(), Err(RecordError::Trailing { .. })));

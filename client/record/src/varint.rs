@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn too_long_and_cut_ones_are_refused() {
+    fn overlong_and_truncated_varints_are_rejected() {
         assert_eq!(read_u32(&mut [0xff, 0xff, 0xff, 0xff, 0xff, 0x01].as_slice()), None);
         assert_eq!(read_u32(&mut [0xff, 0xff, 0xff, 0xff, 0x1f].as_slice()), None);
         assert_eq!(read_i64(&mut [0xff; 11].as_slice()), None);

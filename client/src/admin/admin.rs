@@ -163,7 +163,7 @@ mod tests {
     use crate::fake_broker::FakeCluster;
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_quota_refuses_is_asked_for_again_and_nothing_else() {
+    async fn only_throttled_items_are_retried() {
         let admin = Client::connect(FakeCluster::new().config()).await.unwrap().admin();
         let asked = Mutex::new(Vec::new());
         let answers = admin.within_quota(&["a", "b", "c"], |names: Vec<String>| {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_asked_for_twice_has_its_answer_twice() {
+    fn a_duplicate_name_gets_two_results() {
         let answers = vec![("a".to_owned(), Ok(1)), ("b".to_owned(), Err(KafkaError::new(3)))];
         let found = in_order(["b", "a", "a", "c"].into_iter(), answers, |name| Subject::Topic(name.to_owned()));
         let found: Vec<_> = found.into_iter().map(|(_, found)| found.ok()).collect();

@@ -79,7 +79,7 @@ async fn calls_are_pipelined_up_to_the_bound_and_answered_in_order() {
 }
 
 #[tokio::test]
-async fn an_answer_out_of_order_ends_the_connection_and_no_caller_gets_it() {
+async fn a_response_out_of_order_ends_the_connection_and_no_caller_gets_it() {
     let (connection, mut peer) = opened().await;
     let script = async {
         let first = request(&mut peer).await;
@@ -107,7 +107,7 @@ async fn a_frame_above_the_cap_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_ends_the_connection_for_all_behind_it() {
+async fn a_late_response_ends_the_connection_for_all_behind_it() {
     let (connection, mut peer) = opened().await;
     let script = async {
         request(&mut peer).await;
@@ -134,7 +134,7 @@ async fn the_task_ends_with_the_last_handle() {
 }
 
 #[tokio::test]
-async fn who_speaks_another_protocol_is_named_and_is_no_broker() {
+async fn another_protocol_is_recognised_and_named() {
     for (answer, who) in [
         (&b"HTTP/1.1 400 Bad Request\r\n"[..], "an HTTP server"),
         (b"SSH-2.0-OpenSSH_10.0\r\n", "an SSH server"),
@@ -149,7 +149,7 @@ async fn who_speaks_another_protocol_is_named_and_is_no_broker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_sent_while_the_broker_throttles_and_no_answer_is_late_for_it() {
+async fn throttling_pauses_requests_without_causing_timeouts() {
     let (connection, mut peer) = opened().await;
     let throttled = Duration::from_secs(12);
     let script = async {

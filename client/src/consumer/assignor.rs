@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_a_run_of_each_topic() {
+    fn range_assigns_consecutive_partitions_of_each_topic() {
         let members = || vec![member("b", &["x", "y"]), member("a", &["x", "y"])];
         let shares = Assignor::Range.assign(members(), &topics(&[("x", 3), ("y", 3)]));
         assert_eq!(shown(&shares), "a: x0 x1 y0 y1 | b: x2 y2");
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn in_turn_every_topic_goes_on_where_the_last_ended() {
+    fn round_robin_continues_across_topics() {
         let members = vec![member("a", &["x", "y"]), member("b", &["x", "y"])];
         let shares = Assignor::RoundRobin.assign(members, &topics(&[("x", 3), ("y", 3)]));
         assert_eq!(shown(&shares), "a: x0 x2 y1 | b: x1 y0 y2");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn static_members_stand_by_their_names() {
+    fn static_members_are_ordered_by_instance_id() {
         let named = |id: &str, name: &str| Subscriber { instance_id: Some(name.to_owned()), ..member(id, &["x"]) };
         let members = vec![member("0", &["x"]), named("9", "one"), named("1", "two")];
         let shares = Assignor::Range.assign(members, &topics(&[("x", 3)]));
@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_partition_that_somebody_wants_is_read_by_one_who_does(
+        fn every_subscribed_partition_is_assigned_to_one_subscriber(
             wants in proptest::collection::vec(proptest::collection::btree_set("[x-z]", 0..3), 1..6),
             counts in proptest::collection::btree_map("[x-z]", 0..9_i32, 0..4),
         ) {

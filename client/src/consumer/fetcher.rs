@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_offset_outside_of_the_log_is_left_as_the_policy_says() {
+    async fn an_offset_out_of_range_follows_the_reset_policy() {
         // Offset 9 stands for a topic that was created again with fewer records.
         for (reset, below, above) in
             [(OffsetReset::Earliest, 3, 3), (OffsetReset::Latest, 5, 5), (OffsetReset::Timestamp(0), 3, 5)]

@@ -31,7 +31,7 @@ mod tests {
 
     /// The expected values come from `org.apache.kafka.common.utils.Utils.murmur2`.
     #[test]
-    fn hashes_are_kafkas() {
+    fn hashes_match_kafka() {
         for (key, hash) in [
             ("21", -973_932_308),
             ("foobar", -790_332_482),

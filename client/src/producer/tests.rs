@@ -45,7 +45,7 @@ fn expect(cluster: &FakeCluster, count: usize) {
 }
 
 #[tokio::test]
-async fn records_queued_together_go_together_and_learn_their_places() {
+async fn records_queued_together_share_a_batch_and_get_their_offsets() {
     let cluster = FakeCluster::new();
     for compression in Compression::ALL {
         cluster.state().log.clear();
@@ -59,7 +59,7 @@ async fn records_queued_together_go_together_and_learn_their_places() {
 }
 
 #[tokio::test]
-async fn a_topic_that_is_made_slowly_is_not_taken_for_unknown() {
+async fn a_slowly_created_topic_is_not_reported_as_unknown() {
     let cluster = FakeCluster::new();
     (cluster.state().unknown_topics, cluster.state().makes_topics) = (true, true);
     let config = ClientConfig { unknown_topic_wait: Duration::ZERO, ..cluster.config() };
@@ -85,7 +85,7 @@ async fn every_fault_alone_leaves_each_record_once_and_in_order() {
 
 /// A connection to a starting or frozen broker may hang while another broker becomes the leader.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_takes_no_connection_is_doubted_before_connecting_gives_up() {
+async fn leaders_are_refreshed_while_a_connection_attempt_hangs() {
     let cluster = FakeCluster::new();
     (cluster.state().leader, cluster.state().hanging) = (2, Some(2));
     let producer = producer(&cluster, small()).await;
@@ -112,7 +112,7 @@ async fn faults_in_a_row_leave_each_record_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_refused_record_takes_no_other_with_it() {
+async fn a_rejected_record_does_not_fail_other_records() {
     for at in 0..4 {
         let cluster = FakeCluster::new();
         cluster.state().faults = std::iter::repeat_n(Fault::None, at).chain([Fault::Refuse(87)]).collect();
@@ -159,7 +159,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_halved_until_it_fits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_is_given_up_after_the_delivery_timeout_and_says_that_it_may_be_there() {
+async fn a_delivery_timeout_reports_that_the_record_may_be_stored() {
     // The second fault is a broker that loses its leadership after the write.
     for fault in [Fault::CutAfter, Fault::Disown(6)] {
         let cluster = FakeCluster::new();
@@ -181,7 +181,7 @@ async fn a_record_is_given_up_after_the_delivery_timeout_and_says_that_it_may_be
 
 /// An import is read in a moment, and a slow or throttled broker takes minutes for it.
 #[tokio::test(start_paused = true)]
-async fn who_waits_while_records_are_acknowledged_gives_none_up() {
+async fn no_record_times_out_while_acknowledgements_keep_arriving() {
     let cluster = FakeCluster::new();
     let config = ProducerConfig { delivery_timeout: Duration::from_secs(5), ..small() };
     let patient = ProducerConfig { waits_while_acknowledged: true, ..config.clone() };
@@ -229,7 +229,7 @@ async fn a_request_is_not_late_because_others_are_answered_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_gap_what_is_left_goes_under_the_next_epoch() {
+async fn after_a_sequence_gap_the_remaining_batches_use_the_next_epoch() {
     let cluster = FakeCluster::new();
     let config = ProducerConfig { delivery_timeout: Duration::from_secs(3), ..small() };
     let producer = producer(&cluster, config).await;
@@ -245,7 +245,7 @@ async fn after_a_gap_what_is_left_goes_under_the_next_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_ends_the_connection_and_the_record_is_there_once() {
+async fn a_late_response_ends_the_connection_and_the_record_is_there_once() {
     let cluster = FakeCluster::new();
     cluster.state().faults = [Fault::Swallow].into();
     let producer = producer(&cluster, small()).await;
@@ -269,7 +269,7 @@ async fn a_full_buffer_holds_callers_back_and_a_lingering_batch_does_not_wait_fo
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_goes_away_before_its_record_is_queued_gives_its_room_back() {
+async fn a_cancelled_send_releases_its_buffer_space() {
     let cluster = FakeCluster::new();
     let producer = producer(&cluster, ProducerConfig { buffer_bytes: 1000, ..ProducerConfig::default() }).await;
     let half = record("x".repeat(400));
@@ -281,7 +281,7 @@ async fn who_goes_away_before_its_record_is_queued_gives_its_room_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lingering_gathers_and_then_goes() {
+async fn a_batch_is_sent_after_its_linger_time() {
     let cluster = FakeCluster::new();
     let config = ProducerConfig { linger: Duration::from_secs(5), ..ProducerConfig::default() };
     let producer = producer(&cluster, config).await;
@@ -352,7 +352,7 @@ async fn records_without_keys_change_the_partition_when_a_batch_is_full() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_queued_is_refused_at_once() {
+async fn records_that_cannot_be_queued_fail_at_once() {
     let cluster = FakeCluster::new();
     let producer = producer(&cluster, ProducerConfig { request_bytes_max: 1000, ..ProducerConfig::default() }).await;
     let refused = producer.send(record("x".repeat(1000))).await;
@@ -365,7 +365,7 @@ async fn what_cannot_be_queued_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn what_was_queued_is_sent_after_the_last_handle_is_gone() {
+async fn queued_records_are_sent_after_the_last_handle_is_dropped() {
     let cluster = FakeCluster::new();
     let producer = producer(&cluster, ProducerConfig { linger: Duration::from_secs(60), ..small() }).await;
     let delivery = producer.queue(record("0")).await.unwrap();
@@ -394,7 +394,7 @@ async fn after_an_abort_that_is_refused_the_next_transaction_begins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_became_of_an_aborted_transaction_does_not_touch_the_next() {
+async fn an_aborted_transaction_does_not_affect_the_next() {
     let cluster = FakeCluster::new();
     let producer = producer(&cluster, transactional()).await;
     producer.begin().await.unwrap();

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_a_slice_of_the_answer() {
+    fn a_record_is_a_slice_of_the_response() {
         let answer: Bytes = batch(0, Compression::None, &["value"]).build().unwrap();
         let mut fetched = fetched(0);
         fetched.take_batches(answer.clone(), None, &FetchLimits::default()).unwrap();
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_cut_short_behind_others_waits_and_alone_is_an_error() {
+    fn a_truncated_batch_is_an_error_only_if_it_is_the_first() {
         let (first, second) = (batch(0, Compression::None, &["a"]), batch(1, Compression::None, &["b"]));
         let mut bytes = [first.build().unwrap(), second.build().unwrap()].concat();
         bytes.pop();
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_is_found_and_what_lies_before_it_is_given() {
+    fn batches_before_a_flipped_bit_are_returned() {
         let good = batch(0, Compression::None, &["a"]).build().unwrap();
         let mut bad = batch(1, Compression::None, &["b"]).build().unwrap().to_vec();
         let last = bad.len() - 1;
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_lie_end_the_walk_with_an_error() {
+    fn malformed_records_end_the_iteration_with_an_error() {
         let mut header = BatchHeader::parse(&batch(0, Compression::None, &["a"]).build().unwrap()).unwrap();
         header.records_count = i32::MAX;
         let fetched =
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn aborted_records_are_left_out_only_where_the_answer_names_them() {
+    fn aborted_records_are_left_out_only_where_the_response_names_them() {
         let of = |base_offset, producer_id| {
             batch(base_offset, Compression::None, &["x"]).producer(producer_id, 0, 0).transactional().build().unwrap()
         };

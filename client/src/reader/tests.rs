@@ -32,7 +32,7 @@ fn values(fetched: &Fetched) -> Vec<(i64, Bytes)> {
 }
 
 #[tokio::test]
-async fn a_reader_goes_on_from_where_it_is_and_can_be_moved() {
+async fn a_reader_continues_from_its_position_and_can_seek() {
     let cluster = filled(3);
     let mut reader = open(&cluster, Start::Offset(3)).await;
     let fetched = reader.fetch(NOW).await.unwrap();
@@ -47,7 +47,7 @@ async fn a_reader_goes_on_from_where_it_is_and_can_be_moved() {
 }
 
 #[tokio::test]
-async fn an_offset_outside_the_log_is_told_with_its_bounds() {
+async fn an_offset_outside_the_log_is_reported_with_its_bounds() {
     let cluster = filled(3);
     cluster.state().log_start = 2;
     for outside in [0, 7] {
@@ -58,7 +58,7 @@ async fn an_offset_outside_the_log_is_told_with_its_bounds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reader_above_its_quota_waits_as_long_as_it_is_told_to() {
+async fn a_reader_waits_for_its_throttle_time() {
     let cluster = filled(1);
     let mut reader = open(&cluster, Start::Earliest).await;
     cluster.state().throttled_fetches = 3;
@@ -85,7 +85,7 @@ async fn a_partition_that_was_added_can_be_read() {
 }
 
 #[tokio::test]
-async fn another_topic_of_the_same_name_is_not_read_unawares() {
+async fn a_recreated_topic_is_detected() {
     let cluster = filled(2);
     cluster.state().topic_id = uuid::Uuid::from_u128(1);
     let mut reader = open(&cluster, Start::Offset(2)).await;
@@ -107,7 +107,7 @@ async fn another_topic_of_the_same_name_is_not_read_unawares() {
 }
 
 #[tokio::test]
-async fn an_unknown_topic_or_partition_is_told_after_a_short_wait() {
+async fn an_unknown_topic_or_partition_is_reported_after_a_short_wait() {
     let cluster = filled(1);
     let client = Client::connect(cluster.config()).await.unwrap();
     for (topic, partition) in [("nowhere", 0), (TOPIC, 1), (TOPIC, -1)] {
@@ -120,7 +120,7 @@ async fn an_unknown_topic_or_partition_is_told_after_a_short_wait() {
 }
 
 #[tokio::test]
-async fn an_answer_that_lies_about_a_count_is_an_error_and_the_next_one_is_read() {
+async fn a_response_with_a_wrong_count_fails_only_one_fetch() {
     let cluster = filled(1);
     let mut reader = open(&cluster, Start::Earliest).await;
     let hostile = [&[0; 11][..], &[0xff, 0xff, 0xff, 0xff, 0x0f]].concat();
@@ -140,7 +140,7 @@ async fn a_broker_that_knows_only_older_api_versions_is_understood() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_no_broker_answers_the_last_error_says_so() {
+async fn the_last_error_is_reported_if_no_broker_responds() {
     let config = ClientConfig { bootstrap: vec!["nobody:1".to_owned()], ..FakeCluster::new().config() };
     let error = Client::connect(config).await.unwrap_err();
     assert!(matches!(&error, ClientError::Connect { address, .. } if address == "nobody:1"), "{error:?}");

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_clients_say_is_read_in_every_version() {
+    fn other_clients_messages_are_decoded_in_every_version() {
         for version in 0..=3 {
             let said = ConsumerProtocolSubscription::default().with_topics(vec![text("b"), text("a")]);
             let said = said.with_user_data(Some(Bytes::from_static(b"sticky")));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn other_clients_read_what_is_said() {
+    fn other_clients_can_decode_our_messages() {
         let mut bytes = subscription(&["a".to_owned(), "b".to_owned()]).slice(2..);
         let read = ConsumerProtocolSubscription::decode(&mut bytes, VERSION).unwrap();
         assert_eq!((read.topics, read.user_data, bytes.len()), (vec![text("a"), text("b")], None, 0));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_short_or_lies_about_a_count_is_nothing() {
+    fn truncated_messages_and_wrong_counts_are_rejected() {
         let whole = encoded(1, &theirs());
         for len in 0..whole.len() {
             assert_eq!(assigned(&whole[..len]), None, "cut to {len}");
@@ -173,7 +173,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_are_too_strange(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn arbitrary_bytes_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = (subscribed(&bytes), assigned(&bytes));
         }
     }

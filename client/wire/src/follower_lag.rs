@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_read_and_no_more() {
+    fn lag_round_trips_and_invalid_input_is_rejected() {
         let lags = [
             FollowerLag { broker: 2, records: Some(7), caught_up_ms: Some(3100) },
             FollowerLag { broker: 3, records: None, caught_up_ms: None },

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lengths_that_lie_are_refused() {
+    async fn invalid_lengths_are_rejected() {
         for (bytes, frames_before) in [
             (&[0xff, 0xff, 0xff, 0xff][..], 0),
             (&[0x7f, 0xff, 0xff, 0xff, 1], 0),

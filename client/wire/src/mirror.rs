@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_read_back_and_one_that_is_cut_off_is_refused() {
+    fn a_response_is_read_back_and_one_that_is_cut_off_is_refused() {
         use kafka_protocol::protocol::Encodable;
         let partition = MirrorAppendedPartition {
             topic_id: Uuid::from_u128(3),
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_as_long_as_it_says() {
+    fn the_computed_size_matches_the_encoding() {
         let records = Bytes::from_static(b"batches");
         let partition = MirrorAppendPartition { expected_end: 7, records, ..MirrorAppendPartition::default() };
         let frame = encode_request("mirror", 0, &MirrorAppendRequest { partitions: vec![partition] }).unwrap();

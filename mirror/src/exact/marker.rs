@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marker_stands_at_its_offset_and_is_whole() {
+    fn a_marker_is_valid_and_has_its_offset() {
         let producer = ProducerState {
             producer_id: 7,
             producer_epoch: 3,

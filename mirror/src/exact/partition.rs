@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failures_are_tried_again_later_each_time_and_a_source_that_stays_behind_is_given_up() {
+    async fn retries_back_off_and_stop_if_the_source_stays_behind() {
         let (mut partition, _) = started(5, 0);
         partition.fail(&CopyError::Stale).unwrap();
         assert_eq!(partition.stage, Stage::Due(Instant::now()));

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn client_ids_and_tags_are_held_to_the_frame() {
+    fn client_ids_and_tags_must_fit_in_the_frame() {
         type Taken = Option<(Option<&'static str>, usize)>;
         let cases: &[(&[u8], bool, Taken)] = &[
             (&[0, 2, b'm', b'e', 9], false, Some((Some("me"), 1))),

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_batch_that_never_comes_again() {
+    fn a_batch_that_is_never_retried_stops_blocking_others() {
         let connection = UnacknowledgedBatches::default();
         assert!(!connection.begin(sent(0, 0)));
         connection.end(sent(0, 0), Some(ResponseError::InvalidRecord));

@@ -111,14 +111,14 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_without_voters_is_alone() {
+    fn a_broker_without_voters_runs_standalone() {
         assert!(cluster(&[]).unwrap().is_none());
         let shipped = "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093";
         assert!(cluster(&[("listeners", shipped)]).unwrap().is_none());
     }
 
     #[test]
-    fn voters_are_kafkas_and_an_own_entry_is_the_port_to_open() {
+    fn voters_use_kafkas_syntax_and_the_own_entry_sets_the_port() {
         let three = "3@localhost:9103, 1@127.0.0.1:9101,2@localhost:9102";
         let found = cluster(&[("controller.quorum.voters", three), ("node.id", "1")]).unwrap().unwrap();
         assert_eq!(found.voters.iter().map(|voter| voter.id).collect::<Vec<_>>(), [1, 2, 3]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_a_quorum_is_refused_by_name() {
+    fn an_invalid_quorum_is_rejected_with_the_key() {
         for (text, named) in [
             ("1@a:1,2@b:2", "2 voters"),
             ("1@a:1,1@b:2,3@c:3", "twice"),

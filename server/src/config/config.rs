@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_of_our_own_has_a_sentence() {
+    fn every_tidemark_setting_has_a_description() {
         for (key, _) in OWN_KEYS {
             let doc = crate::metadata::topic_config::broker_doc(key);
             assert!(doc.is_some_and(|doc| doc.len() > 20), "write a sentence about {key} in broker_docs.rs");
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_said_is_a_safe_broker() {
+    fn the_defaults_are_safe() {
         let config = resolve(&[]).unwrap();
         assert_eq!(config.security.listeners[0].address.to_string(), "127.0.0.1:9092");
         assert_eq!(config.http_listener.unwrap().to_string(), "127.0.0.1:8080");
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_left_out_is_refused() {
+    fn settings_that_cannot_be_honoured_are_rejected() {
         let shipped = resolve(&[("listeners", "CONTROLLER://localhost:9093, PLAINTEXT://localhost:9094")]).unwrap();
         assert_eq!(shipped.security.listeners[0].address.port(), 9094);
         for (key, value) in [
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_for_everybody_must_be_asked_for() {
+    fn a_public_port_must_be_enabled_explicitly() {
         assert!(matches!(resolve(&[("listeners", "0.0.0.0:9092")]), Err(ConfigError::Plaintext { .. })));
         assert!(resolve(&[("listeners", "0.0.0.0:9092"), ("tidemark.allow.plaintext", "true")]).is_ok());
     }

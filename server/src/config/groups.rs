@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused() {
+    fn invalid_settings_are_rejected() {
         for (key, value) in [
             ("group.max.session.timeout.ms", "10"),
             ("group.max.size", "0"),

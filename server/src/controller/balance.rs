@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_go_home_where_home_is_in_sync_and_stays() {
+    fn leadership_returns_to_eligible_preferred_replicas() {
         let mut image = image(&[(1, &[1, 2]), (2, &[1, 2]), (3, &[2, 3]), (-1, &[1])]);
         let none = BTreeSet::new();
         assert_eq!(moves(&misplaced(&image, &none)), [(1, 2, 1)]);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_stops_gives_away_all_that_others_can_lead() {
+    fn a_stopping_broker_transfers_every_leadership_that_it_can() {
         let image = image(&[(1, &[1, 2, 3]), (1, &[1, 2, 3]), (1, &[1]), (2, &[1, 2, 3])]);
         let leaving = BTreeSet::from([1]);
         assert_eq!(moves(&to_drain(&image, 1, &leaving)), [(0, 1, 3), (1, 1, 2)], "the idle one first");
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn elections_are_judged_as_kafka_does() {
+    fn elections_are_validated_as_kafka_does() {
         let mut image = image(&[(1, &[1, 2]), (2, &[1, 2]), (3, &[2, 3]), (-1, &[1])]);
         let judge = |image: &Image, kind, partition| {
             plan_election(image, &BTreeSet::new(), kind, ("t", partition)).map(|transfer| moves(&[transfer]))

@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_copy_is_made_with_the_partitions_and_settings_of_its_source() {
+    async fn a_copy_is_created_with_the_partitions_and_settings_of_its_source() {
         let (controller, _) = controller().await;
         let made = change(&controller, claim("edge", 1)).await.unwrap();
         assert_eq!((made.partitions, made.mirror.epoch, made.mirror.state), (5, 1, MirrorState::Mirroring));

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_aimed_at_changed_and_taken_back() {
+    fn a_reassignment_is_started_changed_and_cancelled() {
         let mut image = image();
         assert_eq!(change(&mut image, None), Err(ControllerError::NoReassignmentInProgress));
         change(&mut image, Some(&[4, 2, 1])).unwrap();
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_one_is_enough_to_go_on_and_a_lost_one_that_leaves_is_not_waited_for() {
+    fn one_of_two_replicas_suffices_and_a_lost_leaving_one_is_not_awaited() {
         for moves in [false, true] {
             let (mut image, id) = pair(moves);
             let (stays, lost) = (Replica::new(1, 0), Replica::new(2, 0));
@@ -365,7 +365,7 @@ mod tests {
         /// A replica's Raft promises are lost with its log, so a lost or removed replica must never be a target again.
         /// Every replica that was a target since the leader's last report may be a member, so its log must be kept.
         #[test]
-        fn no_replica_comes_back_from_the_dead(
+        fn a_removed_replica_is_never_restored(
             steps in proptest::collection::vec((0..4, proptest::sample::subsequence(vec![1, 2, 3, 4, 5], 1..4)), 1..30),
         ) {
             let (mut image, id) = (image(), Uuid::from_u128(1));

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_whose_log_was_lost_is_in_sync_once_another_has_its_place() {
+    fn a_broker_with_a_lost_log_is_in_sync_once_the_log_is_replaced() {
         let (mut image, replicas) = (Image::default(), first_replicas(&[1, 2, 3]));
         image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
         image.apply(&MetadataRecord::CreatePartition { topic_id: TOPIC, partition: 0, replicas: replicas.clone() });

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_or_wants_no_clients_is_not_unfenced() {
+    fn a_broker_that_stops_or_wants_fencing_stays_fenced() {
         let (fenced, unfenced, mut sessions) = (image(true), image(false), Sessions::new(SESSION_MS));
         let leaves = Heartbeat { wants_shutdown: true, ..heartbeat(2, 1) };
         assert_eq!(sessions.heard(&leaves, fenced.broker(2).unwrap(), 0), Next::Stay);

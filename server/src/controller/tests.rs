@@ -74,7 +74,7 @@ fn new_topic(name: &str) -> NewTopic {
 }
 
 #[tokio::test]
-async fn topics_are_made_and_replay_gives_the_same_image() {
+async fn topics_are_created_and_replay_gives_the_same_image() {
     let (controller, memory) = controller().await;
     let made =
         controller.create_topics(&[new_topic("a.b"), new_topic("a_b"), new_topic("c"), new_topic("c")], false).await;
@@ -162,7 +162,7 @@ async fn growing_deleting_and_settings() {
 }
 
 #[tokio::test]
-async fn the_log_starts_with_the_newest_snapshot_and_says_the_same_from_there() {
+async fn the_log_starts_at_the_newest_snapshot_and_gives_the_same_image() {
     let (memory, image) = (Memory::default(), ImageHandle::new(Image::default(), 0));
     let config = ControllerConfig { snapshot_bytes: 2000, ..config(1) };
     let controller =

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_has_its_own_times_within_the_broker_s_bounds() {
+    fn a_group_has_its_own_times_within_the_brokers_bounds() {
         let context = GroupContext::new(GroupConfig::default(), 1);
         let mut image = Image::default();
         let mut set = |group_id: &str, key: &str, value: Option<&str>| {

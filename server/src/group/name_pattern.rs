@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_stand_for_themselves_and_all_of_a_name_matches() {
+    fn quoted_text_is_literal_and_patterns_match_whole_names() {
         let matches = |pattern: &str, name: &str| name_pattern(pattern).unwrap().is_match(name);
         assert!(matches(r"\Qorders.\E.*", "orders.eu") && !matches(r"\Qorders.\E.*", "orders-eu"));
         assert!(matches(r"a\Q.b", "a.b") && !matches(r"a\Q.b", "axb"));

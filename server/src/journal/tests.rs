@@ -364,7 +364,7 @@ fn crafted(lsn: Lsn, salt: u64) -> Vec<u8> {
 }
 
 #[test]
-fn a_payload_made_to_look_like_a_record_is_none() {
+fn a_payload_that_imitates_a_record_is_not_replayed() {
     // The forgery passes with the right salt, which shows that it is well-formed.
     for (salt, passes) in [(SALT, true), (0, false), (SALT ^ 1, false)] {
         let disk = fresh();
@@ -427,7 +427,7 @@ fn the_thread_answers_in_stream_order() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_judged_without_a_panic(
+    fn arbitrary_bytes_cause_no_panic(
         kind in 0..20_u8, fields in any::<[u8; 32]>(), more in any::<[u8; 32]>(), payload in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
         let len = (payload.len() as u32).to_le_bytes();
@@ -485,7 +485,7 @@ fn a_clean_end_is_distinguished_from_a_torn_tail() {
 }
 
 #[test]
-fn old_records_in_a_file_that_is_used_again_are_not_torn_ones() {
+fn old_records_in_a_reused_file_are_not_a_torn_tail() {
     let disk = fresh();
     let journal = open(&disk).unwrap().start(1, SALT).unwrap();
     let mut used_again = 0;

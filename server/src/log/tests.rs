@@ -236,7 +236,7 @@ proptest! {
 }
 
 #[test]
-fn an_index_row_of_a_frame_that_was_cut_off_is_not_taken_for_the_next_one_s() {
+fn the_index_row_of_a_truncated_frame_is_not_reused() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let mut log = Log::create(disk.clone(), Path::new(DIR), identity(), config()).unwrap();
     append(&mut log, &records_of(3, 0, Compression::None), 1);
@@ -348,7 +348,7 @@ fn a_batch_with_a_corrupt_header_is_not_passed_over() {
 }
 
 #[test]
-fn a_corrupt_header_lets_no_batch_be_read_before_it_may_be() {
+fn a_corrupt_header_does_not_expose_batches_early() {
     const LAST_OFFSET_DELTA: u64 = 23;
     const BEHIND_LAST_OFFSET_DELTA: u64 = 27;
     let disk = SimDisk::new();
@@ -404,7 +404,7 @@ fn a_corrupt_last_offset_hides_no_record() {
 }
 
 #[test]
-fn an_epoch_that_wrote_no_record_yet_is_no_bad_file() {
+fn an_epoch_without_records_is_valid() {
     let shared: SharedDisk = Arc::new(SimDisk::new());
     let mut log = Log::create(shared.clone(), Path::new(DIR), identity(), config()).unwrap();
     append(&mut log, &records_of(3, 0, Compression::None), 1);
@@ -592,7 +592,7 @@ fn read_batches_below(log: &Log, bound: i64) -> usize {
 }
 
 #[test]
-fn internal_frames_alone_never_make_way_for_a_segment_of_the_same_name() {
+fn internal_frames_never_roll_to_a_segment_of_the_same_name() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let small = LogConfig { segment_bytes: 300, ..config() };
     let mut log = Log::create(disk.clone(), Path::new(DIR), identity(), small).unwrap();

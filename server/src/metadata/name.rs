@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_kafkas() {
+    fn names_match_kafka() {
         for good in ["a", "a.b_c-D9", &"x".repeat(249)] {
             assert!(check_topic_name(good).is_ok(), "{good}");
         }

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_comes_too_fast_waits_for_a_turn() {
+    async fn connections_above_the_rate_are_delayed() {
         let quota = quota();
         let unlimited = NetConfig::default().connections_per_s;
         assert!((0..10_000).all(|_| quota.turn(unlimited).is_zero()));

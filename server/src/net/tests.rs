@@ -145,14 +145,14 @@ async fn in_order(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
 }
 
 #[tokio::test]
-async fn answers_come_in_the_order_of_the_requests() {
+async fn responses_come_in_the_order_of_the_requests() {
     let fixture = Fixture::new(NetConfig::default()).await;
     in_order(fixture.connect().await).await;
     in_order(fixture.connect_tcp().await).await;
 }
 
 #[tokio::test]
-async fn a_frame_byte_by_byte_is_a_frame() {
+async fn a_frame_can_arrive_byte_by_byte() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut stream = fixture.connect().await;
     for byte in api_versions(5) {
@@ -280,7 +280,7 @@ async fn a_peer_that_never_reads_is_closed() {
 }
 
 #[tokio::test]
-async fn a_peer_that_closed_its_sending_side_still_gets_its_answers() {
+async fn a_peer_that_closed_its_sending_side_still_gets_its_responses() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut stream = fixture.connect_tcp().await;
     stream.write_all(&[api_versions(1), api_versions(2)].concat()).await.unwrap();
@@ -363,7 +363,7 @@ async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_line_brings_a_long_request_unless_memory_is_short() {
+async fn a_slow_link_delivers_a_long_request_unless_memory_is_short() {
     let long = long_request(1, 1 << 20);
     for (memory_bytes_max, comes) in [(256 << 20, true), (2 << 20, false)] {
         let fixture = Fixture::new(NetConfig { memory_bytes_max, ..NetConfig::default() }).await;
@@ -383,7 +383,7 @@ async fn a_slow_line_brings_a_long_request_unless_memory_is_short() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_line_gets_a_long_answer() {
+async fn a_slow_link_gets_a_long_response() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut stream = fixture.connect().await;
     stream.write_all(&long_request(1, 1 << 20)).await.unwrap();
@@ -399,7 +399,7 @@ async fn a_slow_line_gets_a_long_answer() {
 }
 
 #[tokio::test]
-async fn an_answer_that_breaks_off_says_which_side_failed() {
+async fn a_response_that_breaks_off_says_which_side_failed() {
     let (disk, path) = (SimDisk::new(), Path::new("/segment"));
     let file = disk.open(path, OpenMode::Create).unwrap();
     file.write_all_at(&[std::io::IoSlice::new(&[7; 100_000])], 0).unwrap();
@@ -418,7 +418,7 @@ async fn an_answer_that_breaks_off_says_which_side_failed() {
 }
 
 #[tokio::test]
-async fn ready_answers_behind_one_that_waits_are_held_up_to_a_bound() {
+async fn ready_responses_behind_one_that_waits_are_held_up_to_a_bound() {
     let mut answers = Answers::default();
     let push = |answers: &mut Answers, state| {
         let header = ReplyHeader { correlation_id: 0, tagged: false };

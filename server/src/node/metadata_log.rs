@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_that_lags_is_told_with_its_end_and_its_times() {
+    fn a_replica_that_lags_is_reported_with_its_end_and_its_times() {
         let node = NodeId::new(2, 0);
         let last_logged = |caught_up_ms, contact_ms| {
             let standing = MemberProgress { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };

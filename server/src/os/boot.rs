@@ -14,7 +14,7 @@ pub fn id() -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn it_stays_the_same_while_the_machine_runs() {
+    fn the_boot_id_is_stable() {
         let id = super::id().unwrap();
         assert!(!id.is_empty() && id == super::id().unwrap());
     }

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_address_takes_its_part_and_no_more() {
+    async fn one_address_is_limited_to_its_share() {
         let budget = Budget::new(40 * UNIT_BYTES);
         let [one, other] = [budget.part_of_one(), budget.part_of_one()];
         let held = one.charge(usize::MAX).await;

@@ -33,7 +33,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "a file of the test's own")]
-    fn the_tightest_group_counts() {
+    fn the_lowest_cgroup_limit_applies() {
         let dir = tempfile::tempdir().unwrap();
         let put = |group: &str, file: &str, text: &str| {
             std::fs::create_dir_all(dir.path().join(group)).unwrap();

@@ -104,7 +104,7 @@ mod tests {
     const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
 
     #[test]
-    fn a_clock_that_jumps_ahead_is_held_for_a_day_whatever_is_written_by_it() {
+    fn a_forward_clock_jump_suspends_expiry_for_a_day() {
         let mut trust = Trust::default();
         assert!(trust.judge(NOW, 0, || NOW - 1000));
         assert!(trust.judge(NOW + LOOK_MS, LOOK_MS, || NOW));

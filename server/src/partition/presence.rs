@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn one_replica_is_alone_and_more_are_a_group() {
+    fn only_multiple_replicas_form_a_raft_group() {
         let mut solo = PartitionInfo::new(first_replicas(&[1]));
         assert_eq!((Presence::of(&solo, 1), Presence::of(&solo, 2)), (Presence::Solo, Presence::Absent));
         solo.target = Some(vec![metadata::Replica::new(1, 0), metadata::Replica::new(2, 1)]);

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_is_told_what_the_topic_says() {
+    fn compaction_uses_the_topic_settings() {
         let compacted = settings(&[
             ("cleanup.policy", "compact"),
             ("min.compaction.lag.ms", "1000"),

@@ -156,7 +156,7 @@ fn base_offsets(partition: &Partition, offset: i64) -> Vec<i64> {
 }
 
 #[tokio::test]
-async fn what_is_committed_is_seen_and_survives() {
+async fn committed_records_are_visible_and_durable() {
     let (fixture, partition) = Fixture::topic(&[]);
     for offset in 0..5 {
         assert_eq!(committed(append(&partition, NOW)).await, offset);
@@ -183,7 +183,7 @@ async fn a_long_poll_is_woken_by_the_commit_and_nothing_is_seen_before_it() {
 /// A replica that goes is there until its group has stopped: a fetch that found nothing in it would wait, be fired at once, and
 /// look again, without an end and without letting the group stop.
 #[tokio::test]
-async fn a_fetch_of_a_partition_that_goes_is_refused_though_its_replica_is_there() {
+async fn a_fetch_from_a_partition_being_removed_is_rejected() {
     let (_fixture, partition) = Fixture::topic(&[]);
     committed(append(&partition, NOW)).await;
     partition.end();
@@ -199,7 +199,7 @@ async fn a_fetch_of_a_partition_that_goes_is_refused_though_its_replica_is_there
 }
 
 #[tokio::test]
-async fn a_topic_made_anew_under_its_name_is_empty_and_the_old_one_is_gone() {
+async fn a_recreated_topic_under_its_name_is_empty_and_the_old_one_is_gone() {
     let (mut fixture, old) = Fixture::topic(&[]);
     committed(append(&old, NOW)).await;
     let other = Uuid::from_u128(78);
@@ -214,7 +214,7 @@ async fn a_topic_made_anew_under_its_name_is_empty_and_the_old_one_is_gone() {
 }
 
 #[tokio::test]
-async fn what_the_image_does_not_know_is_set_aside_at_the_start() {
+async fn replicas_missing_from_the_image_are_set_aside_at_startup() {
     let (fixture, partition) = Fixture::topic(&[]);
     committed(append(&partition, NOW)).await;
     let again = Fixture::open(fixture.disk.process_killed(), Image::default());
@@ -304,7 +304,7 @@ async fn retention_ms_and_retention_bytes_and_cleanup_policy_drop_old_segments()
 }
 
 #[tokio::test]
-async fn retention_bytes_0_lets_nothing_stay() {
+async fn retention_bytes_0_deletes_everything() {
     let (fixture, partition) = Fixture::topic(&[("retention.bytes", "0")]);
     committed(append(&partition, NOW)).await;
     assert_eq!(base_offsets(&partition, 0), [0], "until retention looks at it");
@@ -332,7 +332,7 @@ async fn a_volatile_log_that_keeps_nothing_shows_each_record_first() {
 }
 
 #[tokio::test]
-async fn delete_records_moves_the_start_for_good() {
+async fn delete_records_moves_the_start_permanently() {
     let (mut fixture, partition) = Fixture::topic(&[]);
     for _ in 0..5 {
         committed(append(&partition, NOW)).await;
@@ -401,7 +401,7 @@ async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_
 }
 
 #[tokio::test]
-async fn a_volatile_topic_has_no_directory_and_starts_anew() {
+async fn a_volatile_topic_has_no_directory_and_restarts_empty() {
     let mut fixture = Fixture::new();
     let [made, partition] = create(ID, "t");
     let (key, value) = ("tidemark.storage".to_owned(), Some("volatile".to_owned()));
@@ -426,7 +426,7 @@ async fn a_broker_wide_setting_reaches_topics_that_do_not_say_otherwise() {
 }
 
 #[tokio::test]
-async fn offsets_are_found_by_meaning_and_by_epoch() {
+async fn offsets_are_found_by_special_timestamp_and_by_epoch() {
     let (fixture, partition) = Fixture::topic(&[]);
     for timestamp in [100, 300, 200] {
         committed(append(&partition, NOW + timestamp)).await;
@@ -464,7 +464,7 @@ async fn nothing_is_compacted_by_a_clock_that_jumped() {
 }
 
 #[tokio::test]
-async fn sequences_are_judged_against_the_end_and_silent_producers_forgotten() {
+async fn sequences_are_validated_against_the_end_and_silent_producers_forgotten() {
     let (fixture, partition) = Fixture::topic(&[]);
     let send = |sequence: i32, epoch: i16| {
         let mut builder = BatchBuilder::new().producer(9, epoch, sequence);
@@ -493,7 +493,7 @@ async fn sequences_are_judged_against_the_end_and_silent_producers_forgotten() {
 }
 
 #[tokio::test]
-async fn a_partition_that_could_not_be_made_is_made_once_there_is_room() {
+async fn partition_creation_is_retried_when_space_is_available() {
     // no descriptor for its directory's first file, or for its segment; no room
     let lacks: [fn(&SimDisk); 3] = [
         |disk| disk.fail(Fault::Open("partition.metadata", 24)),
@@ -521,7 +521,7 @@ async fn a_partition_that_could_not_be_made_is_made_once_there_is_room() {
 }
 
 #[tokio::test]
-async fn a_missing_partition_of_a_deleted_topic_is_not_made() {
+async fn a_missing_partition_of_a_deleted_topic_is_not_created() {
     let mut fixture = Fixture::new();
     fixture.disk.fail(Fault::Open("partition.metadata", 24));
     fixture.apply(&create(ID, "t"));
@@ -541,7 +541,7 @@ impl Carrier for Alone {
 }
 
 #[tokio::test]
-async fn a_log_that_was_lost_goes_on_above_the_epoch_that_clients_have_seen() {
+async fn a_log_that_was_lost_continues_above_the_epoch_that_clients_have_seen() {
     let mut fixture = Fixture::new();
     let (topic_id, partition, leader) = (ID, 0, 1);
     let state = MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch: 7, isr: vec![1] };
@@ -559,7 +559,7 @@ async fn a_log_that_was_lost_goes_on_above_the_epoch_that_clients_have_seen() {
 }
 
 #[tokio::test]
-async fn a_member_of_another_incarnation_is_made_once_the_old_one_has_gone() {
+async fn a_member_of_another_incarnation_is_created_once_the_old_one_has_gone() {
     let mut fixture = Fixture::new();
     let replicas = |incarnation| vec![metadata::Replica::new(1, incarnation), metadata::Replica::new(2, 0)];
     let mut records = create(ID, "t");

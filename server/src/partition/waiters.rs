@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_answers_those_it_passes_and_no_others() {
+    fn a_commit_wakes_only_the_waiters_that_it_covers() {
         let waiters = Arc::new(Waiters::new(0, Arc::default()));
         let (mut first, mut second) = (waiters.committed(5), waiters.committed(9));
         let (one, two) = (Arc::new(Flag::default()), Arc::new(Flag::default()));

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_machines_hold_less_for_others() {
+    fn small_machines_use_smaller_peer_buffers() {
         let mib = |total_mib: u64| {
             let config = TransportConfig::on_machine_of(total_mib << 20);
             (config.memory_bytes_max >> 20, config.queue_bytes_max >> 20)

@@ -211,7 +211,7 @@ fn offset_regression() {
 
 /// Two answers under way at the same time may come in any order; between processes the same is counted.
 #[test]
-fn answers_that_overlap_do_not_regress() {
+fn responses_that_overlap_do_not_regress() {
     let latest = |told| vec![MicroOp::Latest(vec![("a-0".to_owned(), told)])];
     let mut history = History::default();
     history.line(0, Kind::Invoke, Function::Offsets, latest(None));

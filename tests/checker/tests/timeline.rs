@@ -27,7 +27,7 @@ fn kill(history: &mut History) {
 /// Acknowledgements in flight still arrive after a fault has begun. The gap after them belongs to that fault, even if
 /// it lasts until the next one.
 #[test]
-fn a_silence_that_begins_in_a_fault_is_its_own() {
+fn an_outage_is_attributed_to_the_fault_in_which_it_begins() {
     let (mut history, mut value) = (History::default(), 0);
     busy(&mut history, &mut value, 200, 1);
     history.line(0, Kind::Invoke, Function::Send, vec![send("a-0", 1000)]);

@@ -43,7 +43,7 @@ fn body<C: Call>(version: i16, answer: &C::Response) -> Bytes {
 }
 
 #[test]
-fn answers_about_the_cluster_have_their_shapes() {
+fn responses_about_the_cluster_match_their_shapes() {
     use api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
     holds::<ApiVersionsRequest>(|version| {
         let answer = ApiVersionsResponse::default().with_api_keys(vec![ApiVersion::default().with_max_version(9); 3]);
@@ -87,7 +87,7 @@ fn ends_of_epochs_have_their_shape() {
 }
 
 #[test]
-fn answers_about_records_have_their_shapes() {
+fn responses_about_records_match_their_shapes() {
     use produce_response::{BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint};
     use produce_response::{PartitionProduceResponse, TopicProduceResponse};
     holds::<ProduceRequest>(|version| {
@@ -138,7 +138,7 @@ fn answers_about_records_have_their_shapes() {
 }
 
 #[test]
-fn answers_about_topics_and_configs_have_their_shapes() {
+fn responses_about_topics_and_configs_match_their_shapes() {
     use create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
     holds::<CreateTopicsRequest>(|version| {
         let topic = CreatableTopicResult::default().with_name(topic()).with_error_message(Some(name("why")));
@@ -169,7 +169,7 @@ fn answers_about_topics_and_configs_have_their_shapes() {
 }
 
 #[test]
-fn answers_about_several_brokers_have_their_shapes() {
+fn responses_about_several_brokers_match_their_shapes() {
     use describe_cluster_response::DescribeClusterBroker;
     holds::<DescribeClusterRequest>(|version| {
         let broker = DescribeClusterBroker::default().with_host(name("h")).with_port(1).with_is_fenced(version >= 2);
@@ -213,7 +213,7 @@ fn answers_about_several_brokers_have_their_shapes() {
 }
 
 #[test]
-fn answers_about_groups_have_their_shapes() {
+fn responses_about_groups_match_their_shapes() {
     holds::<FindCoordinatorRequest>(|version| {
         let (host, why) = (name("h"), Some(name("why")));
         let coordinator = find_coordinator_response::Coordinator::default();
@@ -255,7 +255,7 @@ fn answers_about_groups_have_their_shapes() {
 }
 
 #[test]
-fn descriptions_of_groups_have_their_shapes() {
+fn descriptions_of_groups_match_their_shapes() {
     use describe_groups_response::{DescribedGroup, DescribedGroupMember};
     holds::<DescribeGroupsRequest>(|version| {
         let member = DescribedGroupMember::default().with_member_id(name("m")).with_member_metadata(vec![1, 2].into());
@@ -299,7 +299,7 @@ fn descriptions_of_groups_have_their_shapes() {
 }
 
 #[test]
-fn answers_to_members_of_groups_have_their_shapes() {
+fn responses_to_members_of_groups_match_their_shapes() {
     use join_group_response::JoinGroupResponseMember;
     holds::<JoinGroupRequest>(|version| {
         let member = JoinGroupResponseMember::default().with_member_id(name("m")).with_metadata(vec![1, 2].into());
@@ -323,7 +323,7 @@ fn answers_to_members_of_groups_have_their_shapes() {
 }
 
 #[test]
-fn answers_about_transactions_have_their_shapes() {
+fn responses_about_transactions_match_their_shapes() {
     let id = || TransactionalId(name("id"));
     holds::<ListTransactionsRequest>(|_| {
         let listed = list_transactions_response::TransactionState::default().with_transactional_id(id());
@@ -370,7 +370,7 @@ fn answers_about_transactions_have_their_shapes() {
 }
 
 #[test]
-fn four_bytes_of_count_reserve_nothing() {
+fn a_large_count_allocates_nothing() {
     for count in [[0x7f, 0xff, 0xff, 0xff], [0, 1, 0, 0]] {
         let body = [&[0; 4][..], &count].concat();
         assert!(decode_answer::<FetchRequest>(4, body.into()).is_err());
@@ -381,7 +381,7 @@ fn four_bytes_of_count_reserve_nothing() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_judged_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), version in 0_i16..20) {
+    fn arbitrary_bytes_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), version in 0_i16..20) {
         let bytes = Bytes::from(bytes);
         let _ = decode_answer::<FetchRequest>(version.clamp(4, 18), bytes.clone());
         let _ = decode_answer::<MetadataRequest>(version.min(13), bytes.clone());

@@ -29,7 +29,7 @@ fn problem(shape: &Shape, version: i16, bytes: &[u8]) -> Option<Problem> {
 }
 
 #[test]
-fn old_messages_are_held_to_their_lengths() {
+fn lengths_are_checked_in_non_flexible_messages() {
     let cases: &[(&[u8], i16, Option<Problem>)] = &[
         (&[1, 0, 0, 0, 1, 0, 2, b'a', b'b'], 0, None),
         (&[1, 0xff, 0xff, 0xff, 0xff], 1, None),
@@ -49,7 +49,7 @@ fn old_messages_are_held_to_their_lengths() {
 }
 
 #[test]
-fn compact_messages_are_held_to_their_lengths_and_tags() {
+fn lengths_and_tags_are_checked_in_flexible_messages() {
     let cases: &[(&[u8], i16, Option<Problem>)] = &[
         (&[2, b'a', 0, 0], 0, None),
         (&[0, 0, 0], 0, Some(Null)),

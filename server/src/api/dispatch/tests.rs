@@ -134,7 +134,7 @@ fn each_version(mut run: impl FnMut(&Api, i16)) {
 }
 
 #[test]
-fn what_the_shape_allows_the_decoder_takes_to_the_last_byte() {
+fn the_decoder_consumes_every_message_that_matches_the_shape() {
     let random = Random::seeded(11);
     each_version(|api, version| {
         for round in 0..60 {
@@ -148,7 +148,7 @@ fn what_the_shape_allows_the_decoder_takes_to_the_last_byte() {
 }
 
 #[test]
-fn what_is_cut_or_longer_is_refused() {
+fn truncated_and_extended_messages_are_rejected() {
     let random = Random::seeded(12);
     each_version(|api, version| {
         for _ in 0..8 {
@@ -164,7 +164,7 @@ fn what_is_cut_or_longer_is_refused() {
 }
 
 #[test]
-fn mutations_are_judged_without_a_panic_and_what_passes_is_decoded_without_one() {
+fn mutated_messages_cause_no_panic_in_the_check_or_the_decoder() {
     let random = Random::seeded(13);
     let mut passed = 0_u64;
     each_version(|api, version| {

@@ -62,7 +62,7 @@ impl Consumer {
 }
 
 #[test]
-fn an_incremental_answer_holds_only_what_changed() {
+fn an_incremental_response_holds_only_what_changed() {
     let consumer = Consumer::new();
     let id = consumer.full(3);
     assert!(id > 0);
@@ -79,7 +79,7 @@ fn an_incremental_answer_holds_only_what_changed() {
 }
 
 #[test]
-fn an_error_is_told_again_and_so_is_its_end() {
+fn errors_are_repeated_and_their_end_is_reported() {
     let consumer = Consumer::new();
     let id = consumer.full(2);
     let bad = |wanted: &RequestedPartition| if wanted.partition == 0 { trouble() } else { told(5) };
@@ -95,7 +95,7 @@ fn an_error_is_told_again_and_so_is_its_end() {
 }
 
 #[test]
-fn a_partition_that_gave_records_goes_to_the_end_of_the_line() {
+fn a_partition_that_returned_records_moves_to_the_end() {
     let consumer = Consumer::new();
     let id = consumer.full(3);
     let first = |wanted: &RequestedPartition| if wanted.partition == 0 { with_records(told(5)) } else { told(5) };
@@ -134,7 +134,7 @@ fn wrong_ids_epochs_and_kinds_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn the_second_of_two_answers_on_one_session_is_refused() {
+fn the_second_of_two_responses_on_one_session_is_refused() {
     let consumer = Consumer::new();
     let id = consumer.full(1);
     let slow = consumer.sessions.open(request(id, 1), vec![], &[], consumer.now).unwrap();
@@ -208,7 +208,7 @@ fn partitions_are_bounded_over_all_sessions() {
 }
 
 #[test]
-fn a_partition_wanted_twice_is_held_once() {
+fn a_duplicate_partition_is_cached_once() {
     let consumer = Consumer::new();
     let (id, _) = consumer.fetch(request(0, 0), vec![wanted("t", 0, 1), wanted("t", 0, 2)], &[], |_| told(5)).unwrap();
     let open = consumer.sessions.open(request(id, 1), vec![], &[], consumer.now).unwrap();

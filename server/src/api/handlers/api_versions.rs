@@ -99,7 +99,7 @@ mod tests {
     use super::is_name;
 
     #[test]
-    fn software_names_are_kafkas() {
+    fn software_names_match_kafka() {
         for good in ["a", "apache-kafka-java", "4.3.1", "0"] {
             assert!(is_name(good), "{good}");
         }

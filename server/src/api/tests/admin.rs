@@ -42,7 +42,7 @@ fn errors(topics: &[MetadataResponseTopic]) -> Vec<(String, i16)> {
 }
 
 #[tokio::test]
-async fn api_versions_tells_the_table_and_checks_the_client_s_name() {
+async fn api_versions_reports_the_table_and_checks_the_clients_name() {
     let client = Client::new(ApiConfig::default()).await;
     for version in 0..=4 {
         let name = StrBytes::from_static_str(if version >= 3 { "tests" } else { "" });
@@ -62,7 +62,7 @@ async fn api_versions_tells_the_table_and_checks_the_client_s_name() {
 }
 
 #[tokio::test]
-async fn metadata_tells_brokers_under_the_listener_s_address() {
+async fn metadata_reports_brokers_under_the_listeners_address() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", 3).await;
     for version in 0..=13 {
@@ -113,7 +113,7 @@ async fn metadata_knows_all_none_unknown_and_ids() {
 }
 
 #[tokio::test]
-async fn metadata_makes_topics_only_where_all_agree() {
+async fn metadata_creates_topics_only_if_client_and_broker_allow_it() {
     let client = Client::new(ApiConfig::default()).await;
     let unknown = code(UnknownTopicOrPartition);
     let forbidden = by_name(&["auto"]).with_allow_auto_topic_creation(false);

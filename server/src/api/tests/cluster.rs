@@ -236,7 +236,7 @@ async fn any_broker_takes_admin_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_waits_for_a_controller_and_no_longer_than_it_says() {
+async fn a_request_waits_for_a_controller_until_its_timeout() {
     let pair = Pair::new().await;
     pair.elect(None);
     let other = pair.client(2);
@@ -253,7 +253,7 @@ async fn a_request_waits_for_a_controller_and_no_longer_than_it_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_controller_that_is_gone_or_was_one_is_asked_again_elsewhere() {
+async fn a_request_is_retried_when_the_controller_changes() {
     let pair = Pair::new().await;
     pair.reach.0.lock().unwrap().clear();
     let (other, request) = (pair.client(2), create(vec![assigned("t", &[1])]));
@@ -270,7 +270,7 @@ async fn a_controller_that_is_gone_or_was_one_is_asked_again_elsewhere() {
 }
 
 #[tokio::test]
-async fn only_what_the_controller_answers_is_taken_from_another_broker() {
+async fn only_controller_requests_can_be_forwarded() {
     let pair = Pair::new().await;
     let forwarded = |frame| answer_forwarded(&pair.brokers[0], 2, frame);
     let fetch = forwarded(frame(12, 1, &MetadataRequest::default())).await;
@@ -284,7 +284,7 @@ async fn only_what_the_controller_answers_is_taken_from_another_broker() {
 }
 
 #[tokio::test]
-async fn topics_are_made_on_the_way_by_the_controller() {
+async fn the_controller_creates_topics_automatically() {
     let pair = Pair::new().await;
     assert_eq!(pair.client(2).ask(9, metadata("auto")).await.topics[0].error_code, UnknownTopicOrPartition.code());
     assert!(pair.brokers[0].controller.image().topic("auto").is_some());
@@ -294,7 +294,7 @@ async fn topics_are_made_on_the_way_by_the_controller() {
 }
 
 #[tokio::test]
-async fn metadata_tells_leaders_epochs_racks_and_who_is_offline() {
+async fn metadata_reports_leaders_epochs_racks_and_offline_replicas() {
     let pair = Pair::new().await;
     pair.replicated().await;
     for version in 0..=13 {
@@ -333,7 +333,7 @@ async fn describe_cluster_shows_fenced_brokers_where_asked() {
 }
 
 #[tokio::test]
-async fn a_broker_s_own_settings_are_changed_at_that_broker() {
+async fn a_brokers_own_settings_are_changed_at_that_broker() {
     let pair = Pair::new().await;
     let config = alter_configs_request::AlterableConfig::default().with_name("log.retention.ms".into());
     let alter = |id: &'static str| {
@@ -386,7 +386,7 @@ async fn leaders_are_elected() {
 }
 
 #[tokio::test]
-async fn moves_are_begun_listed_and_taken_back() {
+async fn reassignments_are_started_listed_and_cancelled() {
     let pair = Pair::new().await;
     pair.client(1).ask(7, create(vec![assigned("t", &[1, 2])])).await;
     pair.follow();
@@ -455,7 +455,7 @@ async fn the_quorum_is_described() {
 }
 
 #[tokio::test]
-async fn brokers_are_forgotten_and_producer_ids_wait_for_a_controller() {
+async fn brokers_are_unregistered_and_producer_ids_wait_for_a_controller() {
     let pair = Pair::new().await;
     let gone = UnregisterBrokerRequest::default().with_broker_id(BrokerId(3));
     assert_eq!(pair.client(2).ask(0, gone.clone()).await.error_code, 0);
@@ -472,7 +472,7 @@ async fn brokers_are_forgotten_and_producer_ids_wait_for_a_controller() {
 }
 
 #[tokio::test]
-async fn votes_are_given_and_taken_and_what_cannot_be_is_named() {
+async fn voters_are_added_and_removed_and_invalid_changes_fail() {
     let pair = Pair::new().await;
     let add = |id: i32, directory: Uuid| {
         AddRaftVoterRequest::default().with_cluster_id(None).with_voter_id(id).with_voter_directory_id(directory)

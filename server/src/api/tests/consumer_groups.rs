@@ -22,7 +22,7 @@ fn good() -> ConsumerGroupHeartbeatRequest {
 }
 
 #[tokio::test]
-async fn heartbeats_that_cannot_be_meant_are_refused() {
+async fn invalid_heartbeats_are_rejected() {
     let client = Client::new(ApiConfig::default()).await;
     let owned = vec![TopicPartitions::default().with_partitions(vec![0])];
     let lives = good().with_member_epoch(3).with_topic_partitions(None);

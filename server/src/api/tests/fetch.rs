@@ -119,7 +119,7 @@ async fn limits_hold_except_for_the_first_batch() {
 }
 
 #[tokio::test]
-async fn a_partition_that_stands_twice_is_read_once_as_it_was_asked_for_last() {
+async fn the_last_entry_for_a_duplicate_partition_wins() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     produce(&client, "t", batch(1)).await;
@@ -134,7 +134,7 @@ async fn a_partition_that_stands_twice_is_read_once_as_it_was_asked_for_last() {
 }
 
 #[tokio::test]
-async fn errors_have_kafkas_numbers_and_no_offsets() {
+async fn errors_have_kafkas_error_codes_and_no_offsets() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
@@ -173,7 +173,7 @@ async fn errors_have_kafkas_numbers_and_no_offsets() {
 }
 
 #[tokio::test]
-async fn whoever_asks_in_an_old_epoch_hears_who_leads() {
+async fn a_fetch_with_an_old_epoch_gets_the_current_leader() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     for version in [13, 15, 16, 18] {
@@ -189,7 +189,7 @@ async fn whoever_asks_in_an_old_epoch_hears_who_leads() {
 }
 
 #[tokio::test]
-async fn a_log_that_parted_is_told_where() {
+async fn a_diverged_log_gets_the_diverging_epoch() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
@@ -211,7 +211,7 @@ async fn a_log_that_parted_is_told_where() {
 }
 
 #[tokio::test]
-async fn a_read_goes_on_into_the_next_segments() {
+async fn a_read_continues_into_the_next_segments() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[("segment.bytes", "1048576")]).await;
     let mut large = tidemark_record::BatchBuilder::new();
@@ -239,7 +239,7 @@ fn waiting(client: &Client, version: i16, request: FetchRequest) -> Waiting {
 }
 
 #[tokio::test]
-async fn a_long_poll_ends_with_the_first_byte_that_is_enough() {
+async fn a_long_poll_ends_when_min_bytes_is_reached() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let size = batch(1).len();
@@ -255,7 +255,7 @@ async fn a_long_poll_ends_with_the_first_byte_that_is_enough() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_poll_ends_at_its_deadline_with_what_there_is() {
+async fn a_long_poll_returns_the_available_records_at_its_deadline() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let request = request(vec![from("t", vec![partition(0, 0)])]).with_max_wait_ms(700);
@@ -266,7 +266,7 @@ async fn a_long_poll_ends_at_its_deadline_with_what_there_is() {
 }
 
 #[tokio::test]
-async fn what_cannot_get_better_does_not_wait() {
+async fn a_fetch_does_not_wait_if_waiting_cannot_help() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     produce(&client, "t", batch(1)).await;
@@ -295,7 +295,7 @@ async fn what_cannot_get_better_does_not_wait() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_poll_takes_days() {
+async fn the_wait_time_is_capped() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let begin = Instant::now();
@@ -368,7 +368,7 @@ async fn no_partition_of_a_session_starves() {
 }
 
 #[tokio::test]
-async fn a_topic_made_anew_is_told_from_the_old_one() {
+async fn a_recreated_topic_is_distinguished_from_the_old_one() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     let session_id = client.ask(13, session(0, 0, vec![by_id(id, vec![partition(0, 0)])])).await.session_id;

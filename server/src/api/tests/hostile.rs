@@ -19,7 +19,7 @@ fn header(key: i16, version: i16) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn frames_that_get_no_answer_say_why() {
+async fn frames_without_a_response_have_a_close_reason() {
     let client = Client::new(ApiConfig::default()).await;
     let with = |key, version, rest: &[u8]| [&header(key, version), rest].concat();
     let cases: Vec<(Vec<u8>, &str)> = vec![
@@ -45,7 +45,7 @@ async fn frames_that_get_no_answer_say_why() {
 
 /// librdkafka 2.12 sends three trailing bytes in its request for all topics, and Kafka accepts them.
 #[tokio::test]
-async fn bytes_behind_a_request_are_let_go() {
+async fn trailing_bytes_of_a_request_are_ignored() {
     let client = Client::new(ApiConfig::default()).await;
     let request = [&header(3, 12), &[0xff, 0xff, 0][..], &[0, 1, 0, 0]].concat();
     let answer = client.answer(request.clone().into()).await.unwrap();
@@ -68,7 +68,7 @@ async fn api_versions_beyond_ours_is_answered_in_version_0_without_reading_the_b
 const NOT_LONG: Duration = Duration::from_secs(20);
 
 #[tokio::test]
-async fn a_hundred_thousand_names_that_stand_twice_take_no_minutes() {
+async fn a_hundred_thousand_duplicate_names_are_handled() {
     let client = Client::new(ApiConfig::default()).await;
     let begin = Instant::now();
     let names: Vec<_> = (0..100_000).map(|place| TopicName(format!("{place}").into())).collect();
@@ -80,7 +80,7 @@ async fn a_hundred_thousand_names_that_stand_twice_take_no_minutes() {
 }
 
 #[tokio::test]
-async fn settings_are_not_told_over_and_over() {
+async fn repeated_config_resources_are_limited() {
     let client = Client::new(ApiConfig::default()).await;
     let broker = DescribeConfigsResource::default().with_resource_type(4).with_resource_name("1".into());
     let one = client.ask(4, DescribeConfigsRequest::default().with_resources(vec![broker.clone()])).await;

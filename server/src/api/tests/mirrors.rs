@@ -69,7 +69,7 @@ async fn the_mirror_with_the_newest_epoch_writes_where_the_copy_ends() {
 }
 
 #[tokio::test]
-async fn nobody_else_writes_to_a_copy_before_it_is_promoted() {
+async fn only_the_mirror_writes_to_a_copy_before_promotion() {
     let client = Client::new(ApiConfig::default()).await;
     alter(&client, CLAIM, -1).await;
     let produce = async || {
@@ -97,7 +97,7 @@ async fn nobody_else_writes_to_a_copy_before_it_is_promoted() {
 }
 
 #[tokio::test]
-async fn only_who_asks_hears_of_these_requests() {
+async fn mirror_apis_are_advertised_only_on_request() {
     let client = Client::new(ApiConfig::default()).await;
     let listed = client
         .ask(

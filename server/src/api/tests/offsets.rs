@@ -30,7 +30,7 @@ fn list(topic: &'static str, partitions: &[(i32, i32, i64)]) -> ListOffsetsReque
 }
 
 #[tokio::test]
-async fn offsets_by_meaning_and_by_time() {
+async fn offsets_are_listed_by_special_timestamp_and_by_time() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
@@ -61,7 +61,7 @@ async fn offsets_by_meaning_and_by_time() {
 }
 
 #[tokio::test]
-async fn a_lookup_by_time_gets_past_what_a_producer_compressed_wrongly() {
+async fn a_lookup_by_time_skips_badly_compressed_batches() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(3)).await;
@@ -83,7 +83,7 @@ async fn a_lookup_by_time_gets_past_what_a_producer_compressed_wrongly() {
 }
 
 #[tokio::test]
-async fn lookups_are_refused_with_kafkas_numbers() {
+async fn lookups_are_refused_with_kafkas_error_codes() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let codes = async |topic, partitions: &[(i32, i32, i64)], level| {
@@ -163,7 +163,7 @@ async fn deleted_records_are_gone_and_stay_within_bounds() {
 }
 
 #[tokio::test]
-async fn a_partition_that_stands_twice_is_deleted_from_once_as_was_asked_for_last() {
+async fn delete_records_uses_the_last_entry_for_a_duplicate_partition() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     produce(&client, "t", batch(5)).await;
@@ -181,7 +181,7 @@ async fn a_partition_that_stands_twice_is_deleted_from_once_as_was_asked_for_las
 }
 
 #[tokio::test]
-async fn the_data_directory_tells_what_each_partition_takes() {
+async fn describe_log_dirs_reports_partition_sizes() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     create(&client, "u", &[]).await;

@@ -86,7 +86,7 @@ async fn refusal(client: &Client, topic: &'static str, partition: i32, batch: Op
 }
 
 #[tokio::test]
-async fn every_version_appends_and_says_where() {
+async fn every_version_appends_and_returns_the_offset() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     let mut end = 0;
@@ -107,7 +107,7 @@ async fn every_version_appends_and_says_where() {
 }
 
 #[tokio::test]
-async fn a_wait_for_the_disk_holds_nothing_of_the_frame() {
+async fn the_frame_is_released_while_waiting_for_the_disk() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[]).await;
     for version in 3..=13 {
@@ -123,7 +123,7 @@ async fn a_wait_for_the_disk_holds_nothing_of_the_frame() {
 }
 
 #[tokio::test]
-async fn errors_have_kafkas_numbers() {
+async fn errors_have_kafkas_error_codes() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", &[("max.message.bytes", "200")]).await;
     create(&client, "__consumer_offsets", &[]).await;
@@ -155,7 +155,7 @@ async fn errors_have_kafkas_numbers() {
 }
 
 #[tokio::test]
-async fn acks_that_do_not_exist_are_refused_behind_unknown_topics() {
+async fn unknown_topics_take_precedence_over_invalid_acks() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     for acks in [2, -2, i16::MAX] {
@@ -178,7 +178,7 @@ async fn acks_0_is_silent_and_any_error_closes() {
 }
 
 #[tokio::test]
-async fn each_partition_has_its_own_answer() {
+async fn each_partition_has_its_own_result() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let data = |index, records| PartitionProduceData::default().with_index(index).with_records(Some(records));
@@ -222,7 +222,7 @@ async fn records_that_are_wrong_are_named_from_version_8() {
 }
 
 #[tokio::test]
-async fn the_brokers_time_is_told_where_it_counts() {
+async fn log_append_time_is_returned_where_it_applies() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[("message.timestamp.type", "LogAppendTime")]).await;
     let answer = only(client.ask(9, request(to("t", 0, Some(batch(3))), -1)).await);
@@ -243,7 +243,7 @@ async fn zstd_needs_version_7() {
 }
 
 #[tokio::test]
-async fn a_repeat_gets_the_first_ones_offset_and_a_gap_is_refused() {
+async fn a_duplicate_gets_the_original_offset_and_a_gap_is_rejected() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let at = |epoch, sequence| {
@@ -270,7 +270,7 @@ async fn a_timeout_of_0_does_not_count_the_disks_time() {
 }
 
 #[tokio::test]
-async fn an_answer_is_not_there_before_the_disk_has_the_batch() {
+async fn the_response_waits_until_the_batch_is_on_disk() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let dispatched = |acks| client.dispatch(frame(9, 1, &request(to("t", 0, Some(batch(1))), acks)));
@@ -282,7 +282,7 @@ async fn an_answer_is_not_there_before_the_disk_has_the_batch() {
 
 /// librdkafka treats the acknowledgement of a batch as covering all earlier batches of the producer.
 #[tokio::test]
-async fn what_was_sent_behind_a_refused_batch_waits_for_it() {
+async fn batches_after_a_rejected_batch_wait_for_its_retry() {
     let client = Client::new(ApiConfig::default()).await;
     let batch_sequence = |sequence, epoch| {
         edited(&batch(5), |header| {

@@ -180,7 +180,7 @@ async fn a_producer_of_version_2_just_writes_and_gets_another_epoch() {
 }
 
 #[tokio::test]
-async fn who_is_late_is_told_so_in_words_that_it_knows() {
+async fn a_fenced_producer_gets_the_error_code_of_its_version() {
     let (client, _broker, _stop) = client(ApiConfig::default()).await;
     create(&client, "a", &[]).await;
     let zombie = take(&client).await;

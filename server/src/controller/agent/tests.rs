@@ -50,7 +50,7 @@ fn heard(agent: &mut Agent, fenced: bool, may_stop: bool, now_ms: i64) {
 }
 
 #[test]
-fn it_registers_catches_up_and_beats() {
+fn a_broker_registers_catches_up_and_sends_heartbeats() {
     let (mut agent, image) = (registered(), Image::default());
     heard(&mut agent, true, false, 10);
     assert!(agent.is_fenced());
@@ -60,7 +60,7 @@ fn it_registers_catches_up_and_beats() {
 }
 
 #[test]
-fn no_answer_and_another_controller_are_tried_again_and_a_lost_registration_is_made_anew() {
+fn requests_are_retried_and_a_lost_registration_is_repeated() {
     let (mut agent, image) = (registered(), Image::default());
     for answer in [None, Some(Answer::Refused(Refused::NotController { leader: Some(3) }))] {
         let at = agent.pause_until_ms.max(10);
@@ -75,7 +75,7 @@ fn no_answer_and_another_controller_are_tried_again_and_a_lost_registration_is_m
 }
 
 #[test]
-fn a_second_broker_with_its_id_is_told_until_it_is_gone() {
+fn a_duplicate_broker_id_is_reported_until_it_is_resolved() {
     let (mut agent, image) = (agent(), Image::default());
     let request = sent(&mut agent, &image, &[], 0);
     agent.answered(&request, Some(Answer::Refused(Refused::DuplicateBroker)), 0);
@@ -129,7 +129,7 @@ fn only_what_the_metadata_does_not_know_is_reported() {
 }
 
 #[test]
-fn what_is_new_does_not_wait_for_the_image_to_bring_what_was_reported_before() {
+fn new_reports_do_not_wait_for_earlier_ones_to_be_applied() {
     let (mut agent, members) = (registered(), first_replicas(&[1, ME]));
     let image = image_of_two(&members);
     heard(&mut agent, false, false, 10);
@@ -196,7 +196,7 @@ fn heartbeats_go_between_any_number_of_damaged_logs() {
 }
 
 #[test]
-fn it_says_that_it_wants_to_stop_until_it_may() {
+fn shutdown_is_requested_until_it_is_granted() {
     let mut agent = registered();
     heard(&mut agent, false, false, 10);
     agent.stop();

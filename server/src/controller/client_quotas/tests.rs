@@ -37,7 +37,7 @@ fn each_bad_quota_says_what_is_wrong_with_it() {
 }
 
 #[test]
-fn what_passes_becomes_records_and_what_is_there_already_does_not() {
+fn only_valid_changes_become_records() {
     let mut image = Image::default();
     let all = change(
         &[("client-id", None), ("user", Some("u"))],

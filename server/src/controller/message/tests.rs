@@ -100,14 +100,14 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(kind in 0..10_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
+    fn arbitrary_bytes_cause_no_panic(kind in 0..10_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
         let bytes = [&[VERSION, kind], &body[..]].concat();
         let _ = (Request::decode(&bytes), Answer::decode(&bytes), Order::decode(&bytes), OrderAnswer::decode(&bytes));
     }
 }
 
 #[test]
-fn a_count_beyond_the_bytes_is_refused_before_it_is_believed() {
+fn a_count_beyond_the_input_is_rejected_before_allocating() {
     let mut bytes = vec![VERSION, 3, 0, 0, 0, 1];
     bytes.extend_from_slice(Uuid::nil().as_bytes());
     bytes.extend_from_slice(&[0xff, 0xff]);

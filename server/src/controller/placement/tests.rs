@@ -73,7 +73,7 @@ fn fenced_brokers_come_last_and_are_never_the_majority() {
 }
 
 #[test]
-fn what_a_client_chose_is_judged_in_kafka_s_order() {
+fn what_a_client_chose_is_validated_in_kafkas_order() {
     let image = image(&[(1, None, false), (2, None, false), (3, None, true)]);
     let none = BTreeSet::new();
     let judged =

@@ -198,7 +198,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_says_anything_is_not_silent() {
+async fn any_request_renews_the_session() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     for _ in 0..5 {
@@ -268,7 +268,7 @@ async fn an_unregistered_broker_that_comes_back_with_an_empty_disk_gets_new_repl
 }
 
 #[tokio::test]
-async fn nobody_speaks_for_another_and_bytes_are_no_message() {
+async fn impersonation_and_malformed_messages_are_rejected() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     let forged = controller.serve(2, &Request::Heartbeat(heartbeat(3)).encode()).await;
@@ -278,7 +278,7 @@ async fn nobody_speaks_for_another_and_bytes_are_no_message() {
 }
 
 #[tokio::test]
-async fn leaders_are_written_down_and_moves_end_with_their_report() {
+async fn leader_reports_are_recorded_and_complete_reassignments() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[1, 2])], false).await.remove(0).unwrap();
@@ -346,7 +346,7 @@ impl MetadataLog for Slow {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_committed_after_its_proposer_gave_up_counts_for_the_next_decision() {
+async fn a_late_commit_counts_for_the_next_decision() {
     let (log, image) = (Slow::default(), ImageHandle::new(Image::default(), 0));
     let boxed = || Box::new(log.clone());
     let controller = Controller::new(config(1), image, Random::seeded(1), boxed(), Box::new(log.0.clone()));
@@ -397,7 +397,7 @@ async fn elections_order_the_leader_to_hand_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leaders_are_brought_home_now_and_then() {
+async fn preferred_leaders_are_restored_periodically() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[1, 2, 3])], false).await.remove(0).unwrap();
@@ -415,7 +415,7 @@ async fn leaders_are_brought_home_now_and_then() {
 }
 
 #[tokio::test]
-async fn a_broker_stops_once_others_lead_what_it_led() {
+async fn a_broker_stops_once_its_leaderships_are_transferred() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[2, 3])], false).await.remove(0).unwrap();
@@ -449,7 +449,7 @@ impl Peers for LocalPeers {
 }
 
 #[tokio::test]
-async fn producer_ids_come_in_blocks_that_nobody_else_gets() {
+async fn producer_id_blocks_do_not_overlap() {
     let cluster = Cluster::new().await;
     let boxed = || Box::new(cluster.log.clone());
     let image = ImageHandle::new(Image::default(), 0);
@@ -469,7 +469,7 @@ async fn producer_ids_come_in_blocks_that_nobody_else_gets() {
 }
 
 #[tokio::test]
-async fn a_broker_holds_so_many_replicas_of_groups_and_no_more() {
+async fn raft_replicas_per_broker_are_limited() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     let of =

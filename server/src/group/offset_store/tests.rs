@@ -23,7 +23,7 @@ fn a_pending_commit_is_tracked_but_not_visible() {
 }
 
 #[test]
-fn an_offset_is_of_one_topic_and_not_of_the_next_of_its_name() {
+fn an_offset_does_not_apply_to_a_recreated_topic() {
     let (old, new) = (Uuid::from_u128(1), Uuid::from_u128(2));
     let mut offsets = GroupOffsets::default();
     offsets.load("t", 0, Some(value(5, 0, None, old)));

@@ -119,7 +119,7 @@ fn tags_of_newer_brokers_are_skipped() {
 }
 
 #[test]
-fn cut_records_and_counts_that_lie_are_refused() {
+fn truncated_records_and_wrong_counts_are_rejected() {
     for bytes in OFFSETS.map(hex) {
         for len in 0..bytes.len() {
             assert!(OffsetCommitValue::decode(&bytes[..len]).is_err(), "{len}");

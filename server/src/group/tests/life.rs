@@ -4,7 +4,7 @@ use super::*;
 use crate::coordinator::partition_for;
 
 #[test]
-fn groups_are_where_kafka_looks_for_them() {
+fn groups_map_to_the_same_partitions_as_in_kafka() {
     // The partitions that Apache Kafka 4.3.1 chooses out of 50.
     let known = [("g", 3), ("my-group", 12), ("console-consumer-12345", 6), ("grüp", 1), ("", 0), ("𝄞", 44)];
     for (group, partition) in known {
@@ -57,7 +57,7 @@ async fn members_are_told_of_each_other() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_silent_is_out_without_anybody_asking() {
+async fn a_session_expires_without_any_request() {
     let fixture = Fixture::new(quick()).await;
     let request = JoinGroup { session_timeout_ms: 300, ..join("a", "") };
     let joined = fixture.coordinator.join(request).await.unwrap();
@@ -85,7 +85,7 @@ async fn invalid_requests_are_rejected() {
 }
 
 #[tokio::test]
-async fn each_partition_of_a_commit_is_judged() {
+async fn each_partition_of_a_commit_is_validated() {
     let fixture = Fixture::new(quick()).await;
     let mut request = simple("a", "t", 5);
     let long =
@@ -134,7 +134,7 @@ async fn groups_are_listed_by_state_and_type() {
 }
 
 #[tokio::test]
-async fn a_group_that_was_only_looked_at_leaves_nothing() {
+async fn a_read_only_request_creates_no_group() {
     let fixture = Fixture::new(quick()).await;
     let before = fixture.written_bytes();
     let known = JoinGroup { requires_known_member_id: true, session_timeout_ms: 50, ..join("a", "") };

@@ -94,7 +94,7 @@ fn damage_is_located_and_later_frames_are_still_counted() {
 }
 
 #[test]
-fn bytes_outside_the_batches_own_checksum_are_held_against_the_index() {
+fn bytes_outside_the_batch_checksum_are_checked_against_the_index() {
     let disk: SharedDisk = Arc::new(MemoryDisk::new());
     let base = a_log(&disk)[0];
     // Change the header frame's leader epoch. The frame checksum does not cover it, and the epochs stay in order.

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_knows_the_last_offset_of_each_key_and_when_it_is_full() {
+    fn the_map_keeps_the_last_offset_of_each_key_until_it_is_full() {
         let mut map = OffsetMap::new(64 << 10, &Random::seeded(1));
         let bytes_max = 64 << 10;
         let mut keys = 0_i64;

@@ -434,7 +434,7 @@ fn damage_is_never_copied() {
 }
 
 #[test]
-fn a_plan_is_of_no_use_once_frames_were_taken_back() {
+fn a_truncation_invalidates_the_plan() {
     let mut story = filled(4, 60);
     let plan = story.log.plan_compaction(&config(0), settled(&story.log), story.now_ms).unwrap().unwrap();
     let mut pass = Pass::begin(&plan, LARGE_MAP, &Random::os(), &mut |_| true).unwrap();
@@ -461,7 +461,7 @@ fn a_pass_that_is_told_to_stop_leaves_nothing_behind() {
 }
 
 #[test]
-fn readers_of_the_old_files_go_on() {
+fn readers_of_the_old_files_continue() {
     let mut story = filled(4, 60);
     let slices = story.log.read(0, 4000, true, i64::MAX).unwrap();
     let bytes = |slices: &super::super::ReadSlices| -> Vec<u8> {

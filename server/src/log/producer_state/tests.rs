@@ -204,7 +204,7 @@ fn open_and_unreplicated_transactions_hold_back_the_last_stable_offset() {
 }
 
 #[test]
-fn truncation_takes_back_and_snapshots_keep() {
+fn truncation_reverts_state_and_snapshots_preserve_it() {
     let (disk, mut states) = (MemoryDisk::new(), ProducerStates::default());
     for i in 0..6 {
         states.update(&header(1, i, 1, i64::from(i)), None, true);

@@ -38,7 +38,7 @@ fn target(target: Option<Vec<Replica>>) -> MetadataRecord {
 }
 
 #[test]
-fn a_topic_made_anew_has_another_id_and_no_old_settings() {
+fn a_recreated_topic_has_another_id_and_no_old_settings() {
     let (old, new) = (Uuid::from_u128(1), Uuid::from_u128(2));
     let mut image = Image::default();
     let create = |topic_id| MetadataRecord::CreateTopic { topic_id, name: "t".into() };
@@ -90,7 +90,7 @@ fn an_older_epoch_never_takes_the_place_of_a_newer_one() {
 }
 
 #[test]
-fn a_move_shows_who_comes_and_who_goes_and_a_replaced_log_does_not() {
+fn only_a_reassignment_lists_adding_and_removing_replicas() {
     let mut image = image(&topic_of(&[1, 2, 3]));
     image.apply(&target(Some(vec![Replica::new(4, 1), Replica::new(2, 0), Replica::new(3, 2)])));
     let info = &image.topic("t").unwrap().partitions[0];
@@ -133,7 +133,7 @@ fn a_fence_is_for_one_incarnation() {
 }
 
 #[test]
-fn a_cluster_without_a_word_on_consumer_groups_has_them_until_somebody_says_otherwise() {
+fn consumer_groups_are_enabled_unless_the_metadata_disables_them() {
     let level = |level| MetadataRecord::FeatureLevel { name: GROUP_VERSION.into(), level };
     let older = image(&[MetadataRecord::Cluster { cluster_id: "older".into() }]);
     assert_eq!((older.feature_level(GROUP_VERSION), Image::default().feature_level(GROUP_VERSION)), (1, 0));
@@ -147,7 +147,7 @@ fn a_cluster_without_a_word_on_consumer_groups_has_them_until_somebody_says_othe
 
 proptest! {
     #[test]
-    fn its_records_make_the_same_image(records in proptest::collection::vec(any_record(), 0..60)) {
+    fn an_image_round_trips_through_its_records(records in proptest::collection::vec(any_record(), 0..60)) {
         let image = image(&records);
         let bytes: Vec<Vec<u8>> = image.to_records().iter().map(MetadataRecord::encode).collect();
         let mut again = Image::default();

@@ -194,7 +194,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_judged_without_a_panic(kind in 0..24_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
+    fn arbitrary_bytes_cause_no_panic(kind in 0..24_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
         let _ = MetadataRecord::decode(&body);
         for version in 0..2 {
             let _ = MetadataRecord::decode(&[&[kind, version], &body[..]].concat());
@@ -203,7 +203,7 @@ proptest! {
 }
 
 #[test]
-fn what_a_broker_without_replication_wrote_is_read() {
+fn records_from_before_replication_are_readable() {
     let (id, incarnation) = (Uuid::from_u128(7), Uuid::from_u128(9));
     let mut register = vec![2, 0, 0, 0, 0, 1];
     register.extend_from_slice(incarnation.as_bytes());

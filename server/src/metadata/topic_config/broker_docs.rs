@@ -359,7 +359,7 @@ mod tests {
     use super::{super::BROKER_KEYS, *};
 
     #[test]
-    fn every_broker_setting_has_a_sentence() {
+    fn every_broker_setting_has_a_description() {
         for (name, ..) in BROKER_KEYS {
             let doc = broker_doc(name).unwrap_or_else(|| panic!("write a sentence about {name}"));
             assert!(doc.ends_with('.') && doc.len() > 20, "{name}: {doc}");
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn each_sentence_stands_once_and_in_order() {
+    fn descriptions_are_unique_and_sorted() {
         for table in [ACTING, UNUSED] {
             assert!(table.is_sorted_by(|one, next| one.0 < next.0));
         }

@@ -122,7 +122,7 @@ mod tests {
     use super::{super::check_value, *};
 
     #[test]
-    fn a_broker_s_file_says_what_groups_may_set() {
+    fn broker_settings_bound_group_settings() {
         let key = |name: &str| GROUP_KEYS.iter().find(|key| key.name == name).unwrap();
         let said = [("group.consumer.min.session.timeout.ms", "100"), ("group.share.max.delivery.count.limit", "50")];
         let fixed = said.map(|(name, value)| (name.to_owned(), value.to_owned())).into();

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn own_beats_dynamic_beats_fixed_beats_default() {
+    fn precedence_is_topic_then_dynamic_then_static_then_default() {
         let key = topic_key("retention.ms").unwrap();
         let map = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
         let broker = BrokerDefaults { fixed: map("log.retention.ms", "3"), ..BrokerDefaults::default() };

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn alone_is_who_has_every_replica_and_no_other_broker() {
+    fn a_broker_is_standalone_if_it_has_every_replica_and_no_peers() {
         let topic_id = Uuid::from_u128(7);
         let broker = MetadataRecord::registers;
         let topic = MetadataRecord::CreateTopic { topic_id, name: "t".into() };

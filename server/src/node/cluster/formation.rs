@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_others_follow_and_a_lost_disk_joins_anew() {
+    fn the_others_follow_and_a_lost_disk_rejoins() {
         let responses = BTreeMap::from([(1, formed(1))]);
         let quorum = formed(1).quorum;
         let cluster_id = "c".to_owned();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_brokers_data_become_a_clusters_once_all_voters_are_known_to_be_empty() {
+    fn a_single_brokers_data_become_a_clusters_once_all_voters_are_known_to_be_empty() {
         let responses = |hellos: &[(i32, Hello)]| hellos.iter().cloned().collect::<BTreeMap<_, _>>();
         let alone = vec![(1, "d1".to_owned())];
         assert_eq!(judge(1, &lone(1, "c"), &[1], &responses(&[])), Verdict::Grow(alone.clone()));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn data_of_two_clusters_never_come_together() {
+    fn data_of_two_clusters_are_never_merged() {
         let responses = |id: i32, hello: Hello| BTreeMap::from([(id, hello)]);
         let refused = |verdict: Verdict| match verdict {
             Verdict::Refuse(why) => why,
@@ -224,14 +224,14 @@ mod tests {
     }
 
     #[test]
-    fn who_is_formed_is_only_asked_whatever_its_list_says() {
+    fn an_existing_cluster_is_joined_regardless_of_its_voter_list() {
         let other_list = Hello { voters: "other".into(), ..formed(2) };
         let verdict = judge(9, &fresh(9), &VOTERS, &BTreeMap::from([(2, other_list)]));
         assert!(matches!(verdict, Verdict::Join { .. }), "{verdict:?}");
     }
 
     #[test]
-    fn what_does_not_fit_together_is_refused_by_name() {
+    fn mismatches_are_rejected_with_their_reason() {
         let other_list = Hello { voters: "other".into(), ..fresh(2) };
         let refused = judge(1, &fresh(1), &VOTERS, &BTreeMap::from([(2, other_list)]));
         assert!(matches!(refused, Verdict::Refuse(why) if why.contains("broker 2")));
@@ -242,13 +242,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_judged_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = Hello::decode(&bytes);
         }
     }
 
     #[test]
-    fn a_hello_comes_back_as_it_was_sent() {
+    fn a_hello_round_trips() {
         assert_eq!(Hello::decode(&formed(2).encode()), Some(formed(2)));
         assert_eq!(Hello::decode(b"{}"), None);
     }

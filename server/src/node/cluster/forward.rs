@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_told_apart_and_nonsense_is_refused() {
+    fn responses_are_decoded_and_malformed_ones_rejected() {
         assert_eq!(decode(&Bytes::from_static(&[0, 7, 8])), Ok(Bytes::from_static(&[7, 8])));
         let leader = |bytes: &'static [u8]| decode(&Bytes::from_static(bytes));
         assert_eq!(leader(&[1, 0, 0, 0, 3]), Err(ForwardError::NotController { leader: Some(3) }));

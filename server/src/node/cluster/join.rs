@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_joins_says_where_it_is_and_nonsense_is_refused() {
+    fn a_join_request_carries_an_address_and_is_validated() {
         let raft = Endpoint { host: "edge-7.example".into(), port: 9093 };
         let joining = JoinRequest { node: NodeId::new(4, 77), was_in: true, raft };
         let body = joining.encode();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_lead_says_who_does() {
+    fn a_non_leader_names_the_leader() {
         let leader = Endpoint { host: "core-2.example".into(), port: 9093 };
         assert_eq!(read_not_leader(&not_leader(Some((2, &leader)))), Some((2, leader)));
         for answer in [&not_leader(None)[..], IN, b"not leader 2@:1", b"not leader 2@h:70000", b"not leader h:1", b""] {

@@ -135,7 +135,7 @@ mod tests {
 
     /// With a shorter timeout, retries would queue behind the original appends for ever.
     #[tokio::test(start_paused = true)]
-    async fn appends_behind_a_slow_line_have_the_time_that_they_need() {
+    async fn appends_behind_a_slow_link_have_the_time_that_they_need() {
         let (listener, connector) = in_process();
         let broker = |broker_id| {
             let identity = Identity { cluster_id: "a".to_owned(), broker_id, incarnation: Uuid::nil() };

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn changes_that_never_come_about_leave_the_others_their_turn() {
+    async fn stuck_changes_do_not_starve_others() {
         let keys = || (0..10).map(|partition| ((Uuid::nil(), partition), ()));
         let (changed, tried) = (watch::Sender::new(0), Mutex::new(Vec::new()));
         let carry_out = |(_, partition): Key, ()| {

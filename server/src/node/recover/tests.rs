@@ -210,12 +210,12 @@ async fn cut_off_at_every_step(brokers: &[i32], lost: &[i32], of: i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_not_needed_gives_up_its_metadata_whatever_step_is_the_last() {
+async fn unneeded_metadata_logs_are_given_up_despite_a_crash_at_any_step() {
     cut_off_at_every_step(&[1, 2], &[3], 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_log_of_three_is_put_alone_whatever_step_is_the_last() {
+async fn one_log_becomes_the_sole_voter_despite_a_crash_at_any_step() {
     cut_off_at_every_step(&[1], &[2, 3], 3).await;
 }
 
@@ -265,7 +265,7 @@ fn while_the_voters_change_each_list_needs_a_majority() {
 }
 
 #[test]
-fn what_is_known_to_be_committed_and_in_no_log_is_told() {
+fn committed_entries_missing_from_all_logs_are_reported() {
     let mut found = vec![log(1, (3, 90), 80, &[1, 2, 3]), log(2, (3, 95), 85, &[1, 2, 3])];
     found[1].remains.failure = Some("damaged".into());
     let fate = judge(&found, |_| true, 0);

@@ -243,7 +243,7 @@ mod tests {
     /// A partition's directory may be on another disk.
     #[test]
     #[allow(clippy::disallowed_methods, reason = "this is the real disk")]
-    fn a_file_system_holds_what_lies_on_it() {
+    fn a_file_system_recognises_its_own_paths() {
         let dir = tempfile::tempdir().unwrap();
         let here = RealFileSystem(fs::File::open(dir.path()).unwrap());
         assert!(here.holds(dir.path()) && !here.holds(Path::new("/proc")) && !here.holds(&dir.path().join("gone")));

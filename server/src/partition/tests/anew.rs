@@ -21,7 +21,7 @@ async fn is_whole(fixture: &Fixture, others: usize) {
 }
 
 #[tokio::test]
-async fn a_topic_made_anew_while_the_broker_was_down_is_whole() {
+async fn a_recreated_topic_while_the_broker_was_down_is_complete() {
     let mut image = Image::default();
     create(ANEW, "t").iter().for_each(|record| image.apply(record));
     // what the metadata do not know to have been deleted is set aside
@@ -33,7 +33,7 @@ async fn a_topic_made_anew_while_the_broker_was_down_is_whole() {
 }
 
 #[tokio::test]
-async fn a_topic_made_anew_within_one_step_of_the_image_is_whole() {
+async fn a_recreated_topic_within_one_step_of_the_image_is_complete() {
     let (mut fixture, old) = Fixture::topic(&[]);
     committed(append(&old, NOW)).await;
     let delete = MetadataRecord::DeleteTopic { topic_id: ID };

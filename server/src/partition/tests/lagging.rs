@@ -91,7 +91,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_end_is_not_told_before_a_new_leader_knows_what_is_committed() {
+async fn the_end_is_not_reported_before_a_new_leader_knows_what_is_committed() {
     let net = Arc::new(Net { members: Mutex::default(), mute: watch::Sender::new(false) });
     let mut members = Vec::new();
     for id in [1, 2] {

@@ -77,7 +77,7 @@ async fn transactions_and_producers_are_known_as_at_the_source() {
 }
 
 #[tokio::test]
-async fn what_compaction_left_at_the_source_is_taken() {
+async fn compacted_source_batches_are_accepted() {
     let (_fixture, partition) = Fixture::topic(&[("cleanup.policy", "compact")]);
     let idempotent = built(&at(3, 2).producer(7, 0, 0));
     let emptied = BatchHeader { records_count: 0, ..BatchHeader::parse(&idempotent).unwrap() };

@@ -89,7 +89,7 @@ fn ok(batch: Bytes, settings: &PartitionSettings) -> ValidatedBatch {
 }
 
 #[test]
-fn a_right_batch_passes_as_it_is() {
+fn a_valid_batch_passes_unchanged() {
     for codec in Compression::ALL {
         let sent = packed(codec);
         let validated = ok(sent.clone(), &topic(&[]));
@@ -100,7 +100,7 @@ fn a_right_batch_passes_as_it_is() {
 }
 
 #[test]
-fn each_structural_rule_has_its_answer() {
+fn each_structural_rule_has_its_error() {
     let (good, size) = (plain(), plain().len() as i32);
     let length = |length: i32| {
         let mut bytes = good.to_vec();
@@ -143,7 +143,7 @@ fn each_structural_rule_has_its_answer() {
 }
 
 #[test]
-fn each_rule_for_plain_records_has_its_answer() {
+fn each_rule_for_uncompressed_records_has_its_error() {
     let whole = records(&[(0, 0), (1, 0), (2, 0)], Some(b"k"));
     let cases: &[(&str, Bytes, i16)] = &[
         ("as counted", over(&whole), 0),
@@ -167,7 +167,7 @@ fn each_rule_for_plain_records_has_its_answer() {
 
 /// A reader that goes on behind an offset that was given twice would never see the second record.
 #[test]
-fn each_record_gets_an_offset_of_its_own_whatever_its_producer_said() {
+fn wrong_offset_deltas_are_renumbered() {
     for deltas in [[0, 1, 3], [1, 2, 3], [0, 0, 0], [5, -7, 1000]] {
         let sent = over(&records(&deltas.map(|delta| (delta, 0)), Some(b"k")));
         for own in [("compression.type", "producer"), ("compression.type", "zstd"), ("cleanup.policy", "compact")] {
@@ -186,7 +186,7 @@ fn each_record_gets_an_offset_of_its_own_whatever_its_producer_said() {
 }
 
 #[test]
-fn damage_inside_of_what_was_compressed_is_found_where_that_is_asked_for() {
+fn corruption_in_compressed_records_is_found_if_validation_is_enabled() {
     let asked = topic(&[("tidemark.validate.compressed", "true")]);
     for codec in Compression::ALL.into_iter().skip(1) {
         let good = packed(codec);
@@ -253,7 +253,7 @@ fn zstd_needs_a_version_that_knows_it() {
 }
 
 #[test]
-fn a_compacted_topic_wants_keys_and_names_the_records_without() {
+fn a_compacted_topic_rejects_and_names_records_without_keys() {
     let compacted = topic(&[("cleanup.policy", "compact")]);
     for codec in Compression::ALL {
         let mut batch = BatchBuilder::new().compression(codec, None);
@@ -346,7 +346,7 @@ fn the_brokers_clock_is_written_where_the_topic_wants_it() {
 }
 
 #[test]
-fn a_maximum_that_the_records_belie_is_corrected() {
+fn a_wrong_max_timestamp_is_corrected() {
     let lying = edited(&plain(), |header| header.max_timestamp = NOW_MS + 5);
     let validated = ok(lying, &topic(&[]));
     assert_eq!(validated.batch, plain());
@@ -359,7 +359,7 @@ fn a_maximum_that_the_records_belie_is_corrected() {
 }
 
 #[test]
-fn another_codec_is_put_in_place_and_the_records_stay() {
+fn recompression_preserves_the_records() {
     for name in ["uncompressed", "gzip", "snappy", "lz4", "zstd"] {
         let settings = topic(&[("compression.type", name)]);
         for codec in Compression::ALL {
@@ -377,7 +377,7 @@ fn another_codec_is_put_in_place_and_the_records_stay() {
 }
 
 #[test]
-fn a_codecs_level_is_the_topics() {
+fn the_topic_sets_the_compression_level() {
     let text: String = (0..5000).map(|i| format!("sensor {} reads {}; ", i % 13, i * i % 97)).collect();
     let mut sent = BatchBuilder::new();
     sent.append_plain(NOW_MS, None, Some(text.as_bytes()));
@@ -391,7 +391,7 @@ fn a_codecs_level_is_the_topics() {
 
 /// What is packed is not looked into, but a header that cannot be true is refused.
 #[test]
-fn headers_of_packed_batches_are_judged() {
+fn headers_of_compressed_batches_are_validated() {
     let packed = packed(Compression::Gzip);
     let counting =
         |count: i32| edited(&packed, |header| (header.records_count, header.last_offset_delta) = (count, count - 1));
@@ -447,7 +447,7 @@ fn the_brokers_own_batches_are_checked_for_damage_only() {
 
 proptest! {
     #[test]
-    fn hostile_bytes_are_judged_without_a_panic(
+    fn hostile_bytes_cause_no_panic(
         edits in prop::collection::vec((any::<usize>(), any::<u8>()), 1..6),
         codec in 0..5_u8,
         seal: bool,

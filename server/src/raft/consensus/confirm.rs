@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn while_members_change_each_list_needs_its_own_answers() {
+    fn while_members_change_each_list_needs_its_own_responses() {
         let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
         let other = NodeId::new(4, 0);
         let voters = [VOTERS.to_vec(), vec![VOTERS[0], other]];

@@ -182,7 +182,7 @@ fn check(disk: &SimDisk, at_least: i64, at_most: i64, step: u64) {
 }
 
 #[test]
-fn the_epoch_rises_at_every_start_and_offsets_go_on() {
+fn the_epoch_rises_at_every_start_and_offsets_continue() {
     let disk = fresh();
     let mut epochs = Vec::new();
     for start in 0..4 {
@@ -305,7 +305,7 @@ fn a_failed_sync_ends_the_broker_and_nothing_is_acknowledged() {
 }
 
 #[test]
-fn a_full_disk_refuses_and_takes_again_without_a_restart() {
+fn a_full_disk_rejects_writes_and_recovers_without_a_restart() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -325,7 +325,7 @@ fn a_full_disk_refuses_and_takes_again_without_a_restart() {
 }
 
 #[test]
-fn a_log_start_that_the_full_journal_does_not_take_does_not_move() {
+fn the_log_start_stays_if_the_full_journal_rejects_the_change() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -430,7 +430,7 @@ fn repeatedly_renamed_directories_never_collide() {
 }
 
 #[test]
-fn the_directory_is_ours_alone_and_of_our_node() {
+fn the_directory_is_locked_and_tied_to_the_node_id() {
     let dir = tempfile::tempdir().unwrap();
     let disk: SharedDisk = Arc::new(crate::os::disk::RealDisk);
     let config = |node_id| StorageConfig { dir: dir.path().join("d"), ..StorageConfig { node_id, ..config() } };
@@ -476,7 +476,7 @@ fn damage_inside_a_log_is_refused_where_it_is() {
 }
 
 #[test]
-fn a_replica_deleted_under_a_checkpoint_harms_nobody() {
+fn deleting_a_replica_during_a_checkpoint_is_safe() {
     let dir = tempfile::tempdir().unwrap();
     let disk: SharedDisk = Arc::new(crate::os::disk::RealDisk);
     let config = StorageConfig { dir: dir.path().join("d"), ..config() };
@@ -500,7 +500,7 @@ fn a_replica_deleted_under_a_checkpoint_harms_nobody() {
 }
 
 #[test]
-fn many_logs_are_synced_with_their_file_system_and_a_failure_there_is_one() {
+fn many_logs_use_syncfs_and_its_failure_is_reported() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replicas: Vec<_> = (0..20)

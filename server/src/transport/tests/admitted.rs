@@ -32,7 +32,7 @@ async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_processs_connection_makes_room_for_the_next() {
+async fn the_connection_of_a_dead_process_is_replaced() {
     let (first, mut callee, links) = linked(&config());
     first.call(2, ECHO, b"").await.unwrap();
     first.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE).await.unwrap();

@@ -54,7 +54,7 @@ async fn broker_2(config: TransportConfig) -> (Node, InProcessConnector) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_bodies_wait_for_room_in_one_budget() {
+async fn long_bodies_wait_for_one_shared_memory_budget() {
     let config = TransportConfig { memory_bytes_max: 2 << 20, ..config() };
     let (node, connector) = broker_2(config).await;
     let body = vec![1; 1500 << 10];
@@ -87,7 +87,7 @@ async fn long_bodies_wait_for_room_in_one_budget() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_caller_that_reads_no_answers_is_read_no_further_and_then_closed() {
+async fn a_caller_that_reads_no_responses_is_read_no_further_and_then_closed() {
     let config = TransportConfig { answer_bytes_max: 1 << 20, ..config() };
     let (node, connector) = broker_2(config).await;
     let mut stream = connector.connect().await.unwrap();
@@ -107,7 +107,7 @@ async fn a_caller_that_reads_no_answers_is_read_no_further_and_then_closed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_under_way_are_bounded_and_reading_goes_on_when_one_ends() {
+async fn calls_in_flight_are_bounded_and_reading_resumes_when_one_ends() {
     let config = TransportConfig { calls_max: 10, ..config() };
     let (node, connector) = broker_2(config).await;
     let mut stream = connector.connect().await.unwrap();
@@ -138,7 +138,7 @@ async fn calls_under_way_are_bounded_and_reading_goes_on_when_one_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_takes_too_long_is_closed() {
+async fn slow_connections_are_closed() {
     let (node, connector) = broker_2(config()).await;
     // Send nothing, or half a handshake.
     for said in [&[][..], &hello(10).encode()[..20]] {
@@ -167,7 +167,7 @@ async fn what_takes_too_long_is_closed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn connections_that_say_nothing_are_few() {
+async fn connections_without_a_handshake_are_limited() {
     let config = TransportConfig { handshakes_max: 4, ..config() };
     let (node, connector) = broker_2(config).await;
     let mut silent = Vec::new();

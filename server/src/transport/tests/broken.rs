@@ -53,7 +53,7 @@ async fn a_cut_fails_exactly_the_calls_in_flight() {
 
 /// Both sides report a broken connection, but not one that was closed on purpose.
 #[tokio::test(start_paused = true)]
-async fn a_broken_connection_is_told_to_who_wants_to_know() {
+async fn subscribers_are_notified_of_a_broken_connection() {
     let (caller, callee, links) = linked(&config());
     let (at_caller, at_callee) = (caller.transport.losses(), callee.transport.losses());
     caller.call(2, ECHO, b"opens it").await.unwrap();
@@ -68,7 +68,7 @@ async fn a_broken_connection_is_told_to_who_wants_to_know() {
 
 /// The first call from a restarted broker ends the backoff for calls to it.
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_calls_is_called_again_at_once() {
+async fn an_inbound_connection_resets_the_backoff() {
     let day = Duration::from_secs(86_400);
     let config = TransportConfig { back_off_min: day, back_off_max: day, ..config() };
     let links = Arc::new(Links::default());
@@ -86,7 +86,7 @@ async fn a_broker_that_calls_is_called_again_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_without_an_answer_is_a_stall_however_alive_the_rest_is() {
+async fn an_unanswered_call_is_a_stall_despite_other_traffic() {
     let (caller, callee, _links) = linked(&config());
     for (lane, stall_max) in [(Lane::Append, 3), (Lane::Bulk, 30)] {
         let since = tokio::time::Instant::now();
@@ -138,7 +138,7 @@ async fn a_broker_that_takes_no_bytes_is_a_stall_and_its_queue_is_bounded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_sent_and_answered_makes_room_exactly() {
+async fn sent_and_answered_calls_release_their_exact_capacity() {
     let config = TransportConfig { calls_max: 8, queue_bytes_max: 4096, ..config() };
     let (caller, _callee, links) = linked(&config);
     let call = |lane| caller.transport.call(2, lane, ECHO, vec![vec![0; 1000].into()], PATIENCE);
@@ -157,7 +157,7 @@ async fn what_is_sent_and_answered_makes_room_exactly() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_answer_on_a_slow_line_is_no_stall() {
+async fn a_long_response_on_a_slow_link_is_not_a_stall() {
     let config = TransportConfig { append_stall_max: Duration::from_millis(500), ..config() };
     let links = Arc::new(Links::default());
     let mut listener = links.listen(2);
@@ -180,7 +180,7 @@ async fn a_long_answer_on_a_slow_line_is_no_stall() {
 
 /// The end of a long call may stay in the kernel's buffer for longer than the stall timeout.
 #[tokio::test(start_paused = true)]
-async fn a_long_call_on_a_slow_line_is_no_stall() {
+async fn a_long_call_on_a_slow_link_is_not_a_stall() {
     let links = Arc::new(Links::default());
     let mut listener = links.listen(2);
     let caller = Node::new(1, config(), links);
@@ -206,7 +206,7 @@ async fn accepted(listener: &mut Listener) -> Stream {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_callers_own_patience_fails_one_call_only() {
+async fn a_callers_timeout_fails_only_its_call() {
     let config = TransportConfig { append_stall_max: Duration::from_secs(50), ..config() };
     let (caller, _callee, links) = linked(&config);
     let short = caller.transport.call(2, Lane::Append, SILENCE, vec![], Duration::from_millis(250));
@@ -218,7 +218,7 @@ async fn the_callers_own_patience_fails_one_call_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_is_not_there_is_left_alone_for_longer_and_longer() {
+async fn an_unreachable_broker_gets_an_increasing_backoff() {
     let links = Arc::new(Links::default());
     let caller = Node::new(1, config(), links.clone());
     assert_eq!(caller.call(2, ECHO, b"").await, Err(CallError::NoAddress(2)));
@@ -258,7 +258,7 @@ async fn a_broker_that_accepts_and_says_nothing_is_not_reached() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_moves_fails_what_is_under_way() {
+async fn an_address_change_fails_calls_in_flight() {
     let (caller, _callee, links) = linked(&config());
     let under_way = silent(&caller, Lane::Append);
     echo(&caller, Lane::Append).await.unwrap();

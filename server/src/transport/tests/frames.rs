@@ -83,7 +83,7 @@ fn as_bytes(frames: &[Sent]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn frames_come_out_as_they_went_in(frames in some_frames(), lens in lens()) {
+    fn frames_round_trip(frames in some_frames(), lens in lens()) {
         let (found, end) = read_all(&as_bytes(&frames), &lens);
         prop_assert!(end.is_ok());
         prop_assert_eq!(found, frames);
@@ -106,7 +106,7 @@ proptest! {
 
     /// The headers have a valid checksum, so the reader trusts their lengths.
     #[test]
-    fn what_a_header_claims_costs_nothing(
+    fn a_declared_length_allocates_nothing(
         len in any::<u32>(), rest in any::<[u8; 12]>(), body_crc in any::<u32>(), more in prop::collection::vec(any::<u8>(), 0..100),
         lens in lens(),
     ) {
@@ -137,7 +137,7 @@ proptest! {
     }
 
     #[test]
-    fn words_come_out_as_they_went_in(payload in prop::collection::vec(any::<u8>(), 0..500), lens in lens()) {
+    fn handshake_messages_round_trip(payload in prop::collection::vec(any::<u8>(), 0..500), lens in lens()) {
         let mut said = hello(7);
         said.cluster_id = String::from_utf8_lossy(&payload).chars().take(100).collect();
         let bytes = said.encode();

@@ -15,7 +15,7 @@ fn numbered(n: u32) -> Vec<Bytes> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn thousands_of_calls_arrive_in_order_and_answers_find_theirs() {
+async fn thousands_of_calls_arrive_in_order_and_match_their_responses() {
     let (caller, callee) = over_tcp(&config());
     let caller = Arc::new(caller);
     let makers = (0..4_u32).map(|maker| {
@@ -52,7 +52,7 @@ async fn thousands_of_calls_arrive_in_order_and_answers_find_theirs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_does_not_wait_for_those_before_it() {
+async fn a_response_does_not_wait_for_those_before_it() {
     let (caller, callee, _links) = linked(&config());
     let silent = caller.transport.call(2, Lane::Append, SILENCE, vec![], PATIENCE);
     for n in 0..3_u8 {
@@ -84,7 +84,7 @@ async fn calls_that_wait_leave_in_one_write() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_that_nobody_waits_for_is_not_sent() {
+async fn a_cancelled_call_is_not_sent() {
     let (caller, callee, links) = linked(&config());
     links.hold(true);
     let mut calls: Vec<_> = (0..10_u8)
@@ -103,7 +103,7 @@ async fn a_call_that_nobody_waits_for_is_not_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_heard_and_calls_go_on() {
+async fn a_refusal_reaches_the_caller_and_later_calls_work() {
     let (caller, callee, links) = linked(&config());
     let Err(CallError::Refused(text)) = caller.call(2, REFUSED, b"").await else { panic!("not refused") };
     assert_eq!(text, "é".repeat(512), "cut to 1 KiB");

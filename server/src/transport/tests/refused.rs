@@ -194,7 +194,7 @@ fn us(row: &Row) -> String {
 }
 
 #[tokio::test]
-async fn each_row_has_its_outcome_and_hurts_nobody_else() {
+async fn each_invalid_input_affects_only_its_connection() {
     let mut node = Node::new(2, config(), Arc::new(TcpDialer));
     let port = node.serve_tcp();
     let bystander = Node::new(5, config(), Arc::new(TcpDialer));
@@ -216,7 +216,7 @@ async fn each_row_has_its_outcome_and_hurts_nobody_else() {
 
 /// A broker that breaks the rules when it answers.
 #[tokio::test(start_paused = true)]
-async fn a_lying_answer_closes_the_connection() {
+async fn an_invalid_response_closes_the_connection() {
     let answers: Vec<(&str, Vec<u8>)> = vec![
         ("strange_answer", framed(Form::Answer, ECHO, 1, b"to nothing")),
         ("strange_answer", [framed(Form::Answer, ECHO, 0, b"x"), framed(Form::Answer, ECHO, 0, b"again")].concat()),
@@ -255,7 +255,7 @@ async fn a_lying_answer_closes_the_connection() {
 
 /// A broker that admits calls that are meant for another.
 #[tokio::test(start_paused = true)]
-async fn who_answers_must_be_who_was_meant() {
+async fn the_responding_broker_must_have_the_expected_id() {
     let links = Arc::new(Links::default());
     let mut listener = links.listen(2);
     let caller = Node::new(1, config(), links);
@@ -271,7 +271,7 @@ async fn who_answers_must_be_who_was_meant() {
 
 /// Each rejection reaches the caller as a typed error.
 #[tokio::test(start_paused = true)]
-async fn a_caller_hears_why_it_is_not_admitted() {
+async fn a_rejected_caller_receives_the_reason() {
     let links = Arc::new(Links::default());
     let mut node = Node::new(2, config(), Arc::new(TcpDialer));
     node.serve(links.listen(2));
@@ -290,7 +290,7 @@ async fn a_caller_hears_why_it_is_not_admitted() {
 
 /// While a cluster forms, some brokers learn its id before others. This needs no operator action.
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_does_not_know_its_cluster_yet_is_none_of_another() {
+async fn a_broker_without_a_cluster_id_is_not_a_cluster_mismatch() {
     let links = Arc::new(Links::default());
     let mut early = Node::with(Identity { cluster_id: String::new(), ..identity(2) }, config(), links.clone());
     early.serve(links.listen(2));
@@ -303,7 +303,7 @@ async fn a_broker_that_does_not_know_its_cluster_yet_is_none_of_another() {
 
 /// A broker without a cluster may call and is marked as such until it joins.
 #[tokio::test(start_paused = true)]
-async fn a_stranger_is_heard_as_one_until_it_joins() {
+async fn a_caller_is_marked_as_unjoined_until_it_joins() {
     let links = Arc::new(Links::default());
     let mut node = Node::new(2, config(), Arc::new(TcpDialer));
     node.serve(links.listen(2));

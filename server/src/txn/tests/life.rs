@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_transaction_ends_in_every_partition_and_its_producer_goes_on() {
+async fn a_transaction_ends_in_every_partition_and_its_producer_continues() {
     let fixture = Fixture::new(TxnConfig::default()).await;
     let producer = fixture.take("a").await;
     assert_eq!(producer.epoch, 0);

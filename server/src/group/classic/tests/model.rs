@@ -317,7 +317,7 @@ impl Model {
 }
 
 #[test]
-fn whatever_happens_holds() {
+fn invariants_hold_for_random_histories() {
     let mut all = Seen::default();
     for seed in 0..300 {
         let mut model = Model::new(seed);

@@ -53,7 +53,7 @@ fn assignments_are_handed_out_once_they_are_committed() {
 }
 
 #[test]
-fn an_assignment_that_cannot_be_stored_is_no_assignment() {
+fn an_assignment_that_cannot_be_stored_is_discarded() {
     for in_time in [true, false] {
         let mut rig = Rig::new();
         let token = rig.send_join(join(""));
@@ -75,7 +75,7 @@ fn an_assignment_that_cannot_be_stored_is_no_assignment() {
 }
 
 #[test]
-fn members_that_do_not_come_again_are_out() {
+fn members_that_do_not_rejoin_are_removed() {
     let (mut rig, ids) = Rig::stable(3);
     let again = rig.send_join(join(&ids[0]));
     assert_eq!(rig.state(), GroupState::PreparingRebalance);
@@ -131,7 +131,7 @@ fn a_waiting_member_needs_no_heartbeats() {
 }
 
 #[test]
-fn members_that_do_not_ask_for_their_assignment_are_out() {
+fn members_that_do_not_sync_are_removed() {
     let mut rig = Rig::new();
     let tokens = [rig.send_join(join("")), rig.send_join(join(""))];
     rig.pass(6000);
@@ -276,7 +276,7 @@ fn most_votes_choose_the_protocol() {
 }
 
 #[test]
-fn a_group_comes_back_as_it_was_written() {
+fn a_group_is_restored_from_its_record() {
     let (mut rig, ids) = Rig::stable(2);
     let assignments = rig.group.assignments();
     let value = rig.group.value(&assignments);
@@ -315,7 +315,7 @@ fn a_consumers_topics_are_known_from_its_subscription() {
 }
 
 #[test]
-fn a_thousand_members_are_no_work() {
+fn a_thousand_members_can_rebalance() {
     let mut rig = Rig::new();
     let tokens: Vec<_> = (0..1000).map(|_| rig.send_join(join(""))).collect();
     rig.pass(6000);

@@ -26,7 +26,7 @@ fn stable() -> (Rig, [String; 2]) {
 }
 
 #[test]
-fn it_comes_back_without_a_rebalance() {
+fn a_static_member_returns_without_a_rebalance() {
     let (mut rig, [old, _]) = stable();
     let token = rig.send_join(static_join("i"));
     assert!(rig.answers.is_empty(), "its new id has to be written first");
@@ -47,7 +47,7 @@ fn it_comes_back_without_a_rebalance() {
 }
 
 #[test]
-fn a_leader_that_comes_back_is_told_to_assign_nothing() {
+fn a_returning_leader_skips_the_assignment() {
     for supports_skipping_assignment in [true, false] {
         let mut rig = Rig::new();
         let token = rig.send_join(static_join("i"));
@@ -85,7 +85,7 @@ fn a_failed_write_is_reverted() {
 }
 
 #[test]
-fn one_that_waits_is_fenced_by_the_next_of_its_name() {
+fn a_waiting_member_is_fenced_by_a_new_one_with_its_instance_id() {
     let (mut rig, [old, dynamic]) = stable();
     let dynamic_token = rig.send_join(JoinGroup { protocols: vec![("rr".to_owned(), Bytes::new())], ..join(&dynamic) });
     let first = rig.send_join(JoinGroup { member_id: old, ..static_join("i") });
@@ -105,7 +105,7 @@ fn one_that_waits_is_fenced_by_the_next_of_its_name() {
 }
 
 #[test]
-fn its_place_is_kept_through_a_rebalance_until_its_session_ends() {
+fn a_static_member_survives_a_rebalance_until_its_session_ends() {
     let (mut rig, [fixed, dynamic]) = stable();
     let token = rig.send_join(JoinGroup { protocols: vec![("rr".to_owned(), Bytes::new())], ..join(&dynamic) });
     for _ in 0..12 {
@@ -125,7 +125,7 @@ fn its_place_is_kept_through_a_rebalance_until_its_session_ends() {
 }
 
 #[test]
-fn it_leaves_by_its_name() {
+fn a_static_member_leaves_by_instance_id() {
     let (mut rig, [fixed, _]) = stable();
     assert_eq!(rig.leave("", Some("nobody")), Some(GroupError::UnknownMemberId));
     assert_eq!(rig.leave("", None), Some(GroupError::UnknownMemberId));

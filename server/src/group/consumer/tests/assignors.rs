@@ -72,7 +72,7 @@ fn any_case() -> impl Strategy<Value = Case> {
 
 proptest! {
     #[test]
-    fn every_partition_once(mut case in any_case(), assignor in prop::sample::select(vec![Assignor::Uniform, Assignor::Range])) {
+    fn every_partition_is_assigned_once(mut case in any_case(), assignor in prop::sample::select(vec![Assignor::Uniform, Assignor::Range])) {
         let first = case.assign(assignor);
         case.check(&first);
         case.targets = first.clone();
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn range_gives_stretches_in_one_order(case in any_case()) {
+    fn range_assigns_consecutive_partitions_in_one_member_order(case in any_case()) {
         let assigned = case.assign(Assignor::Range);
         for topic in 0..case.topics.len() {
             let stretches: Vec<Vec<i32>> =
@@ -122,7 +122,7 @@ proptest! {
 }
 
 #[test]
-fn a_thousand_members_with_many_partitions_take_no_time() {
+fn a_thousand_members_with_many_partitions_are_assigned() {
     for (assignor, is_mixed) in [(Assignor::Uniform, false), (Assignor::Uniform, true), (Assignor::Range, true)] {
         let reads = |member: usize| (0..100).filter(|topic| !is_mixed || !(topic + member).is_multiple_of(3)).collect();
         let mut case = Case { topics: vec![100; 100], members: (0..1000).map(reads).collect(), targets: Vec::new() };

@@ -22,7 +22,7 @@ fn load(rig: &mut Rig) {
 }
 
 #[test]
-fn whose_record_is_lost_holds_nothing() {
+fn a_member_whose_record_is_lost_owns_no_partitions() {
     let mut rig = Rig::new(&[("t", 2)]);
     rig.join("a", &["t"]);
     let key = ConsumerGroupRecord::Member("a".into(), None).encode("g").unwrap().0;
@@ -33,7 +33,7 @@ fn whose_record_is_lost_holds_nothing() {
 }
 
 #[test]
-fn whatever_is_lost_the_next_members_read_all() {
+fn new_members_get_all_partitions_after_any_record_loss() {
     for seed in 0..300 {
         let random = Random::seeded(seed);
         let mut rig = Rig::new(&[("t", 3), ("u", 2)]);

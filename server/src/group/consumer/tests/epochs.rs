@@ -10,7 +10,7 @@ use crate::group::{
 };
 
 #[test]
-fn one_gives_back_before_another_gets_it() {
+fn a_partition_is_revoked_before_it_is_reassigned() {
     let mut rig = Rig::new(&[("t", 4)]);
     let first = rig.join("a", &["t"]);
     assert_eq!((first.member_epoch, first.assignment), (2, Some(of("t", &[0, 1, 2, 3]))));
@@ -71,7 +71,7 @@ fn a_producer_commits_for_a_member_that_is_behind() {
 }
 
 #[test]
-fn wrong_epochs_are_fenced_and_lost_answers_are_not() {
+fn wrong_epochs_are_fenced_and_lost_responses_are_not() {
     let mut rig = Rig::new(&[("t", 2)]);
     rig.join("a", &["t"]);
     rig.join("b", &["t"]);
@@ -117,7 +117,7 @@ fn static_members_keep_their_place() {
 }
 
 #[test]
-fn silent_members_are_out() {
+fn members_without_heartbeats_are_removed() {
     let mut rig = Rig::new(&[("t", 2)]);
     rig.join("a", &["t"]);
     rig.pass(44_999);
@@ -142,7 +142,7 @@ fn a_member_that_does_not_revoke_in_time_is_removed() {
 }
 
 #[test]
-fn topics_come_grow_and_go() {
+fn assignments_follow_created_grown_and_deleted_topics() {
     let mut rig = Rig::new(&[("t", 1)]);
     assert_eq!(rig.join("a", &["t", "later"]).assignment, Some(of("t", &[0])));
     let epoch = rig.group.epoch();
@@ -161,7 +161,7 @@ fn topics_come_grow_and_go() {
 }
 
 #[test]
-fn partitions_are_shared_out_once_per_interval() {
+fn the_assignment_is_computed_once_per_interval() {
     let mut rig = Rig::new(&[("t", 4)]);
     rig.config.consumer.times.assignment_interval_ms = GroupConfig::default().consumer.times.assignment_interval_ms;
     assert_eq!(rig.join("a", &["t"]).member_epoch, 2);
@@ -212,7 +212,7 @@ fn unsubscribing_revokes_partitions_at_once() {
 }
 
 #[test]
-fn the_assignor_that_most_want() {
+fn the_most_requested_assignor_is_chosen() {
     let mut rig = Rig::new(&[("t", 4), ("u", 4)]);
     let by =
         |id: &str, assignor: &str| ConsumerHeartbeat { assignor: Some(assignor.to_owned()), ..join(id, &["t", "u"]) };
@@ -224,7 +224,7 @@ fn the_assignor_that_most_want() {
 }
 
 #[test]
-fn a_full_group_takes_no_more() {
+fn a_full_group_rejects_new_members() {
     let mut rig = Rig::new(&[("t", 1)]);
     rig.config.consumer.group_size_max = 1;
     rig.join("a", &["t"]);

@@ -135,7 +135,7 @@ fn the_last_consumer_leaves_a_classic_group_behind() {
 }
 
 #[test]
-fn a_static_consumer_that_comes_back_as_classic_leaves_none() {
+fn the_group_is_downgraded_when_its_static_member_returns_as_classic() {
     let mut rig = Rig::new(&[("t", 2)]);
     let of_instance = |request: ConsumerHeartbeat| ConsumerHeartbeat { instance_id: Some("i".to_owned()), ..request };
     rig.heartbeat(of_instance(join("a", &["t"]))).unwrap();

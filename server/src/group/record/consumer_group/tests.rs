@@ -105,7 +105,7 @@ fn read(key: &[u8], value: Option<&[u8]>) -> Result<(String, ConsumerGroupRecord
 }
 
 #[test]
-fn bytes_are_kafkas() {
+fn bytes_match_kafka() {
     for (record, key, value) in written() {
         let (key, value) = (hex(key), value.map(hex));
         assert_eq!(record.encode("g").unwrap(), (key.clone(), value.clone()), "{record:?}");
@@ -114,7 +114,7 @@ fn bytes_are_kafkas() {
 }
 
 #[test]
-fn an_assignment_without_epochs_is_of_the_members_own() {
+fn an_assignment_without_epochs_uses_the_member_epoch() {
     // The first is the format from before 4.2. The second has null under the tag, which Kafka can also write.
     let old = [
         "0000000000070000000600020000000000000001000000000000000202000000030002000000000000000100000000000000020200\
@@ -139,7 +139,7 @@ fn a_tombstone_has_no_value() {
 
 proptest! {
     #[test]
-    fn damaged_bytes_are_refused_or_read_and_never_more(row in 0_usize..9, at in 0_usize..120, byte: u8, len in 0_usize..120) {
+    fn damaged_bytes_cause_no_panic(row in 0_usize..9, at in 0_usize..120, byte: u8, len in 0_usize..120) {
         let (_, key, value) = written().remove(row);
         let (mut key, mut value) = (hex(key), value.map(hex).unwrap_or_default());
         let end = key.len() + value.len();

@@ -19,7 +19,7 @@ fn synced(disk: &SimDisk) -> (Story, super::super::super::LogEnd) {
 }
 
 #[test]
-fn a_crash_at_any_step_leaves_a_log_that_is_whole() {
+fn a_crash_at_any_step_leaves_a_log_that_is_complete() {
     let (mut steps, mut ended, mut undone) = (0, 0, 0);
     for step in 1.. {
         let disk = SimDisk::new();
@@ -63,7 +63,7 @@ fn a_crash_at_any_step_leaves_a_log_that_is_whole() {
 }
 
 #[test]
-fn a_start_that_crashes_while_it_ends_a_swap_is_made_good_by_the_next() {
+fn recovery_completes_a_swap_after_a_second_crash() {
     for step in 1..40 {
         let disk = SimDisk::new();
         let (story, end) = synced(&disk);

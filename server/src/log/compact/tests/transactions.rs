@@ -188,7 +188,7 @@ proptest! {
 }
 
 #[test]
-fn aborted_records_go_and_markers_once_they_are_not_needed() {
+fn aborted_records_and_obsolete_markers_are_removed() {
     let mut story = Story::new();
     for round in 0..60 {
         for producer in [1, 2] {

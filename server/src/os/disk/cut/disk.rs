@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "a test stands outside the seam")]
-    fn a_lie_is_found_out_when_power_fails() {
+    fn a_power_cut_exposes_a_skipped_sync() {
         let home = tempfile::tempdir().unwrap();
         let (root, lies) = (home.path().join("data"), home.path().join("lies"));
         let left = |lie: &str, name: &str| {

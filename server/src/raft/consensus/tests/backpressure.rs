@@ -111,7 +111,7 @@ async fn queued_proposals_survive_the_reelection_of_their_leader() {
 
 /// On a slow link, each request delays the traffic of other Raft groups.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_request_carries_little_of_a_long_log_and_any_batch() {
+async fn requests_are_limited_in_size_but_fit_any_batch() {
     let cluster = Cluster::of(1).await;
     let write = async |bytes: usize| {
         let mut builder = BatchBuilder::new();
@@ -155,7 +155,7 @@ async fn unapplied_batches_are_sent_from_memory() {
 }
 
 #[test]
-fn a_broker_keeps_so_much_in_memory_and_no_more() {
+fn the_batch_cache_is_bounded() {
     let (scheduler, batch) = (BatchCache::default(), Bytes::from(vec![7; 1 << 20]));
     let keep = || scheduler.keep(&[0; PATCHED_LEN], &batch);
     let mut kept: Vec<_> = std::iter::from_fn(keep).take(100).collect();

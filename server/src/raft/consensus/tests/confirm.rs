@@ -223,7 +223,7 @@ async fn a_majority_elects_when_the_others_stay_away() {
 
 /// An unconfirmed learner acknowledges nothing until a leader has reported its log end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_torn_learner_is_confirmed_by_whoever_calls_it() {
+async fn a_torn_learner_is_confirmed_by_the_member_that_contacts_it() {
     let mut cluster = Cluster::of(1).await;
     let again = NodeId::new(2, 1);
     cluster.add(2, ReplicaKind::Learner { node: again }).await;

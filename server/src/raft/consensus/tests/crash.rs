@@ -85,7 +85,7 @@ fn check(disk: &SimDisk, source: &Arc<Replica>, about: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hits() {
+async fn a_snapshot_is_installed_whole_or_not_at_all_after_a_crash_at_any_call() {
     let cluster = source().await;
     let source = cluster.replica(9);
     let whole = fresh();
@@ -110,7 +110,7 @@ async fn a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hit
 /// A partition moves to another broker and back. Replay sees the records of the old replica, but the directory now
 /// belongs to the new one, whose data came from a snapshot and is not in the journal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_was_there_before_takes_nothing_from_the_one_that_is() {
+async fn an_earlier_replica_does_not_affect_its_successor() {
     let cluster = source().await;
     let source = cluster.replica(9);
     for checkpointed in [false, true] {
@@ -222,7 +222,7 @@ async fn a_member_recovers_after_truncating_checkpointed_frames() {
 
 /// After a torn journal, recovery makes this check for every log, so it must be cheap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whether_others_vote_is_known_without_a_look_at_its_batches() {
+async fn other_voters_are_known_without_reading_batches() {
     let cluster = source().await;
     cluster.running[&9].storage.sync().unwrap();
     let (disk, dir) = (cluster.disks[&9].process_killed(), Path::new("/data/broker/t-0"));

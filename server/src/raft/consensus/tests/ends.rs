@@ -42,7 +42,7 @@ async fn write_until_down(cluster: &Cluster, broker: i32, mut rounds: i64) -> i6
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_disk_was_full_goes_on_once_there_is_space() {
+async fn a_member_whose_disk_was_full_continues_once_there_is_space() {
     let cluster = Cluster::of(3).await;
     let mut rounds = 0;
     // Test a follower first and then the leader.
@@ -90,7 +90,7 @@ async fn entries_are_durable_before_a_restarted_member_counts_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_without_descriptors_goes_on_once_there_are_some() {
+async fn a_member_without_descriptors_continues_once_there_are_some() {
     let cluster = Cluster::of(3).await;
     let follower = cluster.leader().await % 3 + 1;
     cluster.disks[&follower].fail(Fault::Open(".log", EMFILE));
@@ -131,7 +131,7 @@ async fn a_sole_voter_with_unreplicable_damage_is_not_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_log_is_another_one_is_given_up_for_good() {
+async fn a_member_whose_log_is_another_one_is_given_up_permanently() {
     let mut cluster = Cluster::of(3).await;
     let end = cluster.write_somewhere(1).await.last_offset + 1;
     let follower = cluster.leader().await % 3 + 1;

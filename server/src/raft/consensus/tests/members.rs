@@ -57,7 +57,7 @@ async fn three_members_elect_a_leader_and_commit_what_it_is_given() {
 
 /// The other replicas are created so late that their election timeouts would have expired.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_member_that_is_named_leads_a_new_group_first() {
+async fn the_designated_member_is_the_first_leader() {
     for named in 1..=3 {
         let (mut cluster, voters) = (Cluster::empty(), [1, 2, 3].map(node));
         for broker in [named, named % 3 + 1, (named + 1) % 3 + 1] {
@@ -96,7 +96,7 @@ async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
 /// After a restart the log is applied again from an early frame. A replacement replica then sees memberships that did
 /// not include it.
 #[tokio::test]
-async fn a_leader_that_applies_memberships_of_the_past_goes_on_leading() {
+async fn a_leader_that_applies_memberships_of_the_past_keeps_leading() {
     let storage = open_storage(Arc::new(fresh()), 3);
     let replica = make(&storage, ReplicaKind::Learner { node: node(3) });
     let voters: [&[NodeId]; 3] = [&[node(1), node(2)], &[node(1), node(2), node(3)], &[node(1), node(2)]];
@@ -122,7 +122,7 @@ async fn a_leader_that_applies_memberships_of_the_past_goes_on_leading() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_one_may_be_killed_and_comes_back_with_what_was_committed() {
+async fn any_killed_member_recovers_the_committed_entries() {
     let mut cluster = Cluster::of(3).await;
     let mut end = 0;
     for round in 0..9 {
@@ -249,7 +249,7 @@ async fn a_member_has_the_same_segments_after_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_lacks_descriptors_leaves_it_to_the_others_and_its_broker_goes_on() {
+async fn a_leader_without_descriptors_steps_down_and_its_broker_continues() {
     let mut cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
     cluster.disks[&old].fail(Fault::Open(".log", 24));
@@ -320,7 +320,7 @@ async fn one_too_far_behind() -> (Cluster, i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_is_too_far_behind_gets_the_log_itself() {
+async fn a_member_that_is_too_far_behind_gets_a_snapshot() {
     let (mut cluster, late) = one_too_far_behind().await;
     let end = cluster.write_somewhere(100).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=100).collect::<Vec<_>>());
@@ -346,7 +346,7 @@ async fn a_member_that_is_too_far_behind_gets_the_log_itself() {
 
 /// The frames are purged on all members, so the producer state must come from the snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_got_the_log_itself_knows_a_repeat() {
+async fn a_member_detects_duplicates_after_installing_a_snapshot() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let late = leader % 3 + 1;
@@ -428,7 +428,7 @@ async fn a_write_can_wait_for_more_than_a_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_knows_where_a_member_ends_that_lags_and_since_when() {
+async fn a_leader_tracks_the_end_offset_and_lag_time_of_members() {
     let cluster = Cluster::of(3).await;
     let at = cluster.leader().await;
     let (leader, other) = (&cluster.running[&at], at % 3 + 1);
@@ -469,7 +469,7 @@ async fn an_installed_snapshot_may_be_purged_before_a_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_come_and_go() {
+async fn members_are_added_and_removed() {
     let mut cluster = Cluster::of(3).await;
     for round in 0..60 {
         cluster.write_somewhere(round).await;
@@ -500,7 +500,7 @@ async fn members_come_and_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_is_alone_becomes_a_group_and_is_alone_again() {
+async fn a_standalone_replica_converts_to_a_raft_group_and_back() {
     let mut cluster = Cluster::empty();
     cluster.add(1, ReplicaKind::Solo).await;
     for round in 0..30 {

@@ -22,22 +22,22 @@ fn finder(bug: Bug) -> &'static str {
         Bug::OldIncarnationRejoins => {
             "raft::consensus::tests::crash::a_member_whose_votes_may_be_lost_does_not_come_back"
         }
-        Bug::LeaderRestored => "raft::consensus::tests::traps::a_leader_that_restarts_does_not_go_on_in_its_term",
+        Bug::LeaderRestored => "raft::consensus::tests::traps::a_leader_that_restarts_does_not_continue_in_its_term",
         Bug::LostEntriesNotMended => {
             "raft::consensus::tests::traps::a_follower_that_lost_what_it_acknowledged_is_repaired"
         }
         Bug::SnapshotNotSynced => {
-            "raft::consensus::tests::crash::a_snapshot_is_installed_whole_or_not_at_all_whatever_call_the_crash_hits"
+            "raft::consensus::tests::crash::a_snapshot_is_installed_whole_or_not_at_all_after_a_crash_at_any_call"
         }
         Bug::DuplicateAppended => "raft::consensus::tests::story::nothing_acknowledged_is_lost_whatever_happens",
         Bug::ProducersForgotten => {
-            "partition::tests::sequences_are_judged_against_the_end_and_silent_producers_forgotten"
+            "partition::tests::sequences_are_validated_against_the_end_and_silent_producers_forgotten"
         }
         Bug::IndexNotChecked => "log::index::tests::rows_are_found_in_file_and_tail_and_bad_ones_noticed",
         Bug::ReadPastHighWatermark | Bug::StaleEnd => {
-            "partition::tests::lagging::the_end_is_not_told_before_a_new_leader_knows_what_is_committed"
+            "partition::tests::lagging::the_end_is_not_reported_before_a_new_leader_knows_what_is_committed"
         }
-        Bug::EpochNotChecked => "partition::tests::offsets_are_found_by_meaning_and_by_epoch",
+        Bug::EpochNotChecked => "partition::tests::offsets_are_found_by_special_timestamp_and_by_epoch",
         Bug::StableEndIgnored => "log::tests::transactions::transactions_follow_a_plain_model",
         Bug::OffsetNotCommitted => "group::tests::recovery::a_failed_disk_refuses_and_forgets_nothing",
     }

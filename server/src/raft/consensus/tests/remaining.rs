@@ -22,7 +22,7 @@ async fn pair(leader_goes: bool) -> (Cluster, i32, i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_two_goes_on_and_has_company_again() {
+async fn the_survivor_of_two_continues_and_gains_a_new_member() {
     for leader_goes in [false, true] {
         let (mut cluster, gone, stays) = pair(leader_goes).await;
         assert!(!become_sole_voter(&cluster, stays, &[]).await.unwrap(), "the other may come back");
@@ -81,7 +81,7 @@ async fn a_member_that_was_being_replaced_is_not_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_three_never_goes_on_alone() {
+async fn one_of_three_never_continues_alone() {
     let mut cluster = Cluster::of(3).await;
     let end = cluster.write_somewhere(0).await.last_offset + 1;
     agree(&cluster, end).await;

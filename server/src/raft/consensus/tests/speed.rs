@@ -11,7 +11,7 @@ use crate::raft::{Condition, ProposalOutcome};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
-async fn proposals_a_second() {
+async fn proposals_per_second() {
     for (bytes, at_once) in [(100, 1), (100, 64), (100, 512), (16_000, 64), (1_000_000, 8)] {
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::on_real_disks(dir.path(), 3).await;

@@ -72,7 +72,7 @@ async fn peer(carrier: Arc<dyn Carrier>, copies: &Arc<CatchUpLimits>, to: i32) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_disk_is_slow_is_filled_all_the_same() {
+async fn a_member_with_a_slow_disk_still_catches_up() {
     let source = source().await;
     let vote = source.replica(9).read().member.as_ref().unwrap().vote.unwrap();
     for loses in [false, true] {
@@ -112,7 +112,7 @@ fn copying(peer: &Peer) -> BoxFuture<'_, ()> {
 }
 
 #[tokio::test]
-async fn groups_fill_a_few_members_of_a_broker_at_once() {
+async fn concurrent_catch_ups_per_broker_are_limited() {
     let (silent, copies) = (Arc::new(Silent::default()), Arc::default());
     let (one, other) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 2).await);
     let begun = || silent.0.lock().unwrap().len();

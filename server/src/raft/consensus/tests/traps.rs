@@ -33,7 +33,7 @@ fn first_offset(cluster: &Cluster, broker: i32) -> i64 {
 
 /// Pitfall 1: a leader must not reuse the index of an entry that its followers committed but its own disk lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_restarts_does_not_go_on_in_its_term() {
+async fn a_leader_that_restarts_does_not_continue_in_its_term() {
     for seed in 0..3 {
         let mut cluster = Cluster::of(3).await;
         let leader = cluster.leader().await;

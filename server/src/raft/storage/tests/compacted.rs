@@ -150,7 +150,7 @@ impl Story {
 }
 
 #[test]
-fn compaction_changes_nothing_for_a_reader_whatever_call_the_crash_hits() {
+fn compaction_changes_nothing_for_a_reader_after_a_crash_at_any_call() {
     let mut compactions = 0;
     for seed in seeds(SEEDS) {
         let mut disk = fresh();

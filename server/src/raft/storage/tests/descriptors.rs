@@ -82,7 +82,7 @@ fn a_roll_without_descriptors_is_refused_until_there_are_some() {
 }
 
 #[test]
-fn a_checkpoint_without_descriptors_takes_nothing_for_synced() {
+fn a_checkpoint_without_descriptors_marks_nothing_as_synced() {
     for end in ["t-0", "broker", "checkpoint.tmp", "journal"] {
         let disk = fresh();
         let storage = open(&disk).unwrap();
@@ -106,7 +106,7 @@ fn a_checkpoint_without_descriptors_takes_nothing_for_synced() {
 }
 
 #[test]
-fn a_flush_without_descriptors_is_refused_and_takes_nothing_for_synced() {
+fn a_flush_without_descriptors_fails_and_marks_nothing_as_synced() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
@@ -123,7 +123,7 @@ fn a_flush_without_descriptors_is_refused_and_takes_nothing_for_synced() {
 }
 
 #[test]
-fn a_member_that_could_not_be_made_leaves_nothing_behind() {
+fn a_member_that_could_not_be_created_leaves_nothing_behind() {
     let node = NodeId::new(1, 3);
     for kind in [ReplicaKind::Voter { node, voters: &[node] }, ReplicaKind::Learner { node }] {
         let disk = fresh();

@@ -56,7 +56,7 @@ const TROUBLES: [Trouble; 4] = [
 ];
 
 #[test]
-fn it_is_refused_alone_and_has_all_its_records_once_it_is_there_again() {
+fn an_unavailable_log_fails_alone_and_returns_with_all_records() {
     for Trouble { name, begin, end } in TROUBLES {
         for (ending, starts) in [(0, 1), (1, 1), (2, 3), (3, 2)] {
             let disk = fresh();

@@ -31,7 +31,7 @@ fn live(disk: &SimDisk, topic: &str) -> Result<(), String> {
 }
 
 #[test]
-fn a_topic_of_any_length_can_be_deleted_and_made_again_whatever_call_the_crash_hits() {
+fn a_topic_of_any_length_can_be_deleted_and_recreated_after_a_crash_at_any_call() {
     for len in [1, 200, 214, 249] {
         let topic = "x".repeat(len);
         let whole = fresh();

@@ -312,7 +312,7 @@ fn check_log(log: &Log, known: &mut Known, killed: bool, about: &str) {
 }
 
 #[test]
-fn random_work_agrees_with_a_model_whatever_call_the_crash_hits() {
+fn random_work_agrees_with_a_model_after_a_crash_at_any_call() {
     for seed in seeds(SEEDS) {
         let (mut story, mut disk) = (Story::new(seed), fresh());
         for _ in 0..GENERATIONS {

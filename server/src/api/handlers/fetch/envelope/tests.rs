@@ -195,7 +195,7 @@ proptest! {
 }
 
 #[test]
-fn records_stay_where_they_are() {
+fn records_are_not_copied() {
     let told = ReportedState {
         topic: 1,
         partition: 0,
