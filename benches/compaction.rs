@@ -30,7 +30,7 @@ const NAME: &str = "compaction of one log";
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
-    rig::bench("compaction: what it costs, and what producers beside it notice", run)
+    rig::bench("compaction: its cost, and its effect on concurrent producers", run)
 }
 
 fn run(options: &Options) -> Result<(), Failure> {
@@ -77,7 +77,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
     })?;
     await_small(&server, "busy", bytes)?;
     add("p99 ms without", 2, quiet.quantile(0.99));
-    add("p99 ms beside it", 2, beside.quantile(0.99));
+    add("p99 ms during compaction", 2, beside.quantile(0.99));
     add("× without", 2, beside.quantile(0.99) / quiet.quantile(0.99));
     Ok(())
 }

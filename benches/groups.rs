@@ -183,7 +183,7 @@ fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> 
                 .map_err(|(error, _)| error)?;
             producer.commit_transaction(PATIENCE)?;
             commit.add(began.elapsed());
-            reader.poll(PATIENCE).ok_or("a committed record is not read")??;
+            reader.poll(PATIENCE).ok_or("a committed record was not consumed")??;
             end_to_end.add(began.elapsed());
         }
         // The first round warms up.

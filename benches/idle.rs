@@ -13,7 +13,7 @@ use rig::{Durability, Failure, Kind, Meter, Options, Series, Server, Topics, Uni
 const PARTITIONS: i32 = 1000;
 
 fn main() -> ExitCode {
-    rig::bench("idle: memory, CPU and wake-ups of a broker that nobody uses", run)
+    rig::bench("idle: memory, CPU and wake-ups of an unused broker", run)
 }
 
 fn run(options: &Options) -> Result<(), Failure> {

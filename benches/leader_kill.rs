@@ -215,7 +215,7 @@ impl Stage {
                 return Ok(self.acks.between(since));
             }
             if Instant::now() > end {
-                return Err(format!("{}: a key is not written again", self.server.kind.name()).into());
+                return Err(format!("{}: writes to a key did not resume", self.server.kind.name()).into());
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -245,7 +245,7 @@ impl Stage {
         let mut led: Vec<_> =
             (0..).zip(&leaders).filter(|(_, by)| **by == leader).map(|(key, _)| gap(&acks[&key])).collect();
         led.sort_unstable();
-        add("leader killed: the middle one of its keys", led[led.len() / 2]);
+        add("leader killed: the median key", led[led.len() / 2]);
         add("leader killed: any key", gap(&any));
         self.server.launch_node(place)?;
         self.await_whole()?;
@@ -267,7 +267,7 @@ impl Stage {
         let end = Instant::now() + PATIENCE;
         while !self.runtime.block_on(admin.list_partition_reassignments())?.is_empty() {
             if Instant::now() > end {
-                return Err("the order of replicas does not change".into());
+                return Err("the order of replicas did not change".into());
             }
             thread::sleep(Duration::from_millis(50));
         }

@@ -7,7 +7,7 @@
 //! two other nodes and acknowledges when two of the three have synced, without terms, elections or catch-up. It runs as
 //! a separate process, so that its CPU time can be measured.
 
-#![allow(clippy::disallowed_methods, reason = "a yardstick stands outside the seams")]
+#![allow(clippy::disallowed_methods, reason = "the reference server uses the real clock, disk and network")]
 
 mod replicas;
 mod server;

@@ -30,7 +30,7 @@ impl Replicas {
     pub async fn connect(ports: &str, own: watch::Receiver<u64>) -> io::Result<(Self, watch::Receiver<u64>)> {
         let (mut senders, mut synced) = (Vec::new(), vec![own]);
         for port in ports.split(',') {
-            let port: u16 = port.parse().map_err(|_| io::Error::other("not a port"))?;
+            let port: u16 = port.parse().map_err(|_| io::Error::other("the argument is not a port"))?;
             let stream = loop {
                 match TcpStream::connect(("127.0.0.1", port)).await {
                     Ok(stream) => break stream,
@@ -61,7 +61,7 @@ impl Replicas {
         let frame = frame.freeze();
         for sender in &self.0 {
             if sender.send(frame.clone()).is_err() {
-                fail(&io::Error::other("a follower is gone"));
+                fail(&io::Error::other("a follower has disconnected"));
             }
         }
     }

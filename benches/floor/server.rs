@@ -75,7 +75,7 @@ struct Connection {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a request the floor cannot read")
+    io::Error::new(io::ErrorKind::InvalidData, "the floor server cannot decode a request")
 }
 
 impl Connection {

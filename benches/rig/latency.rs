@@ -100,7 +100,7 @@ pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> 
                     continue;
                 };
                 let message = message?;
-                let due = message.payload().and_then(due_of).ok_or("a record that is not ours")?;
+                let due = message.payload().and_then(due_of).ok_or("a record was not written by this benchmark")?;
                 seen += 1;
                 if due >= skipped {
                     times.0.push((origin.elapsed().saturating_sub(due)).as_secs_f64() * 1e3);

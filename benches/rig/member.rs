@@ -96,7 +96,7 @@ impl Member {
             let synced = self.connection.ask(&request, 3);
             match synced.error_code {
                 0 if synced.assignment.len() == assignment_bytes => return Ok(leads.then_some(joined.members.len())),
-                0 => return Err("an assignment is not what the leader said".into()),
+                0 => return Err("an assignment differs from the one that the leader sent".into()),
                 // Other members have joined meanwhile.
                 22 | 27 => {}
                 code => return Err(format!("SyncGroup was answered with error {code}").into()),

@@ -41,7 +41,7 @@ impl Options {
             no_touch: false,
         };
         while let Some(arg) = args.next() {
-            let mut value = || args.next().ok_or(format!("{arg} wants a value"));
+            let mut value = || args.next().ok_or(format!("{arg} needs a value"));
             match arg.as_str() {
                 // Cargo passes this flag.
                 "--bench" => {}

@@ -12,7 +12,7 @@ pub fn cpu_s(pids: &[u32]) -> Result<f64, Failure> {
 fn cpu_s_of(pid: u32) -> Result<f64, Failure> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The process name may contain parentheses.
-    let (_, fields) = stat.rsplit_once(')').ok_or("no name in /proc/PID/stat")?;
+    let (_, fields) = stat.rsplit_once(')').ok_or("/proc/PID/stat has no process name")?;
     let ticks: f64 = fields.split_whitespace().skip(11).take(2).filter_map(|field| field.parse::<f64>().ok()).sum();
     Ok(ticks / machine::ticks_per_s())
 }
@@ -24,7 +24,10 @@ pub fn status_mb(pids: &[u32], name: &str) -> Result<f64, Failure> {
 
 fn status_mb_of(pid: u32, name: &str) -> Result<f64, Failure> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).ok_or("no such line")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        .ok_or("the file in /proc lacks the expected line")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0 / 1e6)
 }
 

@@ -130,6 +130,6 @@ fn one_partition(out: &mut Vec<u8>, topic: &str) {
 /// Reads the error code that follows the correlation id, topic count, name, partition count and index.
 fn error_code(answer: &[u8], topic: &str) -> Result<i16, Failure> {
     let place = 4 + 4 + 2 + topic.len() + 4 + 4;
-    let code = answer.get(place..place + 2).ok_or("the answer is too short")?;
+    let code = answer.get(place..place + 2).ok_or("the response is too short")?;
     Ok(i16::from_be_bytes(code.try_into()?))
 }

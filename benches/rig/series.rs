@@ -71,7 +71,7 @@ impl Series {
             match series.verdict() {
                 Verdict::Steady => break,
                 Verdict::Moved(by) if attempt < ATTEMPTS => {
-                    println!("the floor moved by a factor of {by:.2}: this series is thrown away, another follows");
+                    println!("the floor varied by a factor of {by:.2}; discarding this series and measuring again");
                 }
                 Verdict::Moved(by) => println!("UNSTEADY: the floor moved by a factor of {by:.2}; do not quote this"),
             }

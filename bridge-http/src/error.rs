@@ -243,7 +243,10 @@ impl From<ReadError> for Problem {
         match &error {
             ReadError::OffsetOutOfRange { offset, earliest, latest, .. } => {
                 let problem = if offset < earliest {
-                    Self::new(Kind::OffsetGone, format!("offset {offset} is gone: the first one kept is {earliest}"))
+                    Self::new(
+                        Kind::OffsetGone,
+                        format!("offset {offset} was deleted; the earliest offset is {earliest}"),
+                    )
                 } else {
                     let detail = format!("offset {offset} is beyond the end: the next record gets {latest}");
                     Self::new(Kind::OffsetBeyondTail, detail)
@@ -269,7 +272,7 @@ impl From<Refusal> for Problem {
             Refusal::Malformed(cause) => Self::new(Kind::MalformedRequest, cause),
             Refusal::Method => Self::new(Kind::MethodNotAllowed, "the bridge does not support this method")
                 .header(ALLOW, HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE")),
-            Refusal::Slow => Self::new(Kind::SlowRequest, "the head of the request took too long"),
+            Refusal::Slow => Self::new(Kind::SlowRequest, "the request headers did not arrive in time"),
             Refusal::TargetTooLong => Self::new(Kind::TargetTooLong, "shorten the path or the query"),
             Refusal::HeadersTooLarge => Self::new(Kind::HeadersTooLarge, "send fewer or shorter headers"),
             Refusal::Version => Self::new(Kind::HttpVersion, "use HTTP/1.1 or HTTP/1.0"),

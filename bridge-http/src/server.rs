@@ -129,7 +129,7 @@ fn refuse(bridge: &Bridge, stream: TcpStream) {
 /// Performs the TLS handshake if the bridge serves HTTPS, and then serves the connection.
 async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, address: IpAddr) {
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "a connection is gone");
+        tracing::debug!(%error, "a connection closed before it was set up");
         return;
     }
     let Accepted { stream, address, identity } = match &bridge.host.tls {

@@ -27,7 +27,7 @@ struct Checked {
 impl Checked {
     fn inner<E: Error>(self) -> Result<Self, E> {
         let depth_left = self.depth_left.checked_sub(1);
-        depth_left.map(|depth_left| Self { depth_left }).ok_or_else(|| E::custom("nested too deep"))
+        depth_left.map(|depth_left| Self { depth_left }).ok_or_else(|| E::custom("the JSON is nested too deeply"))
     }
 }
 

@@ -71,8 +71,7 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
         }
         KafkaError::GROUP_ID_NOT_FOUND => "`tidemark group list` shows the consumer groups",
         KafkaError::INVALID_REPLICATION_FACTOR => {
-            "ask for as many replicas as there are brokers, or fewer (`--replication-factor 1`), or start more brokers; \
-            `tidemark cluster status` shows those that run"
+            "use at most as many replicas as there are brokers (`--replication-factor 1`), or start more brokers; `tidemark cluster status` shows the running ones"
         }
         KafkaError::NON_EMPTY_GROUP => "stop its consumers first; `tidemark group describe GROUP` shows them",
         KafkaError::SASL_AUTHENTICATION_FAILED => {

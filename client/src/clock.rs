@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 /// Milliseconds since 1970, 0 before. May jump either way.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
 pub(crate) fn wall_ms() -> i64 {
     SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)

@@ -25,7 +25,7 @@ pub struct Connector {
 
 impl Connector {
     /// Plain TCP with TCP_NODELAY.
-    #[allow(clippy::disallowed_methods, reason = "this is the client's seam")]
+    #[allow(clippy::disallowed_methods, reason = "this is the only place where the client makes this call")]
     pub fn tcp() -> Self {
         Self::new(|address| async move {
             let stream = TcpStream::connect(address).await?;

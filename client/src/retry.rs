@@ -70,7 +70,7 @@ impl<'a> Backoff<'a> {
 }
 
 /// Returns a random number from the standard library's hash seed.
-#[allow(clippy::disallowed_methods, reason = "this is the client's seam")]
+#[allow(clippy::disallowed_methods, reason = "this is the only place where the client makes this call")]
 pub(crate) fn random() -> u64 {
     RandomState::new().build_hasher().finish()
 }

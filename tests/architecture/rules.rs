@@ -16,7 +16,7 @@ pub fn judge(path: &str, text: &str) -> Vec<String> {
     let lines = text.lines().count() - test_lines;
     if lines > PRODUCTION_LINES_MAX && !is_test_file(path) {
         findings.push(format!(
-            "{path}: {lines} production lines, {PRODUCTION_LINES_MAX} allowed: split it by what it decides"
+            "{path}: {lines} production lines, {PRODUCTION_LINES_MAX} allowed: split the file by responsibility"
         ));
     }
     names(path, &production, &mut findings);

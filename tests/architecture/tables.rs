@@ -64,15 +64,11 @@ const EVERY_MODULE: &[&str] = &[
 
 /// Each exception has a file, the path that it may import despite the rules, and the reason.
 pub const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    (
-        "server/src/log/mod.rs",
-        "journal::LogEnd",
-        "what a checkpoint says about a log's end is one type, and the journal writes it",
-    ),
+    ("server/src/log/mod.rs", "journal::LogEnd", "the journal writes the log's checkpoint type"),
     (
         "server/src/api/reply.rs",
         "os::disk::SharedFile",
-        "an answer carries ranges of segments, so that they are sent and never copied",
+        "a response holds ranges of segments, so that they are sent without a copy",
     ),
 ];
 

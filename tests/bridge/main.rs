@@ -5,7 +5,7 @@
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test stands outside the seams"
+    reason = "tests use the real clock, disk and network"
 )]
 
 mod bulk;

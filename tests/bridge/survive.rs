@@ -75,7 +75,7 @@ fn oversized_bodies_are_rejected_without_buffering() {
     for http in &mut stuck {
         http.send_part("/v1/streams/t/records", 1 << 20, &vec![0; (1 << 20) - 1]);
     }
-    harness::eventually("what has no room is refused", PATIENCE, || {
+    harness::eventually("requests beyond the memory budget are refused", PATIENCE, || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         let line = page.lines().find_map(|line| line.strip_prefix(REFUSED)).unwrap_or("0");
         (line.trim().parse::<usize>().unwrap() >= 60).then_some(())
@@ -103,7 +103,7 @@ fn unread_responses_share_one_memory_limit() {
         }
     }
     // Readers beyond the memory budget are rejected, and small ones get through.
-    harness::eventually("what has no room is refused", PATIENCE, || {
+    harness::eventually("requests beyond the memory budget are refused", PATIENCE, || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         page.contains("{method=\"GET\",status=\"503\"}").then_some(())
     });

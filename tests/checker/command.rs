@@ -1,5 +1,5 @@
 //! Tests the output and exit codes of the `check` command.
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test stands outside the seams")]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests use the real clock, disk and network")]
 
 use std::process::{Command, Output};
 
@@ -38,6 +38,6 @@ fn exit_codes_say_valid_violated_void_and_no_history() {
     let (code, said) = check(&[&broken]);
     assert!(code == Some(2) && said.contains("0.jsonl: line 5: "), "{said}");
     let (code, _) = check(&[CLEAN, &unfinished, &lost]);
-    assert_eq!(code, Some(1), "the worst of them");
+    assert_eq!(code, Some(1), "the worst verdict decides");
     assert_eq!(check(&[]).0, Some(2));
 }

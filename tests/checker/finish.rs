@@ -19,7 +19,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
     judge_gaps(&mut checker);
     let ended = checker.final_phase == FinalPhase::Ended;
     if checker.final_phase == FinalPhase::Begun {
-        let text = || "the final phase did not come to the end of every key".to_owned();
+        let text = || "the final phase did not read every key to its end".to_owned();
         checker.tally.found(Anomaly::Liveness, None, None, text);
     }
     let Checker { mut tally, keys, sends, txns, outcomes, timeline, final_phase, lag_ns_max, polled, .. } = checker;
@@ -36,7 +36,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
         void.push(format!("{:.0} acknowledged sends/s before the first fault, {RATE_MIN} needed", first.rate_before));
     }
     if final_phase == FinalPhase::Missing {
-        void.push("no final phase: a value that nobody saw may be lost or not".to_owned());
+        void.push("there was no final phase, so an unseen value may or may not be lost".to_owned());
     }
     let verdict = if found.values().any(|found| found.forbidden > 0) {
         Verdict::Violated
@@ -92,7 +92,7 @@ fn judge_loss(checker: &mut Checker) {
             .filter(|(bound, _)| sent.offset != NOWHERE && checker.sends.last_offset(sent) <= *bound);
         if let Some((bound, seen)) = bound.filter(|_| !sent.seen) {
             tally.found(Anomaly::LostWrite, Some(sent.invoke), place(sent), || {
-                format!("value {} was never polled, and {seen} at {bound} behind it was", sent.value)
+                format!("value {} was never polled, but the later value {seen} at {bound} was", sent.value)
             });
         }
         if let Some(missed) = is_unseen(checker, sent) {
@@ -127,8 +127,10 @@ fn is_committed(checker: &Checker, sent: &Sent) -> bool {
 fn is_unseen(checker: &Checker, sent: &Sent) -> Option<&'static str> {
     match checker.final_phase {
         FinalPhase::Missing => None,
-        _ if sent.outcome == Kind::Ok && !sent.seen => Some("acknowledged, and nobody saw it to the end"),
-        _ if checker.polled_at_end > 0 && sent.seen && !sent.seen_at_end => Some("seen once, and is gone at the end"),
+        _ if sent.outcome == Kind::Ok && !sent.seen => Some("the value was acknowledged but never polled"),
+        _ if checker.polled_at_end > 0 && sent.seen && !sent.seen_at_end => {
+            Some("the value was polled once but is missing at the end")
+        }
         _ => None,
     }
 }
@@ -146,7 +148,7 @@ fn judge_order(checker: &mut Checker) {
         if sent.offset <= earlier.offset && !same_txn {
             tally.found(Anomaly::NonmonotonicSend, Some(sent.invoke), place(sent), || {
                 let (process, at) = (sent.process, earlier.offset);
-                format!("process {process} sent {} behind {}, which is at {at}", sent.value, earlier.value)
+                format!("process {process} sent {} after {}, which is at {at}", sent.value, earlier.value)
             });
         }
     }

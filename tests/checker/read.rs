@@ -90,10 +90,9 @@ pub fn parse(text: &str) -> Result<Line, String> {
 fn operation(line: &Fields, kind: Kind) -> Result<Operation, String> {
     let process = u32::try_from(line.number("process")?).map_err(|_| "process is out of range".to_owned())?;
     let ops = line.list("ops")?.iter().map(micro_op).collect::<Result<_, _>>()?;
-    let rebalances = line
-        .list("rebalance")?
-        .iter()
-        .map(|event| event.as_str().map(str::to_owned).ok_or_else(|| "rebalance holds what is no text".to_owned()));
+    let rebalances = line.list("rebalance")?.iter().map(|event| {
+        event.as_str().map(str::to_owned).ok_or_else(|| "rebalance has an element that is not a string".to_owned())
+    });
     Ok(Operation {
         process,
         client: line.text_or_empty("client")?.to_owned(),
@@ -132,20 +131,20 @@ fn micro_op(value: &Value) -> Result<MicroOp, String> {
             ("g", [group, offsets]) => Ok(MicroOp::Committed(key_of(group)?, by_key(offsets, optional)?)),
             _ => Err(format!("unknown micro-op {letter:?} of {} parts", parts.len())),
         },
-        _ => Err("a micro-op is no list that begins with a letter".to_owned()),
+        _ => Err("a micro-op is not a list that begins with a letter".to_owned()),
     }
 }
 
 fn key_of(value: &Value) -> Result<String, String> {
-    value.as_str().filter(|key| !key.is_empty()).map(str::to_owned).ok_or_else(|| format!("{value} is no key"))
+    value.as_str().filter(|key| !key.is_empty()).map(str::to_owned).ok_or_else(|| format!("{value} is not a key"))
 }
 
 fn value_of(value: &Value) -> Result<u64, String> {
-    value.as_u64().ok_or_else(|| format!("{value} is no value"))
+    value.as_u64().ok_or_else(|| format!("{value} is not a value"))
 }
 
 fn offset_of(value: &Value) -> Result<i64, String> {
-    value.as_i64().filter(|offset| *offset >= 0).ok_or_else(|| format!("{value} is no offset"))
+    value.as_i64().filter(|offset| *offset >= 0).ok_or_else(|| format!("{value} is not an offset"))
 }
 
 fn optional(value: &Value) -> Result<Option<i64>, String> {
@@ -158,7 +157,7 @@ fn by_key<T>(value: &Value, of: impl Fn(&Value) -> Result<T, String>) -> Result<
 }
 
 fn records(value: &Value) -> Result<Vec<Polled>, String> {
-    let records = value.as_array().ok_or_else(|| "polled records are no list".to_owned())?;
+    let records = value.as_array().ok_or_else(|| "the polled records are not a list".to_owned())?;
     let record = |record: &Value| match record.as_array().map(Vec::as_slice) {
         Some([offset, value]) => Ok(Polled { offset: offset_of(offset)?, value: value_of(value)?, flaw: None }),
         Some([offset, value, flaw]) => {
@@ -174,7 +173,7 @@ struct Fields(Map<String, Value>);
 
 impl Fields {
     fn text(&self, name: &str) -> Result<&str, String> {
-        self.0.get(name).and_then(Value::as_str).ok_or_else(|| format!("{name} is missing or no text"))
+        self.0.get(name).and_then(Value::as_str).ok_or_else(|| format!("{name} is missing or not a string"))
     }
 
     fn text_or_empty(&self, name: &str) -> Result<&str, String> {
@@ -182,11 +181,11 @@ impl Fields {
     }
 
     fn number(&self, name: &str) -> Result<u64, String> {
-        self.0.get(name).and_then(Value::as_u64).ok_or_else(|| format!("{name} is missing or no whole number"))
+        self.0.get(name).and_then(Value::as_u64).ok_or_else(|| format!("{name} is missing or not an integer"))
     }
 
     fn int(&self, name: &str) -> Result<i64, String> {
-        self.0.get(name).and_then(Value::as_i64).ok_or_else(|| format!("{name} is missing or no whole number"))
+        self.0.get(name).and_then(Value::as_i64).ok_or_else(|| format!("{name} is missing or not an integer"))
     }
 
     fn flag(&self, name: &str) -> Result<bool, String> {
@@ -196,7 +195,7 @@ impl Fields {
     fn list(&self, name: &str) -> Result<&[Value], String> {
         match self.0.get(name) {
             None => Ok(&[]),
-            Some(list) => list.as_array().map(Vec::as_slice).ok_or_else(|| format!("{name} is no list")),
+            Some(list) => list.as_array().map(Vec::as_slice).ok_or_else(|| format!("{name} is not a list")),
         }
     }
 

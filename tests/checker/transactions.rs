@@ -89,7 +89,7 @@ fn inside(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
             let Some(earlier) = sent[..place_later].iter().rfind(|earlier| earlier.key == later.key) else { continue };
             if later.offset <= earlier.offset {
                 tally.found(Anomaly::IntNonmonotonicSend, Some(txn.invoke), place(later), || {
-                    format!("value {} was sent behind {} and lies before it", later.value, earlier.value)
+                    format!("value {} was sent after {} but has a lower offset", later.value, earlier.value)
                 });
             } else if let Some((offset, value)) = keys.logs[later.key as usize].between(earlier.offset, later.offset) {
                 tally.found(Anomaly::IntSendSkip, Some(txn.invoke), Some((later.key, offset)), || {
@@ -136,7 +136,7 @@ fn cycles(anomaly: Anomaly, graph: &Graph, txns: &[Txn], tally: &mut Tally) {
         let cycle = cycle::shortest(graph, &component);
         let lines: Vec<_> = cycle.iter().map(|txn| txns[*txn as usize].invoke).collect();
         tally.found(anomaly, lines.first().copied(), None, || {
-            format!("transactions begun at lines {lines:?}, in a ring")
+            format!("the transactions begun at lines {lines:?} form a cycle")
         });
     }
 }

@@ -32,7 +32,11 @@ fn ranges_are_cut_by_offset_and_by_time() {
     assert_eq!(values(&broker, &["--from", "@1060000", "--to", "@1180001"]), "v1 v2 v3");
     assert_eq!(values(&broker, &["--from", "@1060001", "--max", "1"]), "v2");
     assert_eq!(values(&broker, &["--from", "-1h"]), "", "they are from 1970");
-    assert_eq!(values(&broker, &["--to", "-1h", "--from", "7"]), "v7 v8 v9", "nothing is that young: up to the end");
+    assert_eq!(
+        values(&broker, &["--to", "-1h", "--from", "7"]),
+        "v7 v8 v9",
+        "no record is that recent, so the range extends to the end"
+    );
     assert_eq!(values(&broker, &["--from", "latest"]), "");
     assert_eq!(values(&broker, &["--from", "5", "--to", "2"]), "");
     assert_eq!(values(&broker, &["--max", "0"]), "");

@@ -73,7 +73,7 @@ fn damage_is_reported_and_dropped_only_on_request() {
     let before = std::fs::read(&segment).unwrap();
     assert_eq!(without_broker(&["log", "repair", data, "--yes"]).failed(), "tidemark: some damage remains\n");
     assert!(without_broker(&["log", "repair", data, "--drop-damaged"]).success().contains("nothing was changed"));
-    assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without being told so");
+    assert!(std::fs::read(&segment).unwrap() == before, "nothing may change without confirmation");
     without_broker(&["log", "repair", data, "--drop-damaged", "--yes"]).success();
     let printed = without_broker(&["log", "verify", data]).success();
     let broker = broker().data(data).start();

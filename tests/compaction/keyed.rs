@@ -89,7 +89,7 @@ impl KeyedTopic {
             let end = open(Start::Latest).await.unwrap().position();
             assert_eq!(end, self.written as i64, "offsets never change");
             let mut reader = open(Start::Earliest).await.unwrap();
-            assert_eq!(reader.position(), 0, "nor does the log's start");
+            assert_eq!(reader.position(), 0, "the log start offset never changes");
             while reader.position() < end {
                 for record in reader.fetch(Duration::from_secs(1)).await.unwrap().into_records().unwrap() {
                     records += 1;

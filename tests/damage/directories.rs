@@ -49,7 +49,7 @@ fn a_topic_with_a_long_name_is_deleted_at_once_and_can_be_recreated() {
             create(&running, topic);
             fill(&running, topic, 5);
             delete(&running, topic);
-            eventually("the files to go", Duration::from_secs(30), || {
+            eventually("the files are deleted", Duration::from_secs(30), || {
                 directories(running.data(), topic).is_empty().then_some(())
             });
         }

@@ -154,7 +154,7 @@ fn corruption_in_a_closed_segment_is_found_by_the_running_broker() {
     assert!(first.metrics().contains("\ntidemark_log_damages 0\n"));
     // In the middle of some record's value.
     rot(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
-    eventually("the scrub to find it", Duration::from_secs(30), || {
+    eventually("the scrubber finds the corruption", Duration::from_secs(30), || {
         first.printed().contains("corruption in a sealed segment").then_some(())
     });
     assert!(first.metrics().contains("\ntidemark_log_damages 1\n"));

@@ -8,13 +8,12 @@ pub const ALLOWED: &[Allowed] = &[
     Allowed {
         case: "ApiVersions*",
         path: "api_keys*",
-        reason: "only what is served is listed, up to the versions of Kafka 4.1 that kafka-protocol knows",
+        reason: "only the served APIs are listed, up to the versions of Kafka 4.1 that kafka-protocol knows",
     },
     Allowed {
         case: "ApiVersions*",
         path: "*features*",
-        reason: "features of what is not here are not listed (KRaft's own, share groups, streams groups), and the epoch is an offset of \
-                 our own metadata",
+        reason: "unsupported features (KRaft, share groups, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
     },
     Allowed {
         case: "*",
@@ -30,7 +29,7 @@ pub const ALLOWED: &[Allowed] = &[
     Allowed {
         case: "*",
         path: "*error_message",
-        reason: "the words are ours, and a success needs none: Kafka says NONE's name in some answers",
+        reason: "error messages are Tidemark's own, and a success has none; Kafka sometimes sends the name of NONE",
     },
     Allowed {
         case: "*",
@@ -45,17 +44,16 @@ pub const ALLOWED: &[Allowed] = &[
     Allowed {
         case: "Produce, packed, *",
         path: "*record_errors*",
-        reason: "packed records are judged by their header, so one entry stands for all of them",
+        reason: "compressed records are validated by their batch header, so one entry covers all of them",
     },
     Allowed {
         case: "ListOffsets after all are gone, -3",
         path: "topics[*].partitions[*].*",
-        reason: "Kafka names a record below the log start, which nobody can read; here there is none",
+        reason: "Kafka returns an unreadable record below the log start offset; Tidemark returns none",
     },
     Allowed {
         case: "Fetch, records with offset deltas 1, 1, 2",
         path: "*records*",
-        reason: "each record gets an offset of its own, as in Kafka where it compresses; else Kafka gives 1 twice, and its consumers \
-                 pass over the second one",
+        reason: "each record gets its own offset, as in Kafka when it compresses; otherwise Kafka assigns 1 twice, and consumers skip the second record",
     },
 ];

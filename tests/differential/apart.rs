@@ -73,16 +73,16 @@ pub const APART: &[Deviation] = &[
     malformed(
         "an array count of -2",
         Metadata(1, &[0xff, 0xff, 0xff, 0xfe]),
-        "K5: a count that is none; only -1 is null",
+        "K5: the count is invalid, because only -1 means null",
     ),
     malformed(
         "a compact count above 31 bits",
         Metadata(9, &[0, 0xff, 0xff, 0xff, 0xff, 0x7f, 1, 0, 0, 0]),
-        "K5: a count above what is left; Kafka takes it for a negative one",
+        "K5: the count exceeds the remaining bytes; Kafka reads it as negative",
     ),
-    malformed("a name that is no UTF-8", Metadata(1, &[0, 0, 0, 1, 0, 2, 0xc3, 0x28]), "K5: bad UTF-8"),
+    malformed("a name that is not UTF-8", Metadata(1, &[0, 0, 0, 1, 0, 2, 0xc3, 0x28]), "K5: bad UTF-8"),
     malformed(
-        "a client id that is no UTF-8",
+        "a client id that is not UTF-8",
         Raw(&[0, 3, 0, 1, 0, 0, 0, 7, 0, 2, 0xc3, 0x28, 0, 0, 0, 0]),
         "K5: bad UTF-8",
     ),
@@ -91,7 +91,7 @@ pub const APART: &[Deviation] = &[
     malformed(
         "more tags than bytes",
         Metadata(9, &[0, 1, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
-        "K5: a count above what is left; Kafka takes it for -1",
+        "K5: the count exceeds the remaining bytes; Kafka reads it as -1",
     ),
     Deviation {
         case: "an undefined codec",
@@ -105,8 +105,7 @@ pub const APART: &[Deviation] = &[
         ask: Produce("delete", || Some(damaged())),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: STORED,
-        rule: "to unpack costs more than all else that a broker does for a batch, so it is done where a rule needs it, or the topic asks \
-               for it (tidemark.validate.compressed); the checksum says that it is as it was sent",
+        rule: "decompression costs more than all other work on a batch, so it happens only if a rule or tidemark.validate.compressed needs it; the checksum proves that the batch arrived as sent",
     },
     Deviation {
         case: "a record more than was packed",
@@ -116,28 +115,28 @@ pub const APART: &[Deviation] = &[
         }),
         kafka: INVALID_RECORD,
         ours: STORED,
-        rule: "K13 compares the count with what is there in plain batches only; the same rule",
+        rule: "K13 checks the record count only in uncompressed batches, for the same reason",
     },
     Deviation {
         case: "packed records that are damaged, to a compacted topic",
         ask: Produce("compact", || Some(damaged())),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: INVALID_RECORD,
-        rule: "K16: where a rule unpacks, what cannot be unpacked is INVALID_RECORD; Kafka fails inside (ZipException)",
+        rule: "K16: a batch that must be decompressed and cannot be gets INVALID_RECORD; Kafka fails with a ZipException",
     },
     Deviation {
         case: "a bomb, to a compacted topic",
         ask: Produce("compact", || Some(bomb())),
         kafka: STORED,
         ours: INVALID_RECORD,
-        rule: "K16: unpacking ends at 64 MiB",
+        rule: "K16: decompression stops at 64 MiB",
     },
     Deviation {
         case: "an operation 9 on a config",
         ask: Other(operate),
         kafka: UNKNOWN_SERVER_ERROR,
         ours: Code(42),
-        rule: "Kafka fails inside (NullPointerException); INVALID_REQUEST is its word for a value out of range",
+        rule: "Kafka fails with a NullPointerException; elsewhere it returns INVALID_REQUEST for a value out of range",
     },
     Deviation {
         case: "a topic grown to a million partitions",
@@ -151,7 +150,7 @@ pub const APART: &[Deviation] = &[
         ask: Other(coordinated::repeat),
         kafka: STORED,
         ours: Code(45),
-        rule: "what is acknowledged is there: Kafka takes it for a repeat and writes nothing, though nobody repeats what was aborted",
+        rule: "an acknowledged batch must be stored; Kafka treats it as a duplicate and writes nothing, although no producer retries an aborted batch",
     },
     Deviation {
         case: "null records",

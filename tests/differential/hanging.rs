@@ -30,7 +30,7 @@ fn a_transaction_that_hangs_is_found_and_ended() {
     let mut connection = kafka.connect();
     assert_eq!(produce(&mut connection, "t", within(4711, 0, "torn")), (0, 0));
     let committed = || run(&["consume", "t", "--read-committed"]).0;
-    assert_eq!(committed(), "", "nobody waits for what is not committed");
+    assert_eq!(committed(), "", "consumers no longer wait for the transaction");
     let (shown, note) = run(&["txn", "abort", "--topic", "t"]);
     assert!(shown.contains("4711") && note.contains("--yes"), "{shown}{note}");
     let line = run(&["txn", "abort", "--topic", "t", "--yes", "--json"]).0;

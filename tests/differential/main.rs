@@ -8,7 +8,7 @@
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test stands outside the seams"
+    reason = "tests use the real clock, disk and network"
 )]
 
 mod allowed;
@@ -163,11 +163,15 @@ fn the_list_of_differences_stays_short() {
     assert!(allowed::ALLOWED.len() <= 15);
     for row in allowed::ALLOWED {
         assert!(!row.path.contains("error_code"), "an error code may never differ: {row:?}");
-        assert!(row.reason.len() > 20, "a reason is owed: {row:?}");
+        assert!(row.reason.len() > 20, "the row needs a reason: {row:?}");
     }
     assert!(apart::APART.len() <= 20);
     for row in apart::APART {
-        assert!(row.kafka != row.ours && !row.rule.is_empty(), "not apart, or without a rule: {}", row.case);
+        assert!(
+            row.kafka != row.ours && !row.rule.is_empty(),
+            "the outcomes are equal, or the rule is missing: {}",
+            row.case
+        );
     }
 }
 

@@ -232,7 +232,7 @@ impl Peer {
             .map(|index| ListOffsetsPartition::default().with_partition_index(index as i32).with_timestamp(-2));
         let asked = ListOffsetsTopic::default().with_name(self.topic(name)).with_partitions(asked.collect());
         let asked = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![asked]);
-        harness::eventually("the leader leads", PATIENCE, || {
+        harness::eventually("the leader is ready", PATIENCE, || {
             let response = self.connection.ask(&asked, 3);
             response.topics[0].partitions.iter().all(|partition| partition.error_code == 0).then_some(())
         });

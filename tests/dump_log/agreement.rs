@@ -22,7 +22,7 @@ pub fn agreed(dir: &Path) -> Vec<Value> {
             assert_eq!(theirs, &line, "Kafka's line, then ours, of {}", frame["segment"]);
         }
     }
-    assert_eq!(their_lines.next(), None, "Kafka's tool goes on");
+    assert_eq!(their_lines.next(), None, "Kafka's tool prints more lines");
     ours
 }
 

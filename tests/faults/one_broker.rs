@@ -61,7 +61,7 @@ fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     let faults = run.faults(&[(Fault::Cut, 1), (Fault::CutOneWay, 2)], 9, 2_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
     assert!(faults >= 2 && report.faults.len() == faults, "{report}");
-    assert!(report.count(Kind::Info) > 0, "nobody gave up: {report}");
+    assert!(report.count(Kind::Info) > 0, "no client timed out: {report}");
 }
 
 /// Tests the rig itself: a broker that restarts from an old copy of its data must be reported as losing records.

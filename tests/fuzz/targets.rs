@@ -180,6 +180,6 @@ fn recover(bytes: &[u8]) {
     assert!(size <= bytes.len() as u64, "{size} bytes of {}", bytes.len());
     assert!(log.log_start_offset() <= end);
     drop(log);
-    let (again, report) = open().expect("what opened once opens again");
+    let (again, report) = open().expect("a log that opened once must open again");
     assert_eq!((again.log_end_offset(), again.size_bytes(), report.truncated_bytes), (end, size, 0));
 }

@@ -39,7 +39,7 @@ fn a_group_is_seen_reset_and_deleted() {
     write(&bootstrap, "t", (0..20).map(|n| n % 2));
     let member = Member::join(&bootstrap, "readers", "t", true, &[("client.id", "someone")]);
     await_shares(&[&member], &[2]);
-    let described = eventually("all is read", PATIENCE, || {
+    let described = eventually("all records are read", PATIENCE, || {
         let described = fine(&broker, &["group", "describe", "readers", "--json"]);
         let described: serde_json::Value = serde_json::from_str(&described).unwrap();
         let partitions = described["partitions"].as_array().unwrap();

@@ -166,7 +166,7 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
 /// Waits until the members hold disjoint sets of partitions of the given sizes.
 pub fn await_shares(members: &[&Member], shares: &[usize]) {
     let total: usize = shares.iter().sum();
-    eventually("the partitions are shared out", PATIENCE, || {
+    eventually("the partitions are assigned", PATIENCE, || {
         let held: Vec<_> = members.iter().map(|member| member.holds()).collect();
         let all: BTreeSet<i32> = held.iter().flatten().copied().collect();
         let mut counts: Vec<usize> = held.iter().map(BTreeSet::len).collect();
@@ -185,7 +185,7 @@ pub fn write(bootstrap: &str, topic: &str, partitions: impl Iterator<Item = i32>
     let producer: BaseProducer = config.create().expect("a producer");
     for partition in partitions {
         let record = BaseRecord::<(), str>::to(topic).partition(partition).payload(WRITTEN);
-        producer.send(record).map_err(|(error, _)| error).expect("room in the queue");
+        producer.send(record).map_err(|(error, _)| error).expect("the queue has space");
         producer.poll(Duration::ZERO);
     }
     producer.flush(2 * PATIENCE).expect("all delivered in the end");

@@ -72,7 +72,9 @@ impl Copier for Librdkafka {
             // Ignore errors, since the consumer may have to rejoin.
             let Some(Ok(message)) = self.consumer.poll(Duration::from_millis(50)) else { continue };
             let value = format!("{mark}{}", String::from_utf8_lossy(message.payload().unwrap()));
-            self.producer.send(BaseRecord::<(), str>::to(TO).partition(0).payload(&value)).expect("room in the queue");
+            self.producer
+                .send(BaseRecord::<(), str>::to(TO).partition(0).payload(&value))
+                .expect("the queue has space");
             let mut next = TopicPartitionList::new();
             next.add_partition_offset(FROM, 0, Offset::Offset(message.offset() + 1)).unwrap();
             self.read = Some((next, self.consumer.group_metadata().expect("a member")));
@@ -90,10 +92,10 @@ impl Copier for Librdkafka {
     }
 
     fn abort(&mut self) {
-        self.producer.abort_transaction(PATIENCE).expect("it is aborted");
+        self.producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
         let mut partition = TopicPartitionList::new();
         partition.add_partition(FROM, 0);
-        let committed = self.consumer.committed_offsets(partition, PATIENCE).expect("what is committed");
+        let committed = self.consumer.committed_offsets(partition, PATIENCE).expect("the committed offsets");
         let next = match committed.elements()[0].offset() {
             Offset::Invalid => Offset::Beginning,
             next => next,
@@ -144,7 +146,10 @@ impl Copier for Own {
                 let fetched = consumer.poll(PATIENCE).await.unwrap().expect("records within a minute");
                 for record in fetched.records() {
                     let value = format!("{mark}{}", String::from_utf8_lossy(&record.unwrap().value.unwrap()));
-                    producer.send(ProducerRecord::new(TO).partition(0).value(value)).await.expect("it is written");
+                    producer
+                        .send(ProducerRecord::new(TO).partition(0).value(value))
+                        .await
+                        .expect("the record is written");
                     copied += 1;
                 }
             }
@@ -161,8 +166,8 @@ impl Copier for Own {
     }
 
     fn abort(&mut self) {
-        self.runtime.block_on(self.producer.abort()).expect("it is aborted");
-        self.runtime.block_on(self.consumer.rewind()).expect("it goes back");
+        self.runtime.block_on(self.producer.abort()).expect("the transaction is aborted");
+        self.runtime.block_on(self.consumer.rewind()).expect("the consumer seeks back");
     }
 
     fn leave(self: Box<Self>) {

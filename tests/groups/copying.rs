@@ -100,7 +100,7 @@ fn a_member_that_was_too_slow_cannot_commit_offsets() {
         let broker = start(options(), 3);
         let mut slow = copier(broker.kafka(), "slow", SHORTLY);
         slow.copy("a", 3);
-        eventually("it is no member any more", PATIENCE, || {
+        eventually("the consumer is no longer a member", PATIENCE, || {
             (Group::of(&broker, GROUP).state() == "Empty").then_some(())
         });
         let mut other = copier(broker.kafka(), "other", FOR_LONG);

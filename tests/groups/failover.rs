@@ -82,7 +82,7 @@ pub fn create(three: &Three, topic: &str, partitions: i32) {
     let name = TopicName(text(topic));
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(3);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    eventually("the topic is made", PATIENCE, || {
+    eventually("the topic is created", PATIENCE, || {
         let made = three.running().next()?.connect().ask(&request, 7);
         matches!(made.topics[0].error_code, 0 | 36).then_some(())
     });
@@ -135,7 +135,7 @@ fn goes_on(settings: &[(&str, &str)]) {
             let read: BTreeSet<_> = both.iter().flat_map(|member| member.read()).collect();
             all.is_subset(&read).then_some(())
         });
-        eventually("all is committed anew", 2 * PATIENCE, || {
+        eventually("all offsets are committed again", 2 * PATIENCE, || {
             let last = acknowledged(&both);
             (0..4).all(|partition| last.get(&partition) == Some(&end)).then_some(())
         });
@@ -156,9 +156,9 @@ fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     let named = MetadataRequestTopic::default().with_name(Some(TopicName(text("__consumer_offsets"))));
     let request = MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false);
     let mut connection = three.running().next().unwrap().connect();
-    assert_eq!(connection.ask(&request, 9).topics[0].error_code, 3, "nobody has needed it");
+    assert_eq!(connection.ask(&request, 9).topics[0].error_code, 3, "the topic was not needed yet");
     three.coordinator("group");
-    let topic = eventually("it is there", PATIENCE, || {
+    let topic = eventually("the topic exists", PATIENCE, || {
         let topic = connection.ask(&request, 9).topics.remove(0);
         (topic.error_code == 0 && topic.partitions.iter().all(|one| one.leader_id.0 > 0)).then_some(topic)
     });
@@ -167,7 +167,7 @@ fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     // All brokers must name the same coordinator, once leaders have stopped moving.
     let keys: Vec<_> = (0..40).map(|n| text(&format!("group-{n}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
-    eventually("all brokers agree who coordinates which group", PATIENCE, || {
+    eventually("all brokers agree on the coordinators", PATIENCE, || {
         let told = three.running().map(|broker| broker.connect().ask(&request, 4).coordinators);
         let told: Vec<_> = told.map(|all| all.iter().map(|one| (one.error_code, one.node_id.0)).collect()).collect();
         let all_led = |one: &Vec<(i16, i32)>| one.iter().all(|(code, id)| *code == 0 && *id > 0);

@@ -31,10 +31,10 @@ fn partitions_are_reassigned_when_members_join_and_leave() {
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let last: BTreeSet<(i32, i64)> =
         (0..4).flat_map(|partition| (20..30).map(move |offset| (partition, offset))).collect();
-    eventually("the one that is left reads all that is new", PATIENCE, || last.is_subset(&third.read()).then_some(()));
+    eventually("the remaining member reads all new records", PATIENCE, || last.is_subset(&third.read()).then_some(()));
     // Each member resumes from the committed offsets, so only uncommitted records are read again.
     let again = third.read().iter().filter(|(_, offset)| *offset < 10).count();
-    assert!(again < 40, "the last member has read all anew");
+    assert!(again < 40, "the last member has read all records again");
 }
 
 #[test]
@@ -61,11 +61,11 @@ fn a_cooperative_member_keeps_what_is_not_taken_from_it() {
     let second = Member::join(&bootstrap, GROUP, "t", false, &cooperative);
     await_shares(&[&first, &second], &[2, 2]);
     let revoked: Vec<_> = first.events().into_iter().filter(|event| matches!(event, Event::Revoked(_))).collect();
-    assert_eq!(revoked, [Event::Revoked(second.holds())], "only what the other got was taken");
+    assert_eq!(revoked, [Event::Revoked(second.holds())], "only the reassigned partitions were revoked");
     second.leave();
     await_shares(&[&first], &[4]);
     let revoked = first.events().into_iter().filter(|event| matches!(event, Event::Revoked(_))).count();
-    assert_eq!(revoked, 1, "nothing was taken when the other left");
+    assert_eq!(revoked, 1, "nothing was revoked when the other member left");
 }
 
 #[test]
@@ -80,13 +80,13 @@ fn a_returning_static_member_causes_no_rebalance() {
     // A static member does not send LeaveGroup when it closes.
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("it has what it had", PATIENCE, || (two.holds() == held).then_some(()));
-    assert_eq!(one.events(), events, "the other has heard nothing");
+    eventually("the member has its previous assignment", PATIENCE, || (two.holds() == held).then_some(()));
+    assert_eq!(one.events(), events, "the other member saw no rebalance");
     // A second one of the same name takes its place.
     let impostor = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("it has what the other had", PATIENCE, || (impostor.holds() == held).then_some(()));
+    eventually("the new member has the old one's assignment", PATIENCE, || (impostor.holds() == held).then_some(()));
     eventually("the other is fenced", PATIENCE, || {
         two.events().contains(&Event::Fatal(RDKafkaErrorCode::FencedInstanceId)).then_some(())
     });
-    assert_eq!(one.events(), events, "and the first has heard nothing");
+    assert_eq!(one.events(), events, "the first member saw no rebalance");
 }

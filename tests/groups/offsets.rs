@@ -31,22 +31,22 @@ fn a_group_resumes_at_its_offsets_after_kill_9() {
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..40).map(|n| n % 2));
     let member = Member::join(&bootstrap, "group", "t", true, &[]);
-    eventually("all is committed", PATIENCE, || (acknowledged(&[&member], 2) == [20, 20]).then_some(()));
+    eventually("all offsets are committed", PATIENCE, || (acknowledged(&[&member], 2) == [20, 20]).then_some(()));
     let broker = broker.restart_in_place();
     let mut group = Group::of(&broker, "group");
     assert_eq!(group.committed("t", 2), [20, 20]);
     write(&bootstrap, "t", (0..10).map(|n| n % 2));
     let new: BTreeSet<_> = (0..2).flat_map(|partition| (20..25).map(move |offset| (partition, offset))).collect();
-    eventually("the member goes on by itself", PATIENCE, || new.is_subset(&member.read()).then_some(()));
+    eventually("the member resumes by itself", PATIENCE, || new.is_subset(&member.read()).then_some(()));
     drop(member);
     let another = Member::join(&bootstrap, "group", "t", false, &[]);
     await_shares(&[&another], &[2]);
     write(&bootstrap, "t", 0..2);
-    eventually("another reads what is new", PATIENCE, || {
+    eventually("another member reads the new records", PATIENCE, || {
         let read = another.read();
         (read.contains(&(0, 25)) && read.contains(&(1, 25))).then_some(())
     });
-    assert!(another.read().iter().all(|(_, offset)| *offset >= 20), "and nothing that was committed");
+    assert!(another.read().iter().all(|(_, offset)| *offset >= 20), "committed records are not read again");
 }
 
 #[test]
@@ -58,12 +58,12 @@ fn a_new_group_follows_auto_offset_reset() {
     let late = Member::join(&bootstrap, "late", "t", false, &[("auto.offset.reset", "latest")]);
     await_shares(&[&early], &[1]);
     await_shares(&[&late], &[1]);
-    eventually("one reads all", PATIENCE, || (early.read().len() == 5).then_some(()));
-    eventually("the other reads what is new", PATIENCE, || {
+    eventually("one member reads all records", PATIENCE, || (early.read().len() == 5).then_some(()));
+    eventually("the other member reads the new records", PATIENCE, || {
         write(&bootstrap, "t", 0..1);
         (!late.read().is_empty()).then_some(())
     });
-    assert!(late.read().iter().all(|(_, offset)| *offset >= 5), "and only that");
+    assert!(late.read().iter().all(|(_, offset)| *offset >= 5), "only the new records are read");
 }
 
 #[test]
@@ -73,14 +73,14 @@ fn offsets_are_kept_verbatim_and_forgotten_one_by_one() {
     assert_eq!(group.commit("t", &[(0, 7, Some("a note: ü")), (2, 9, None)]), [0, 0]);
     assert_eq!(group.committed("t", 3), [7, NO_OFFSET, 9]);
     assert_eq!(group.notes("t", 3), ["a note: ü", "", ""]);
-    assert_eq!(group.commit("t", &[(0, 3, None)]), [0], "an offset may go back, where it is meant");
+    assert_eq!(group.commit("t", &[(0, 3, None)]), [0], "a commit may lower an offset");
     assert_eq!((group.committed("t", 3), group.notes("t", 3)), (vec![3, NO_OFFSET, 9], vec![String::new(); 3]));
     assert_eq!(group.all_committed(), [("t".to_owned(), 0, 3), ("t".to_owned(), 2, 9)]);
     assert_eq!(group.delete_offsets("t", &[2, 1]), (0, vec![0, 0]));
     assert_eq!(group.committed("t", 3), [3, NO_OFFSET, NO_OFFSET]);
     let broker = broker.restart_in_place();
     let mut group = Group::of(&broker, "simple");
-    assert_eq!(group.committed("t", 3), [3, NO_OFFSET, NO_OFFSET], "and all of it survives");
+    assert_eq!(group.committed("t", 3), [3, NO_OFFSET, NO_OFFSET], "all offsets survive");
     assert_eq!(group.delete(), 0);
     assert_eq!((group.committed("t", 3), group.delete()), (vec![NO_OFFSET; 3], 69));
 }
@@ -93,7 +93,9 @@ fn offsets_are_deleted_with_their_topic() {
     assert_eq!((group.commit("t", &[(0, 7, None)]), group.commit("kept", &[(0, 8, None)])), (vec![0], vec![0]));
     let request = DeleteTopicsRequest::default().with_topic_names(vec![TopicName("t".into())]).with_timeout_ms(30_000);
     assert_eq!(broker.connect().ask(&request, 4).responses[0].error_code, 0);
-    eventually("they are gone", PATIENCE, || (group.all_committed() == [("kept".to_owned(), 0, 8)]).then_some(()));
+    eventually("the offsets are deleted", PATIENCE, || {
+        (group.all_committed() == [("kept".to_owned(), 0, 8)]).then_some(())
+    });
     create(&broker, "t", 1);
     assert_eq!(group.committed("t", 1), [NO_OFFSET], "a new topic of that name has none");
 }

@@ -131,7 +131,7 @@ async fn a_slow_consumer_loses_and_regains_its_partitions() {
     await_empty(&broker);
     let refused = consumer.commit().await.unwrap_err();
     assert_eq!(refused.kafka_error().map(|error| error.code), Some(KafkaError::UNKNOWN_MEMBER_ID), "{refused}");
-    assert_eq!(read(&mut consumer, 3).await, [(0, 0), (0, 1), (0, 2)], "what was not committed comes again");
+    assert_eq!(read(&mut consumer, 3).await, [(0, 0), (0, 1), (0, 2)], "uncommitted records are delivered again");
 }
 
 #[tokio::test(flavor = "multi_thread")]

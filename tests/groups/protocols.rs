@@ -56,7 +56,7 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     let second = Member::join(&bootstrap, GROUP, "t", true, NEW);
     await_shares(&[&first, &second], &[2, 2]);
     let revoked: Vec<_> = first.events().into_iter().filter(|event| matches!(event, Event::Revoked(_))).collect();
-    assert_eq!(revoked, [Event::Revoked(second.holds())], "only what the other got was taken");
+    assert_eq!(revoked, [Event::Revoked(second.holds())], "only the reassigned partitions were revoked");
     assert_eq!(group_type(&broker), "consumer");
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let both = [&first, &second];
@@ -72,7 +72,9 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     let late = Member::join(&bootstrap, GROUP, "t", true, NEW);
     await_shares(&[&late], &[4]);
     write(&bootstrap, "t", 0..4);
-    eventually("it goes on where the others were", PATIENCE, || (late.read() == records(4, 20..21)).then_some(()));
+    eventually("the member resumes at the group's offsets", PATIENCE, || {
+        (late.read() == records(4, 20..21)).then_some(())
+    });
 }
 
 #[test]
@@ -98,8 +100,8 @@ fn a_returning_static_member_keeps_its_assignment() {
     let (held, events) = (two.holds(), one.events());
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("it has what it had", PATIENCE, || (two.holds() == held).then_some(()));
-    assert_eq!(one.events(), events, "the other has heard nothing");
+    eventually("the member has its previous assignment", PATIENCE, || (two.holds() == held).then_some(()));
+    assert_eq!(one.events(), events, "the other member saw no rebalance");
 }
 
 #[test]
@@ -163,8 +165,8 @@ fn a_group_uses_its_own_settings() {
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         group.connection.ask(&request, 1).responses[0].error_code
     };
-    assert_eq!(set(&[("consumer.session.timeout.ms", "50")]), 40, "below what the broker allows");
-    assert_eq!(set(&[("consumer.session.timeout.ms", "150")]), 40, "below its time between heartbeats");
+    assert_eq!(set(&[("consumer.session.timeout.ms", "50")]), 40, "the value is below the broker's minimum");
+    assert_eq!(set(&[("consumer.session.timeout.ms", "150")]), 40, "the value is below the heartbeat interval");
     assert_eq!(set(&[("consumer.session.timeout.ms", "3000"), ("consumer.heartbeat.interval.ms", "300")]), 0);
     let joined = group.connection.ask(&joins("dies"), 1);
     assert_eq!((joined.error_code, joined.heartbeat_interval_ms), (0, 300));
@@ -188,7 +190,7 @@ fn a_cluster_without_the_feature_has_no_consumer_groups() {
     set(&broker, 0, 2);
     assert_eq!(join(&broker), 35);
     let broker = broker.restart();
-    assert_eq!(join(&broker), 35, "it stays so");
+    assert_eq!(join(&broker), 35, "the setting persists");
     set(&broker, 1, 1);
     assert_eq!(join(&broker), 0);
 }

@@ -51,7 +51,7 @@ fn all(partitions: i32, records: i64) -> BTreeSet<(i32, i64)> {
 
 /// Waits until the group's members have the given numbers of partitions.
 fn await_members(broker: &Broker, shares: &[usize]) {
-    eventually("the partitions are shared out", PATIENCE, || {
+    eventually("the partitions are assigned", PATIENCE, || {
         let described = tidemark(broker, &["group", "describe", "group", "--json"]).1;
         let described: Value = serde_json::from_str(&described).ok()?;
         let members = described["members"].as_array()?.iter();
@@ -84,7 +84,7 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
     });
     let mut read: BTreeSet<_> = readers[0].end(Signal::KILL).into_iter().collect();
     let end = write_to_all();
-    eventually("the others read all that it left", PATIENCE, || {
+    eventually("the other members read the remaining records", PATIENCE, || {
         read.extend(other.read());
         read.extend(readers[1].printed());
         (read == all(6, end)).then_some(())
@@ -96,7 +96,7 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
         (0..6).all(|partition| last.contains(&(partition, end - 1))).then_some(())
     });
     readers[1].end(Signal::TERM);
-    assert_eq!(committed(&broker, 6), [end; 6], "what was printed is committed at the end");
+    assert_eq!(committed(&broker, 6), [end; 6], "the printed records are committed at the end");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn readers_continue_when_a_broker_is_killed_and_nothing_is_missed() {
     let mut readers = [(); 2].map(|()| Reader::start(&bootstrap, "20s"));
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let read_all = |readers: &[Reader], end: i64| {
-        eventually("all is read", 2 * PATIENCE, || {
+        eventually("all records are read", 2 * PATIENCE, || {
             let read: BTreeSet<_> = readers.iter().flat_map(Reader::printed).collect();
             (read == all(4, end)).then_some(())
         });

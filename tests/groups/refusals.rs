@@ -25,7 +25,7 @@ fn joins_are_refused_with_kafkas_error_codes() {
         ("no common protocol", good.clone().with_protocols(other_protocol), 23),
         ("no protocol at all", good.clone().with_protocols(Vec::new()), 23),
         ("another type", good.with_protocol_type(text("connect")), 23),
-        ("an id that nobody was given", group.join_request(&stranger, 30_000), 25),
+        ("an unknown member id", group.join_request(&stranger, 30_000), 25),
     ];
     for (case, request, code) in cases {
         for version in [0, 1, 2, 3, 5, 6, 7, 8, 9] {
@@ -34,7 +34,7 @@ fn joins_are_refused_with_kafkas_error_codes() {
             assert_eq!((joined.members.len(), &joined.member_id), (0, &request.member_id), "{case}, version {version}");
         }
     }
-    assert_eq!(group.heartbeat(&leader), 0, "nothing of that has touched the group");
+    assert_eq!(group.heartbeat(&leader), 0, "the rejected requests did not change the group");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn members_are_refused_with_kafkas_error_codes() {
     assert_eq!((group.heartbeat(&unknown), group.heartbeat(&later)), (25, 22));
     assert_eq!((group.sync(&unknown, &[]).error_code, group.sync(&later, &[]).error_code), (25, 22));
     assert_eq!((group.leave(&unknown).1, group.leave(&MemberRef::instance("nobody")).1), (vec![25], vec![25]));
-    assert_eq!(group.commit("t", &[(0, 1, None)]), [25], "only members, while there are any");
+    assert_eq!(group.commit("t", &[(0, 1, None)]), [25], "only members may commit to a group that has members");
     assert_eq!(group.commit_as(&unknown, "t", &[(0, 1, None)]), [25]);
     assert_eq!(group.commit_as(&later, "t", &[(0, 1, None)]), [22]);
     assert_eq!(group.delete(), 68);

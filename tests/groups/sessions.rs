@@ -34,9 +34,9 @@ fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     let leader = first.lead(&MemberRef::outside());
     assert_eq!((leader.generation, first.heartbeat(&leader), first.state()), (1, 0, "Stable".to_owned()));
     let second = join_apart(&broker, &first, &MemberRef::outside(), 30_000);
-    eventually("the leader hears of the rebalance", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
+    eventually("the leader learns of the rebalance", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
     assert_eq!(first.state(), "PreparingRebalance");
-    assert_eq!(first.commit_as(&leader, "t", &[(0, 5, None)]), [0], "what was read until then may be committed");
+    assert_eq!(first.commit_as(&leader, "t", &[(0, 5, None)]), [0], "offsets may still be committed");
     let joined = first.join(&leader, 3);
     let (other, mut second) = second.join().unwrap();
     assert_eq!((joined.generation_id, other.generation_id, joined.error_code, other.error_code), (2, 2, 0, 0));
@@ -44,7 +44,7 @@ fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     let old = leader.clone();
     let leader = MemberRef { generation: 2, ..leader };
     let other = MemberRef { member_id: other.member_id.to_string(), generation: 2, instance: None };
-    assert_eq!(first.commit_as(&leader, "t", &[(0, 6, None)]), [27], "not before the assignment is there");
+    assert_eq!(first.commit_as(&leader, "t", &[(0, 6, None)]), [27], "a commit must wait for the assignment");
     assert_eq!(
         (first.heartbeat(&old), first.commit_as(&old, "t", &[(0, 6, None)])),
         (22, vec![22]),
@@ -60,7 +60,7 @@ fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     assert_eq!((synced.error_code, synced.assignment.len()), (0, 0), "the leader assigned it nothing");
     assert_eq!((first.heartbeat(&leader), second.heartbeat(&other)), (0, 0));
     assert_eq!(second.leave(&other), (0, vec![0]));
-    assert_eq!((second.heartbeat(&other), second.leave(&other).1), (25, vec![25]), "it is out");
+    assert_eq!((second.heartbeat(&other), second.leave(&other).1), (25, vec![25]), "the member is removed");
     assert_eq!(first.heartbeat(&leader), 27);
 }
 
@@ -75,7 +75,7 @@ fn a_member_without_heartbeats_is_removed() {
     assert_eq!(group.sync(&silent, &[(&silent.member_id, b"a")]).error_code, 0);
     eventually("the group is empty", PATIENCE, || (group.state() == "Empty").then_some(()));
     assert_eq!((group.heartbeat(&silent), group.commit_as(&silent, "t", &[(0, 1, None)])), (25, vec![25]));
-    assert_eq!(group.commit("t", &[(0, 1, None)]), [0], "an empty group takes offsets from anybody");
+    assert_eq!(group.commit("t", &[(0, 1, None)]), [0], "an empty group accepts offsets from any client");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
     let mut gone = first.again(&broker);
     let request: JoinGroupRequest = gone.join_request(&MemberRef::outside(), 500);
     gone.connection.send(&harness::frame(&encode_request(&request, 3, 1))).unwrap();
-    eventually("the leader hears of it", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
+    eventually("the leader learns of the change", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
     drop(gone);
     let joined = first.join(&leader, 3);
     assert_eq!(joined.error_code, 0);
@@ -112,7 +112,7 @@ fn a_static_member_is_fenced_by_a_new_one_with_its_instance_id() {
     assert_eq!((again.error_code, again.generation_id), (0, old.generation), "no rebalance");
     assert_ne!(*again.member_id, *old.member_id);
     let new = MemberRef { member_id: again.member_id.to_string(), ..old.clone() };
-    assert_eq!(&group.sync(&new, &[]).assignment[..], b"assigned", "it has what it had");
+    assert_eq!(&group.sync(&new, &[]).assignment[..], b"assigned", "the member has its previous assignment");
     assert_eq!((group.heartbeat(&old), group.heartbeat(&new)), (82, 0));
     assert_eq!(group.commit_as(&old, "t", &[(0, 1, None)]), [82]);
     assert_eq!(group.sync(&old, &[]).error_code, 82);

@@ -39,7 +39,11 @@ fn an_offset_in_a_transaction_is_seen_once_it_is_committed_also_after_kills() {
     }
     assert_eq!((group.committed("t", 1), group.stable("t")), (vec![NO_OFFSET], Err(UNSTABLE)));
     let (broker, mut group) = restart(broker);
-    assert_eq!((group.committed("t", 1), group.stable("t")), (vec![NO_OFFSET], Err(UNSTABLE)), "it is still open");
+    assert_eq!(
+        (group.committed("t", 1), group.stable("t")),
+        (vec![NO_OFFSET], Err(UNSTABLE)),
+        "the transaction is still open"
+    );
     assert_eq!(end(&mut group.connection, OFFSETS, (7, 0), true, 0), 0);
     assert_eq!(group.stable("t"), Ok(14), "the last of the transaction");
     let (_broker, mut group) = restart(broker);

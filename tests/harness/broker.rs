@@ -85,7 +85,7 @@ impl BrokerOptions {
     /// # Panics
     /// If it ends or says nothing within [`PATIENCE`]; the message holds what it printed.
     pub fn start(self) -> Broker {
-        self.try_start().unwrap_or_else(|said| panic!("the broker did not start; it said:\n{said}"))
+        self.try_start().unwrap_or_else(|said| panic!("the broker did not start; it printed:\n{said}"))
     }
 
     /// Starts the broker.
@@ -146,7 +146,7 @@ impl Starting {
     /// If it does not within [`PATIENCE`].
     pub fn says(&self, words: &str) {
         let said = self.process.await_line(PATIENCE, |line| line.contains(words).then_some(()));
-        said.unwrap_or_else(|said| panic!("the broker did not say `{words}`; it said:\n{said}"));
+        said.unwrap_or_else(|said| panic!("the broker did not print `{words}`; it printed:\n{said}"));
     }
 
     /// Waits until the broker listens.
@@ -284,6 +284,6 @@ impl Broker {
         }
         let options = BrokerOptions { listen, ..self.options.clone() };
         let started = options.launch(self.data.clone(), self.temporary.clone());
-        started.unwrap_or_else(|said| panic!("the broker did not start again; it said:\n{said}"))
+        started.unwrap_or_else(|said| panic!("the broker did not restart; it printed:\n{said}"))
     }
 }

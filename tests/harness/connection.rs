@@ -40,7 +40,7 @@ pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32
         .with_correlation_id(correlation_id)
         .with_client_id(Some(StrBytes::from_static_str("tidemark-tests")));
     let mut out = BytesMut::new();
-    header.encode(&mut out, R::header_version(version)).expect("a header of ours");
+    header.encode(&mut out, R::header_version(version)).expect("the request header can be encoded");
     let encoded = request.encode(&mut out, version);
     encoded.unwrap_or_else(|error| panic!("request {} v{version} cannot be encoded: {error}", R::KEY));
     out.freeze()
@@ -120,7 +120,7 @@ impl Connection {
         }
         let length = i32::from_be_bytes(length);
         if !(0..=FRAME_BYTES_MAX).contains(&length) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("an answer of {length} bytes")));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the response has {length} bytes")));
         }
         let mut body = vec![0; length as usize];
         self.stream.read_exact(&mut body)?;
@@ -150,7 +150,7 @@ impl Connection {
         let bytes = answer.unwrap_or_else(|| panic!("request {} v{version}: the broker closed the connection", R::KEY));
         assert_eq!(bytes.get(..4), Some(self.correlation_id.to_be_bytes().as_slice()), "correlation id");
         let (response, rest) = decode_response::<R>(bytes, version).unwrap_or_else(|error| panic!("{error}"));
-        assert!(rest.is_empty(), "{} bytes behind the answer to request {} v{version}", rest.len(), R::KEY);
+        assert!(rest.is_empty(), "{} bytes follow the response to request {} v{version}", rest.len(), R::KEY);
         response
     }
 

@@ -2,10 +2,7 @@
 //!
 //! It drives the broker only through its command line, sockets and signals. Every wait has a timeout, every process is
 //! stopped when its handle is dropped, and a failing test prints its broker's output.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a test stands outside the seams: real clock, real files, real processes"
-)]
+#![allow(clippy::disallowed_methods, reason = "tests use the real clock, real files and real processes")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -86,7 +86,9 @@ impl Process {
     /// # Panics
     /// If it does not end within `limit`.
     pub fn wait(&mut self, limit: Duration) -> ExitStatus {
-        super::wait::eventually("the process ends", limit, || self.child.try_wait().expect("a child of ours"))
+        super::wait::eventually("the process ends", limit, || {
+            self.child.try_wait().expect("the process is a child of this test")
+        })
     }
 }
 

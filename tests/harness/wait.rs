@@ -15,7 +15,7 @@ pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Optio
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < end, "{what}: not within {limit:?}");
+        assert!(Instant::now() < end, "timed out after {limit:?} while waiting for this: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

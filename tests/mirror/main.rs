@@ -4,7 +4,7 @@
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "a test stands outside the seams"
+    reason = "tests use the real clock, disk and network"
 )]
 
 #[allow(dead_code, reason = "its own suite uses the rest")]

@@ -71,7 +71,7 @@ pub fn verify(from: &str, to: &str, topics: &str) -> CommandOutput {
 
 pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
     let mut last = None;
-    eventually("the copies have all", PATIENCE, || {
+    eventually("the copies have all records", PATIENCE, || {
         let said = verify(from, to, topics);
         // A topic may have no copy yet.
         let found: Value = serde_json::from_str(&said.out).ok()?;

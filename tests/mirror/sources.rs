@@ -139,7 +139,9 @@ fn a_source_that_lost_the_end_of_its_log_stops_its_copy() {
     assert!(pair.edge.terminate().success());
     pair.edge = edge_on(&earlier);
     says(&mirror, "mirroring has stopped");
-    eventually("the target knows", PATIENCE, || (pair.status("copy.a")["state"] == "stopped").then_some(()));
+    eventually("the target has recorded the state", PATIENCE, || {
+        (pair.status("copy.a")["state"] == "stopped").then_some(())
+    });
 }
 
 #[test]

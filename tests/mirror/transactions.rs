@@ -30,7 +30,7 @@ pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)>
     list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut read = Vec::new();
-    eventually("all is read", PATIENCE, || {
+    eventually("all records are read", PATIENCE, || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
             let message = message.expect("a record");
             read.push((message.offset(), String::from_utf8(message.payload().unwrap().to_vec()).unwrap()));
@@ -75,9 +75,11 @@ fn readers_of_committed_records_see_in_the_copy_what_they_see_at_the_source() {
     let (mut edge, mut core) = (pair.edge.connect(), pair.core.connect());
     let aborted_in = |connection, topic| aborted(&fetch(connection, topic, 0, true, (0, 0)));
     assert_eq!(aborted_in(&mut core, "copy.t"), aborted_in(&mut edge, "t"));
-    assert_eq!(latest(&mut core, "copy.t", true), 9, "one is open");
+    assert_eq!(latest(&mut core, "copy.t", true), 9, "a transaction is open");
     assert_eq!(producers(&mut core, "copy.t"), producers(&mut edge, "t"));
     assert_eq!(end(&mut edge, "t", (3, 0), true, 0), 0);
-    eventually("its end is copied", PATIENCE, || (latest(&mut core, "copy.t", true) == 11).then_some(()));
+    eventually("the transaction's marker is copied", PATIENCE, || {
+        (latest(&mut core, "copy.t", true) == 11).then_some(())
+    });
     assert_eq!(committed(&pair.core, "copy.t", "open").len(), 5);
 }

@@ -53,9 +53,9 @@ pub fn command(arguments: &[&str]) -> Command {
 pub fn ended(mut child: Child) -> CommandOutput {
     let what = "the process ends by itself";
     let end = std::time::Instant::now() + PATIENCE;
-    while child.try_wait().expect("a child of ours").is_none() {
+    while child.try_wait().expect("the process is a child of this test").is_none() {
         if std::time::Instant::now() > end {
-            child.kill().expect("a child of ours");
+            child.kill().expect("the process is a child of this test");
             panic!("{what}: {:?}", child.wait_with_output());
         }
         thread::sleep(std::time::Duration::from_millis(5));
@@ -109,7 +109,7 @@ impl Three {
 
     /// The entry of one in the list of voters.
     pub fn voter(&self, id: usize) -> &str {
-        self.voters.split(',').nth(id - 1).expect("one of three")
+        self.voters.split(',').nth(id - 1).expect("the id is 1, 2 or 3")
     }
 
     /// Starts one with these arguments, and with its port for others if there are any.
@@ -161,7 +161,7 @@ impl Three {
         for (id, broker) in ids.iter().zip(starting) {
             self.brokers[id - 1] = Some(broker.join().expect("a broker that starts"));
         }
-        eventually("all that run are found", PATIENCE, || {
+        eventually("all running brokers are found", PATIENCE, || {
             let status = self.run(&["cluster", "status"]).fine();
             let up = status.lines().filter(|line| line.contains(" up ")).count();
             (up == self.brokers.iter().flatten().count()).then_some(())
@@ -262,7 +262,7 @@ impl Place {
 
     /// Waits until the directory has been replaced and `replicas` replicas are in sync.
     pub fn await_refilled(&self, three: &Three, topic: &str, replicas: usize) {
-        eventually("another log takes the place of the one that cannot be trusted", PATIENCE, || {
+        eventually("the untrusted log is replaced", PATIENCE, || {
             (self.0.exists() && !self.is_as_it_was()).then_some(())
         });
         eventually("it is a member", PATIENCE, || {

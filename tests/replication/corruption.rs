@@ -53,7 +53,7 @@ fn a_broker_with_a_corrupt_journal_is_refilled_and_votes_again() {
     spoil(&three.data(lost));
     assert_eq!(incarnation(&three.data(lost)), "0");
     three.start_again(&[lost]);
-    assert_ne!(incarnation(&three.data(lost)), "0", "its metadata is another replica's");
+    assert_ne!(incarnation(&three.data(lost)), "0", "the metadata log is replaced");
     place.await_refilled(&three, "t", 3);
     let names = std::fs::read_dir(three.data(lost)).unwrap().map(|entry| entry.unwrap().file_name());
     let strays: Vec<_> = names.filter(|name| name.to_string_lossy().ends_with("-stray")).collect();

@@ -247,7 +247,7 @@ fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
     const BETWEEN: u64 = 128 << 10;
     let set = format!("metadata.log.max.record.bytes.between.snapshots={BETWEEN}");
     let bounded = |three: &Three, id: usize| {
-        eventually("what lies before the snapshot goes", PATIENCE, || {
+        eventually("the segments before the snapshot are deleted", PATIENCE, || {
             (metadata_bytes(three, id) < 2 * BETWEEN).then_some(())
         });
     };

@@ -36,7 +36,7 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
     three.write(others[0], "orders", 300..400);
     three.write(others[1], "orders", 400..500);
     assert_eq!(three.read(others[0], "orders"), (0..500).collect::<Vec<_>>());
-    eventually("the dead one is seen to be dead", PATIENCE, || {
+    eventually("the killed broker is reported as down", PATIENCE, || {
         let status = three.run(&["cluster", "status"]).fine();
         status.lines().any(|line| line.starts_with(&format!("{leader} ")) && line.contains("fenced")).then_some(())
     });
@@ -62,7 +62,9 @@ fn records_with_acks_0_are_delivered() {
         producer.send(BaseRecord::<(), str>::to("t").payload(&line.to_string())).unwrap();
     }
     producer.flush(PATIENCE).unwrap();
-    eventually("all are there", PATIENCE, || (three.read(1, "t") == (0..5000).collect::<Vec<_>>()).then_some(()));
+    eventually("all records have arrived", PATIENCE, || {
+        (three.read(1, "t") == (0..5000).collect::<Vec<_>>()).then_some(())
+    });
 }
 
 #[test]
@@ -117,14 +119,16 @@ fn two_replicas_cannot_acknowledge_when_three_are_required() {
     let dead = leader % 3 + 1;
     three.kill(dead);
     // The dead broker counts as in sync for a while, but must not count towards acknowledgements.
-    eventually("it is missed", PATIENCE, || {
+    eventually("the replica is out of sync", PATIENCE, || {
         let error = produce(&three, "all", 1000);
-        assert_ne!(error, Some(0), "only two have it");
+        assert_ne!(error, Some(0), "only two replicas have the record");
         (error == Some(7)).then_some(())
     });
     eventually("two are enough", PATIENCE, || (produce(&three, "most", 30_000) == Some(0)).then_some(()));
     three.start_again(&[dead]);
-    eventually("all three have it", PATIENCE, || (produce(&three, "all", 30_000) == Some(0)).then_some(()));
+    eventually("all three replicas have the record", PATIENCE, || {
+        (produce(&three, "all", 30_000) == Some(0)).then_some(())
+    });
 }
 
 /// As in Kafka, the replication factor counts where it is smaller.
@@ -137,7 +141,7 @@ fn min_insync_replicas_above_the_replication_factor_asks_for_every_replica() {
     let dead = three.leader("strict") % 3 + 1;
     three.kill(dead);
     // NOT_ENOUGH_REPLICAS.
-    eventually("two are not", PATIENCE, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
+    eventually("two replicas are not enough", PATIENCE, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
 }
 
 #[test]
@@ -148,10 +152,10 @@ fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
     let lag = |three: &Three, id: usize| three.partitions("t")[0]["lags"][id.to_string()].clone();
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    eventually("it has all", PATIENCE, || (lag(&three, dead)["records"] == 0).then_some(()));
+    eventually("the replica has all records", PATIENCE, || (lag(&three, dead)["records"] == 0).then_some(()));
     three.kill(dead);
     three.write(leader, "t", 10..60);
-    eventually("it is behind", PATIENCE, || {
+    eventually("the replica lags", PATIENCE, || {
         let behind = lag(&three, dead);
         (behind["records"] == 50 && behind["caught_up_seconds"].as_f64()? >= 3.0).then_some(())
     });
@@ -160,7 +164,7 @@ fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
     let fresh = lag(&three, other);
     assert!(fresh["records"] == 0 && fresh["caught_up_seconds"].as_f64().is_some_and(|s| s < 30.0), "{fresh}");
     three.start_again(&[dead]);
-    eventually("it has caught up", PATIENCE, || {
+    eventually("the replica has caught up", PATIENCE, || {
         let row = three.partitions("t").remove(0);
         let others = row["lags"].as_object()?.values().filter(|lag| lag["records"] == 0).count();
         (others == 2).then_some(())

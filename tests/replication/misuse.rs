@@ -96,7 +96,8 @@ fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
     let mut second = server("2", &home.path().join("2"), &address(1), &wrong);
     // The broker that sees the conflicting list first exits, and the other then has no peer.
     let first_ended = eventually("one of them ends", PATIENCE, || {
-        let ended = [&mut first, &mut second].map(|child| child.try_wait().expect("a child of ours").is_some());
+        let ended = [&mut first, &mut second]
+            .map(|child| child.try_wait().expect("the process is a child of this test").is_some());
         ended.contains(&true).then_some(ended[0])
     });
     let (ended_itself, other) = if first_ended { (first, second) } else { (second, first) };

@@ -48,7 +48,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let near = leader % 3 + 1;
     let rack = format!("r{near}");
-    let told = eventually("the follower has all", PATIENCE, || {
+    let told = eventually("the follower has all records", PATIENCE, || {
         let told = fetch(three.broker(leader), &rack, 100);
         (told.preferred_read_replica.0 == near as i32).then_some(told)
     });
@@ -59,7 +59,10 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
         assert!(read.preferred_read_replica.0 == -1 && records(&read) > 0, "{other}: {read:?}");
     }
     let read = fetch(three.broker(near), &rack, 0);
-    assert!(read.preferred_read_replica.0 == -1 && records(&read) > 0, "who follows sends nobody away: {read:?}");
+    assert!(
+        read.preferred_read_replica.0 == -1 && records(&read) > 0,
+        "a follower does not redirect consumers: {read:?}"
+    );
 
     let before = fetches(three.broker(near));
     let consumer: BaseConsumer = ClientConfig::new()
@@ -73,7 +76,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
     list.add_partition_offset("t", 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut read = Vec::new();
-    eventually("all is read", PATIENCE, || {
+    eventually("all records are read", PATIENCE, || {
         if let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) {
             read.push(String::from_utf8(message.payload().unwrap().to_vec()).unwrap().parse::<usize>().unwrap());
         }

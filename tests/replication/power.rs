@@ -42,12 +42,12 @@ fn a_replica_that_may_have_lost_records_is_refilled_and_never_votes() {
 
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("all say so", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
+    eventually("all brokers report the loss", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
     let status = three.run(&["cluster", "status"]).fine();
     assert!(status.contains("cached-0: 3 of 3 replicas are down") && status.contains("cluster recover"), "{status}");
     three.write(lost, "synced", 100..200);
-    assert_eq!(three.read(lost, "synced"), (0..200).collect::<Vec<_>>(), "what is synced first is all there");
+    assert_eq!(three.read(lost, "synced"), (0..200).collect::<Vec<_>>(), "all synced records survive");
     for id in 1..=3 {
-        assert!(three.data(id).join("cached-0").exists(), "broker {id} keeps what it has");
+        assert!(three.data(id).join("cached-0").exists(), "broker {id} keeps its records");
     }
 }

@@ -167,7 +167,7 @@ impl Attack {
             row("R3 its own id", self.hello(self.attacked).encode(), Heard(4, "duplicate_id")),
             row("R3 a living broker's id", self.hello(self.leader).encode(), Heard(4, "duplicate_id")),
             row("no such lane", Hello { lane: 9, ..good }.encode(), Closed("hello")),
-            row("a hello that does not check", with(whole.len() - 1, !whole[whole.len() - 1]), Closed("hello")),
+            row("a hello with a wrong checksum", with(whole.len() - 1, !whole[whole.len() - 1]), Closed("hello")),
             row("a hello that claims 64 KiB", forged(with(6, 0xff), whole.len()), Closed("hello")),
             row("half a hello", whole[..20].to_vec(), Closed("inside_frame")),
             row("HTTP", b"GET /metrics HTTP/1.1\r\n\r\n".to_vec(), Closed("foreign")),
@@ -191,11 +191,11 @@ impl Attack {
             row("R4 a frame of 1 GiB", forged(with(0, &(1_u32 << 30).to_be_bytes()), FRAME_HEADER), Closed("too_long")),
             row("R4 an unknown kind of call", call(99, 0, b"x"), Hostile),
             row("R4 an unknown form", forged(with(5, &[9]), FRAME_HEADER), Closed("form")),
-            row("R4 an answer to nothing", forged(with(5, &[1]), FRAME_HEADER), Closed("form")),
+            row("R4 a response without a call", forged(with(5, &[1]), FRAME_HEADER), Closed("form")),
             row("R4 a cut header", good[..9].to_vec(), Closed("inside_frame")),
             row("R4 a cut body", good[..FRAME_HEADER + 3].to_vec(), Closed("inside_frame")),
-            row("R4 a header that does not check", with(4, &[7]), Closed("header_checksum")),
-            row("R4 a body that does not check", with(FRAME_HEADER, &[!good[FRAME_HEADER]]), Closed("body_checksum")),
+            row("R4 a header with a wrong checksum", with(4, &[7]), Closed("header_checksum")),
+            row("R4 a body with a wrong checksum", with(FRAME_HEADER, &[!good[FRAME_HEADER]]), Closed("body_checksum")),
             row("R4 a second hello", self.hello(self.dead).encode(), Closed("header_checksum")),
             row("R4 an unknown kind of request", self.raft(0, 200, &[]), Hostile),
             row("R4 a request without a head", call(RAFT, 0, &[0; 7]), Hostile),
@@ -229,7 +229,7 @@ impl Attack {
             row("R5 more entries than there are", append(&next, &none, 2, &frame), Hostile),
             row("R5 an entry of a later term", append(&old, &none, 1, &frame), Hostile),
             row("R5 an entry behind one of a later term", append(&next, &far_term(), 1, &frame), Hostile),
-            row("R5 a frame that does not check", append(&next, &none, 1, &bad(70)), Refused("the frame with index")),
+            row("R5 a frame with a wrong checksum", append(&next, &none, 1, &bad(70)), Refused("the frame with index")),
             row("R5 a frame of 2 GiB", append(&next, &none, 1, &bad(8)), Hostile),
             row("R5 half a frame", append(&next, &none, 1, &frame[..64]), Hostile),
             row("R6 a vote of the last term", asks(VOTE, u64::MAX, self.gone, &far), Hostile),
@@ -237,16 +237,20 @@ impl Attack {
             row("R6 a vote in another's name", asks(VOTE, self.term + 9, self.member, &far), Hostile),
             row("R6 a campaign while a leader lives", asks(VOTE, self.term + 9, self.gone, &far), NotGranted),
             row("R6 the same, asked before", asks(PRE_VOTE, self.term + 9, self.gone, &far), NotGranted),
-            row("R8 an append of long ago", append(&old, &none, 0, &[]), Answered(&[2])),
+            row("R8 a stale append", append(&old, &none, 0, &[]), Answered(&[2])),
             row("R8 the same twice", twice, Answered(&[2])),
-            row("R8 a vote of long ago", asks(VOTE, 0, self.gone, &none), NotGranted),
+            row("R8 a stale vote", asks(VOTE, 0, self.gone, &none), NotGranted),
             row(
-                "R9 a piece of no snapshot",
+                "R9 a chunk of an unknown snapshot",
                 self.raft(0, PIECE, &[&far, &[0; 10], b"x"]),
                 Refused("the Raft group has stopped"),
             ),
-            row("R9 the end of no snapshot", self.raft(0, END, &[&next, &far]), Refused("the Raft group has stopped")),
-            row("R9 a snapshot of long ago", self.begin_snapshot(&old, "00000000000000000000.log", 9), Answered(&[1])),
+            row(
+                "R9 the end of an unknown snapshot",
+                self.raft(0, END, &[&next, &far]),
+                Refused("the Raft group has stopped"),
+            ),
+            row("R9 a stale snapshot", self.begin_snapshot(&old, "00000000000000000000.log", 9), Answered(&[1])),
             row("R9 a file elsewhere", self.begin_snapshot(&next, "../../escaped.log", 9), Hostile),
             row("R9 cut off", self.snapshot(&[(0, b"abc")], 9), Refused("the Raft group has stopped")),
             row(
@@ -254,8 +258,16 @@ impl Attack {
                 self.snapshot(&[(0, b"abc"), (5, b"def")], 9),
                 Refused("the Raft group has stopped"),
             ),
-            row("R9 longer than it said", self.snapshot(&[(0, &[7; 10])], 9), Refused("the Raft group has stopped")),
-            row("R9 bytes of no log", self.snapshot(&[(0, &[7; 9])], 9), Refused("the Raft group has stopped")),
+            row(
+                "R9 a file longer than declared",
+                self.snapshot(&[(0, &[7; 10])], 9),
+                Refused("the Raft group has stopped"),
+            ),
+            row(
+                "R9 bytes that are not a log",
+                self.snapshot(&[(0, &[7; 9])], 9),
+                Refused("the Raft group has stopped"),
+            ),
         ]
     }
 
@@ -324,10 +336,10 @@ fn hostile_bytes_from_a_broker_cost_their_own_connection() {
     strangers_elect_nobody(&attack);
     bystander.write("strangers");
     let grown = three.broker(attacked).resident_bytes_peak().saturating_sub(before);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes of memory more than before");
+    assert!(grown < GROWTH_BYTES_MAX, "memory grew by {grown} bytes");
     let row = &three.partitions("t")[0];
     let now = (row["leader"].as_u64().unwrap(), row["leader_epoch"].as_u64().unwrap());
-    assert_eq!(now, (attack.leader, attack.term), "nobody was elected in between");
+    assert_eq!(now, (attack.leader, attack.term), "no election took place");
     assert!(!three.home.path().join("escaped.log").exists());
 
     a_false_leader_commits_nothing_that_is_not_there(&attack);

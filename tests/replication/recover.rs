@@ -91,7 +91,7 @@ fn one_surviving_replica_is_restored_to_three() {
     assert!(done.contains("start all brokers as before"), "{done}");
     assert!(recover(&three, &[1], &[]).fine().contains("nothing to do"));
     three.start_again(&[1]);
-    assert_eq!(three.read(1, "orders"), (0..300).collect::<Vec<_>>(), "all that it has, and no more");
+    assert_eq!(three.read(1, "orders"), (0..300).collect::<Vec<_>>(), "exactly the survivor's records remain");
     three.write(1, "orders", 300..400);
     three.start_again(&[2, 3]);
     filled(&three, "orders", 3);
@@ -131,7 +131,12 @@ fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
     std::fs::remove_dir_all(three.data(3)).unwrap();
     let shown = recover(&three, &[1, 2], &["--json"]);
     assert_eq!(shown.code, Some(2), "{shown:?}");
-    assert_eq!(shown.out.matches("\"survives\"").count(), halved, "those that 3 had a part of: {}", shown.out);
+    assert_eq!(
+        shown.out.matches("\"survives\"").count(),
+        halved,
+        "the partitions with a replica on broker 3: {}",
+        shown.out
+    );
     recover(&three, &[1, 2], &["--yes"]).fine();
     three.start_again(&[1, 2, 3]);
     filled(&three, "pair", 2);
@@ -158,7 +163,7 @@ fn without_a_trusted_replica_recovery_uses_the_longest_log() {
     }
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("nobody is trusted", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
+    eventually("no replica is trusted", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
     let status = three.run(&["cluster", "status"]).fine();
     assert!(status.contains("cached-0: 3 of 3") && status.contains("`tidemark cluster recover`"), "{status}");
     (1..=3).for_each(|id| three.kill(id));

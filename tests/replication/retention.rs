@@ -24,7 +24,7 @@ fn a_partition_without_a_majority_does_not_block_retention_of_others() {
     // A retention round that blocked on the first partition would never reach the second again.
     for round in 0..3 {
         three.write(leader, "t", round..round + 1);
-        eventually("what is old goes", PATIENCE, || (earliest(&three, "t") == round + 1).then_some(()));
+        eventually("expired records are deleted", PATIENCE, || (earliest(&three, "t") == round + 1).then_some(()));
     }
 }
 

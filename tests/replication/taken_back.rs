@@ -33,7 +33,7 @@ fn a_move_to_a_silent_broker_leaves_no_member_behind() {
         (is_fenced || is_member(&three)).then_some(())
     });
     three.run(&["partition", "move", "t", "0", "--cancel"]).fine();
-    eventually("only the members that there were", PATIENCE, || (!is_member(&three)).then_some(()));
+    eventually("only the original members remain", PATIENCE, || (!is_member(&three)).then_some(()));
     assert_eq!(three.read(other, "t"), (0..100).collect::<Vec<_>>());
 }
 
@@ -57,6 +57,6 @@ fn cancelling_a_reassignment_as_it_completes_loses_nothing() {
         three.run(&["partition", "move", "t", "0", "--cancel"]);
         three.run(&["partition", "move", "t", "0", "--to", &back]).fine();
         assert_eq!(three.read(1, "t"), (0..100).collect::<Vec<_>>(), "round {round}");
-        eventually("its log goes", PATIENCE, || (!log.exists()).then_some(()));
+        eventually("the log is deleted", PATIENCE, || (!log.exists()).then_some(()));
     }
 }

@@ -44,7 +44,7 @@ fn a_move_says_for_which_broker_it_waits() {
     let mut child = command.spawn().unwrap();
     let lines = std::io::BufRead::lines(std::io::BufReader::new(child.stdout.take().unwrap()));
     let said = lines.map_while(Result::ok).find(|line| line.contains("waits for broker 3, which is down"));
-    assert!(said.is_some(), "it ended without a word");
+    assert!(said.is_some(), "the command ended without a message");
     local.cluster(&["start", "3"]).fine();
     assert!(child.wait().unwrap().success());
 }

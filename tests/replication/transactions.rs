@@ -75,7 +75,7 @@ fn agree(three: &Three, open: &[i64], aborted_by: &[i64]) {
     let producers: Vec<i64> = wanted.2.iter().map(|(id, _)| *id).collect();
     assert_eq!((found_open.as_slice(), producers.as_slice()), (open, aborted_by));
     for broker in three.all_running() {
-        eventually("a replica tells the same as the others", PATIENCE, || {
+        eventually("all replicas report the same state", PATIENCE, || {
             let found = fetch(&mut broker.connect(), TOPIC, 0, true, (0, 0));
             let told = (found.high_watermark, found.last_stable_offset, aborted(&found).unwrap_or_default());
             (found.error_code == 0 && told == wanted).then_some(())

@@ -195,7 +195,7 @@ impl Cluster {
         while let Err(missing) = self.settled(&also) {
             if Instant::now() >= end {
                 hold(&missing);
-                panic!("the cluster is not whole again after {limit:?}: {missing}");
+                panic!("the cluster has not recovered after {limit:?}: {missing}");
             }
             std::thread::sleep(LOOK_EVERY);
         }
@@ -209,7 +209,7 @@ impl Cluster {
             client.admin().describe_topics(&names).await
         });
         let mut partitions = Vec::new();
-        for (name, topic) in described.ok_or("nobody describes the topics")? {
+        for (name, topic) in described.ok_or("no broker describes the topics")? {
             let topic = topic.map_err(|error| format!("{name}: {error}"))?;
             partitions.extend(topic.partitions.into_iter().map(|partition| (name.clone(), partition)));
         }

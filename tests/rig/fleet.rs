@@ -56,7 +56,8 @@ impl Fleet {
         };
         let begun: Vec<_> = options.into_iter().zip(data).map(begin).collect();
         let node = |(starting, options, data): (Starting, BrokerOptions, PathBuf)| {
-            let broker = starting.listening().unwrap_or_else(|said| panic!("a broker did not start; it said:\n{said}"));
+            let broker =
+                starting.listening().unwrap_or_else(|said| panic!("a broker did not start; it printed:\n{said}"));
             let address = broker.kafka();
             // Reuse this address on every restart.
             Node { options: options.listen(address), data, address, reached_at: address, broker: Some(broker) }
@@ -147,7 +148,7 @@ impl Fleet {
             && !broker.is_running()
         {
             let (status, id) = (broker.wait(), broker.id());
-            panic!("broker {node} (process {id}) ended with {status}, not by us; it said:\n{}", broker.printed());
+            panic!("broker {node} (process {id}) ended unexpectedly with {status}; it printed:\n{}", broker.printed());
         }
     }
 
@@ -234,7 +235,7 @@ impl Fleet {
                     std::thread::sleep(Duration::from_millis(50));
                     starting.push((node, self.nodes[node].options.clone().begin()));
                 }
-                Err(said) => panic!("broker {node} did not start again; it said:\n{said}"),
+                Err(said) => panic!("broker {node} did not restart; it printed:\n{said}"),
             }
         }
     }

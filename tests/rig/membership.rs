@@ -165,7 +165,7 @@ impl Cluster {
             if answer.as_ref().is_some_and(|each| each.iter().all(|(.., outcome)| outcome.is_ok())) {
                 return;
             }
-            assert!(Instant::now() < end, "moves are not begun: {answer:?}");
+            assert!(Instant::now() < end, "the reassignments did not start: {answer:?}");
             std::thread::sleep(LOOK_EVERY);
         }
     }
@@ -186,7 +186,7 @@ impl Cluster {
             }
             let late = Instant::now() >= end;
             let _ = child.kill();
-            let output = child.wait_with_output().expect("a child of ours");
+            let output = child.wait_with_output().expect("the process is a child of this test");
             if output.status.success() {
                 return;
             }

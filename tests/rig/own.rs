@@ -114,7 +114,11 @@ impl Writer for OwnWriter {
             }
             Ok(Err(error)) => done(refused(&error)),
             // It was not queued.
-            Err(_) => done(SendOutcome { kind: Kind::Fail, offset: None, error: Some("no room in time".to_owned()) }),
+            Err(_) => done(SendOutcome {
+                kind: Kind::Fail,
+                offset: None,
+                error: Some("no buffer space became free in time".to_owned()),
+            }),
         }
     }
 

@@ -46,13 +46,13 @@ pub(super) fn settled(addresses: &[SocketAddr], brokers: usize) -> Result<(), St
     };
     let quorums: Vec<_> = addresses.iter().filter_map(|address| quorum(*address)).collect();
     if !quorums.iter().any(leads) {
-        return Err(format!("the metadata's quorum is not whole: {quorums:?}"));
+        return Err(format!("the metadata quorum is incomplete: {quorums:?}"));
     }
     for address in addresses {
         let moving = ask(*address, &ListPartitionReassignmentsRequest::default().with_topics(None), 0);
-        let moving = moving.ok_or_else(|| format!("{address} does not say what moves"))?.topics;
+        let moving = moving.ok_or_else(|| format!("{address} does not list its reassignments"))?.topics;
         if !moving.is_empty() {
-            return Err(format!("{address} says that these move: {moving:?}"));
+            return Err(format!("{address} reports these reassignments: {moving:?}"));
         }
     }
     Ok(())

@@ -76,7 +76,7 @@ impl Recorder {
         // Taken under the lock, so that time never goes back.
         let time_ns = u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let line = Line { index, time_ns, event };
-        writeln!(inner.out, "{line}").expect("the history's file takes a line");
+        writeln!(inner.out, "{line}").expect("the history file can be written");
         if let Event::Operation(operation) = &line.event {
             note_offsets(&mut inner.highest, operation);
         }

@@ -19,7 +19,7 @@ pub fn compare_replicas(fleet: &mut Fleet, keys: &[Key], recorder: &Recorder) ->
             Ok(divergences) => divergences.iter().map(ToString::to_string).collect(),
             Err(unreadable) => vec![unreadable],
         };
-        let none = replicas.is_empty().then(|| "nobody holds it".to_owned());
+        let none = replicas.is_empty().then(|| "no broker has a replica".to_owned());
         for detail in details.into_iter().chain(none) {
             recorder.event(Event::Divergence { key: name.clone(), detail });
         }

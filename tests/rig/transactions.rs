@@ -80,7 +80,7 @@ impl Transactions {
     pub fn stop(mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut self.threads) {
-            thread.join().expect("a process of transactions failed");
+            thread.join().expect("a transactional client failed");
         }
     }
 }
@@ -255,7 +255,12 @@ fn ask(shared: &Shared) {
             Ok(told) if told.elements().iter().all(|place| place.error().is_ok()) => {
                 recorder.end(what, Kind::Ok, ops(&told), None);
             }
-            Ok(_) => recorder.end(what, Kind::Fail, Vec::new(), Some("not all were told".to_owned())),
+            Ok(_) => recorder.end(
+                what,
+                Kind::Fail,
+                Vec::new(),
+                Some("some offsets are missing from the response".to_owned()),
+            ),
             Err(error) => recorder.end(what, Kind::Fail, Vec::new(), Some(error.to_string())),
         }
     }

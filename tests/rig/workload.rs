@@ -155,7 +155,7 @@ fn processes(shared: &Arc<Shared>, factory: &dyn Factory, mut random: Random) {
 
 fn join(halves: Vec<JoinHandle<()>>) {
     for half in halves {
-        half.join().expect("half of a process failed");
+        half.join().expect("a thread of a client failed");
     }
 }
 

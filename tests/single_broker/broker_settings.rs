@@ -56,7 +56,7 @@ fn the_default_connection_limit_per_address_is_applied() {
     let broker = broker().start();
     let mut connection = broker.connect();
     set(&mut connection, "max.connections.per.ip", Some("1"));
-    assert!(!is_let_in(&broker), "there is one already");
+    assert!(!is_let_in(&broker), "the address already has a connection");
     set(&mut connection, "max.connections.per.ip", None);
     assert!(is_let_in(&broker));
 }
@@ -68,7 +68,7 @@ fn connection_limit_overrides_are_applied() {
     let mut connection = broker.connect();
     assert!(is_let_in(&broker), "this machine may have two");
     set(&mut connection, "max.connections.per.ip.overrides", Some("10.0.0.1:5,127.0.0.1:1"));
-    assert!(!is_let_in(&broker), "there is one already");
+    assert!(!is_let_in(&broker), "the address already has a connection");
     set(&mut connection, "max.connections.per.ip.overrides", Some("127.0.0.1:50"));
     assert!(is_let_in(&broker));
 }
@@ -80,7 +80,7 @@ fn the_connection_rate_limit_is_applied() {
     set(&mut connection, "max.connection.creation.rate", Some("1"));
     let begin = std::time::Instant::now();
     // Ten seconds' worth of connections may arrive in one burst.
-    assert!((0..12).all(|_| is_let_in(&broker)), "who comes too fast is not refused");
+    assert!((0..12).all(|_| is_let_in(&broker)), "connections above the rate are delayed and not refused");
     assert!(begin.elapsed() > std::time::Duration::from_secs(1), "but waits");
 }
 
@@ -99,7 +99,7 @@ fn the_cleaner_backoff_is_applied() {
     }
     set(&mut connection, "log.cleaner.backoff.ms", Some("50"));
     harness::eventually(
-        "only the last of a key is left of closed segments",
+        "closed segments keep only the last record of each key",
         std::time::Duration::from_secs(60),
         || {
             let records = requests::fetch(&mut connection, "compacted", 0).records.unwrap_or_default();

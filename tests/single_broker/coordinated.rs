@@ -44,9 +44,9 @@ impl Transactional {
     fn write(&self, values: &[&str]) {
         self.0.begin_transaction().expect("a transaction");
         for value in values {
-            self.0.send(BaseRecord::<(), str>::to(TOPIC).partition(0).payload(value)).expect("a place in its queue");
+            self.0.send(BaseRecord::<(), str>::to(TOPIC).partition(0).payload(value)).expect("the queue has space");
         }
-        self.0.flush(PATIENCE).expect("all is written");
+        self.0.flush(PATIENCE).expect("all records are written");
     }
 
     fn commit(&self) -> Result<(), KafkaError> {
@@ -54,7 +54,7 @@ impl Transactional {
     }
 
     fn abort(&self) {
-        self.0.abort_transaction(PATIENCE).expect("it is aborted");
+        self.0.abort_transaction(PATIENCE).expect("the transaction is aborted");
     }
 }
 
@@ -137,7 +137,7 @@ fn an_unused_transactional_id_expires() {
     idle.commit().unwrap();
     let mut connection = broker.connect();
     let asked = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId("x".into())]);
-    eventually("it is forgotten", PATIENCE, || {
+    eventually("the transactional id has expired", PATIENCE, || {
         (connection.ask(&asked, 0).transaction_states[0].error_code == NOT_FOUND).then_some(())
     });
     idle.0.begin_transaction().unwrap();
@@ -161,7 +161,7 @@ fn many_producers_each_have_their_own_transaction() {
             producer.write(&[&format!("{number}-{round}")]);
             match round % 3 {
                 0 => producer.abort(),
-                _ => producer.commit().expect("it is committed"),
+                _ => producer.commit().expect("the transaction is committed"),
             }
         }
     };

@@ -67,7 +67,7 @@ fn ended_while_writing(client: usize) {
         assert_eq!(found[number].1.value, numbered(number).value, "at offset {number}");
         assert_eq!(found[number].0, number as i64);
     }
-    assert_eq!(requests::lookup(&mut broker.connect(), "kills", LATEST).0, sent as i64, "something is there twice");
+    assert_eq!(requests::lookup(&mut broker.connect(), "kills", LATEST).0, sent as i64, "a record is duplicated");
 }
 
 /// An idempotent producer goes on through kills on the same port; nothing it was told is stored may be missing, nothing

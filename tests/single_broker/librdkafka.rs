@@ -83,7 +83,7 @@ impl Stream for LibrdkafkaStream {
         if let Some(value) = &record.value {
             wire = wire.payload(value.as_slice());
         }
-        self.producer.send(wire).map_err(|(error, _)| error).expect("room in the queue");
+        self.producer.send(wire).map_err(|(error, _)| error).expect("the queue has space");
     }
 
     fn settled(&self) -> usize {

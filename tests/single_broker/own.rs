@@ -80,7 +80,7 @@ impl Client for Own {
             for chunk in records.chunks(batch_records) {
                 let mut deliveries = Vec::new();
                 for record in chunk {
-                    deliveries.push(producer.queue(outgoing(topic, record)).await.expect("room in the queue"));
+                    deliveries.push(producer.queue(outgoing(topic, record)).await.expect("the queue has space"));
                 }
                 producer.flush().await;
                 for delivery in deliveries {
@@ -139,7 +139,7 @@ async fn note(number: usize, delivery: Delivery, outcomes: Arc<Mutex<Vec<Outcome
 impl Stream for OwnStream {
     fn send(&mut self, number: usize, record: &Record) {
         let queued = self.runtime.block_on(self.producer.queue(outgoing(&self.topic, record)));
-        let delivery = queued.expect("room in the queue");
+        let delivery = queued.expect("the queue has space");
         let _inside = self.runtime.enter();
         self.waiting.spawn(note(number, delivery, Arc::clone(&self.outcomes)));
     }

@@ -95,7 +95,7 @@ pub fn batches(mut records: &[u8]) -> Vec<(BatchHeader, Bytes)> {
     let mut out = Vec::new();
     while !records.is_empty() {
         let size = BatchHeader::parse(records).expect("a batch").size_in_bytes();
-        let header = tidemark_record::batch::verify(&records[..size]).expect("a whole batch with a true checksum");
+        let header = tidemark_record::batch::verify(&records[..size]).expect("a complete batch with a valid checksum");
         out.push((header, Bytes::copy_from_slice(&records[..size])));
         records = &records[size..];
     }

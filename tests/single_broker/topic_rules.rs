@@ -95,7 +95,11 @@ fn max_message_bytes_is_the_batch_as_sent() {
         builder.append_plain(T0, None, Some(&[b'x'; 100_000]));
         builder.build().unwrap()
     };
-    assert_eq!(requests::produce(&mut connection, "sized", -1, packed).error_code, 0, "small once packed");
+    assert_eq!(
+        requests::produce(&mut connection, "sized", -1, packed).error_code,
+        0,
+        "the compressed batch is small enough"
+    );
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub fn read(broker: &Broker, isolation: &str, last: &str) -> Vec<String> {
     list.add_partition_offset(TOPIC, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut values: Vec<String> = Vec::new();
-    eventually("all is read", PATIENCE, || {
+    eventually("all records are read", PATIENCE, || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
             values.push(String::from_utf8(message.expect("a record").payload().unwrap().to_vec()).unwrap());
         }
@@ -111,7 +111,11 @@ fn a_late_request_gets_a_fencing_error() {
     let mut connection = broker.connect();
     requests::create(&mut connection, TOPIC, 1, &[]);
     assert_eq!(produce(&mut connection, TOPIC, within(1, 0, "a")), (0, 0));
-    assert_eq!(produce(&mut connection, TOPIC, batch(1, 0, 1, "b").build().unwrap()).0, INVALID_TXN_STATE, "not of it");
+    assert_eq!(
+        produce(&mut connection, TOPIC, batch(1, 0, 1, "b").build().unwrap()).0,
+        INVALID_TXN_STATE,
+        "the batch is not part of the transaction"
+    );
     assert_eq!(produce(&mut connection, TOPIC, within(1, 0, "a")), (0, 0), "a repeat");
     assert_eq!(end(&mut connection, TOPIC, (1, 0), true, 5), 0);
     assert_eq!(end(&mut connection, TOPIC, (1, 0), true, 4), FENCED, "a coordinator that another has replaced");
@@ -143,7 +147,7 @@ fn a_waiting_reader_is_answered_by_the_end_of_a_transaction() {
     for sequence in 1..20 {
         assert_eq!(produce(&mut connection, TOPIC, within(1, sequence, &value)).0, 0);
     }
-    assert!(!waiting.is_finished(), "nothing that it may see is there");
+    assert!(!waiting.is_finished(), "no committed record is available");
     assert_eq!(end(&mut connection, TOPIC, (1, 0), true, 0), 0);
     let (found, after) = waiting.join().unwrap();
     assert_eq!((found.last_stable_offset, found.high_watermark), (21, 21));

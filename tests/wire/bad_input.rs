@@ -91,8 +91,8 @@ fn batches_are_refused_with_the_right_code() {
         ("K12 magic 1", "plain", with_byte(&three, 16, 1), InvalidRecord),
         ("K13 count 0", "plain", count(0, 2), InvalidRecord),
         ("K13 count -1", "plain", count(-1, -2), InvalidRecord),
-        ("K13 count above what is there", "plain", count(4, 3), InvalidRecord),
-        ("K13 count below what is there", "plain", count(2, 1), InvalidRecord),
+        ("K13 count above the number of records", "plain", count(4, 3), InvalidRecord),
+        ("K13 count below the number of records", "plain", count(2, 1), InvalidRecord),
         ("K13 count i32::MAX", "plain", count(i32::MAX, i32::MAX - 1), InvalidRecord),
         ("K13 packed, count i32::MAX", "plain", packed(&[(57, i32::MAX), (23, i32::MAX - 1)]), InvalidRecord),
         ("K13 last delta", "plain", count(3, 7), InvalidRecord),
@@ -152,10 +152,7 @@ fn sequences_and_acks() {
     };
     let unknown = ResponseError::NotEnoughReplicas.code();
     let answer = connection.ask(&transactional(Some("t")), 9);
-    assert_eq!(
-        answer.responses[0].partition_responses[0].error_code, unknown,
-        "K14 nobody coordinates transactions yet"
-    );
+    assert_eq!(answer.responses[0].partition_responses[0].error_code, unknown, "K14 no transaction coordinator yet");
     // The coordinator exists after the first lookup, and then reports the id as unknown.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text("t")]);
     assert_eq!(connection.ask(&find, 4).coordinators[0].error_code, 0);
@@ -273,7 +270,7 @@ fn fetches_out_of_bounds() {
     attacked.assert_unharmed_by("K22");
     let epoch = |epoch: i32| fetch("plain", vec![from(0, 0).with_current_leader_epoch(epoch)]);
     let code = connection.ask(&epoch(i32::MAX), 11).responses[0].partitions[0].error_code;
-    assert_eq!(code, ResponseError::UnknownLeaderEpoch.code(), "K23 an epoch to come");
+    assert_eq!(code, ResponseError::UnknownLeaderEpoch.code(), "K23 a future epoch");
     let unknown = fetch("plain", vec![]).with_session_id(4711).with_session_epoch(3);
     assert_eq!(connection.ask(&unknown, 11).error_code, ResponseError::FetchSessionIdNotFound.code(), "K23 session id");
     let session = connection.ask(&fetch("plain", vec![from(0, 0)]).with_session_epoch(0), 11).session_id;

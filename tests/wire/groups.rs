@@ -69,7 +69,7 @@ fn assignor_metadata_is_opaque_until_a_conversion() {
         ("2^31 - 1 topics", topics(i32::MAX), vec![]),
         ("-2 topics", topics(-2), vec![]),
         ("a name of -9 bytes", [&[0, 1, 0, 0, 0, 1][..], &(-9_i16).to_be_bytes()].concat(), vec![]),
-        ("a name that is no text", b"\0\x01\0\0\0\x01\0\x02\xff\xfe\xff\xff\xff\xff\0\0\0\0".to_vec(), vec![]),
+        ("a name that is not UTF-8", b"\0\x01\0\0\0\x01\0\x02\xff\xfe\xff\xff\xff\xff\0\0\0\0".to_vec(), vec![]),
         ("an assignment of text", topics(1), b"not an assignment".to_vec()),
         ("an assignment of 2^31 - 1 topics", topics(1), [&[0, 1][..], &i32::MAX.to_be_bytes()].concat()),
     ];
@@ -134,7 +134,7 @@ fn invalid_consumer_requests() {
     }
     let rows: [(&str, ConsumerGroupHeartbeatRequest, ResponseError); 7] = [
         ("100,000 topics", good("m").with_subscribed_topic_names(topics(100_000)), UnknownServerError),
-        ("a regex that is none", by("("), InvalidRegularExpression),
+        ("an invalid regex", by("("), InvalidRegularExpression),
         ("a regex that grows", by("((a{1000}){1000}){1000}"), InvalidRegularExpression),
         ("a regex that looks back", by(r"(a)\1"), InvalidRegularExpression),
         (
@@ -158,7 +158,7 @@ fn invalid_consumer_requests() {
     assert_eq!(
         (lives.error_code, lives.member_epoch),
         (0, known.member_epoch),
-        "nothing of that has touched the group"
+        "the rejected requests did not change the group"
     );
 }
 

@@ -44,13 +44,13 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Optio
     for at in seen..bytes.len() {
         if bytes[at] == b'\n' {
             if at == 0 || bytes[at - 1] != b'\r' {
-                return Err(Refusal::Malformed("a line of the head ends without CR"));
+                return Err(Refusal::Malformed("a request line or header ends without CR"));
             }
             if bytes[..at].ends_with(b"\r\n\r") {
                 return if at < limits.head_bytes_max { Ok(Some(at + 1)) } else { Err(Refusal::HeadersTooLarge) };
             }
         } else if bytes[at].is_ascii_control() && !matches!(bytes[at], b'\r' | b'\t') {
-            return Err(Refusal::Malformed("the head has a control character"));
+            return Err(Refusal::Malformed("the request line or a header has a control character"));
         }
     }
     let line = bytes.len().min(limits.head_bytes_max);
@@ -178,7 +178,7 @@ impl<'a> Iterator for Lines<'a> {
             Some(Ok(&rest[..at]))
         } else {
             self.0 = None;
-            Some(Err(Refusal::Malformed("the head has a CR without LF")))
+            Some(Err(Refusal::Malformed("the request line or a header has a CR without LF")))
         }
     }
 }

@@ -217,7 +217,7 @@ impl<S> GuardedStream<S> {
             return Poll::Pending;
         }
         if matches!(self.phase, Phase::Head { .. }) && !self.buffer.is_empty() {
-            self.refuse(Refusal::Malformed("the head does not end: an empty line is missing after the headers"));
+            self.refuse(Refusal::Malformed("an empty line is missing after the headers"));
         }
         Poll::Ready(())
     }

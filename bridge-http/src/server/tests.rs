@@ -375,7 +375,7 @@ async fn slow_senders_are_disconnected() {
     };
     let mut first = [0; 12];
     tokio::select! {
-        () = dripping => panic!("cut without an answer"),
+        () = dripping => panic!("the connection closes without a response"),
         answered = timeout(PATIENCE, read.read_exact(&mut first)) => drop(answered.unwrap().unwrap()),
     }
     assert_eq!(&first, b"HTTP/1.1 408");
@@ -503,7 +503,7 @@ async fn a_client_that_reads_nothing_is_disconnected() {
     bridge.stop().await;
     let mut taken = Vec::new();
     let _ = timeout(PATIENCE, deaf.read_to_end(&mut taken)).await.unwrap();
-    assert!(taken.len() < 32 << 20, "{} bytes came all the same", taken.len());
+    assert!(taken.len() < 32 << 20, "{} bytes arrived anyway", taken.len());
 }
 
 #[tokio::test]

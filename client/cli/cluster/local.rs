@@ -63,7 +63,9 @@ impl LocalCluster {
     pub fn plan_observer(&self) -> Result<LocalNode, Failure> {
         let id = self.nodes.iter().map(|node| node.id).max().unwrap_or(0) + 1;
         let planned = on_free_ports(id..=id, self.is_secure())?.into_iter().next();
-        planned.map(|node| LocalNode { voter: false, ..node }).ok_or_else(|| Failure::new("no broker could be planned"))
+        planned
+            .map(|node| LocalNode { voter: false, ..node })
+            .ok_or_else(|| Failure::new("the cluster would have no brokers"))
     }
 
     pub fn exists(dir: &Path) -> bool {
@@ -222,7 +224,7 @@ mod tests {
         let data = dir.path().join("tidemark-data");
         assert!(LocalCluster::plan_from(dir.path(), &data, 3).is_err());
         std::fs::create_dir(&data).unwrap();
-        #[allow(clippy::disallowed_methods, reason = "a test stands outside the seams")]
+        #[allow(clippy::disallowed_methods, reason = "tests use the real clock, disk and network")]
         std::fs::write(data.join("meta.properties"), b"version=1\nnode.id=2\n").unwrap();
         let cluster = LocalCluster::plan_from(dir.path(), &data, 3).unwrap();
         assert_eq!(
@@ -248,6 +250,6 @@ mod tests {
         assert_eq!(LocalCluster::load(dir.path()).unwrap(), cluster);
         let ports: std::collections::BTreeSet<u16> =
             cluster.nodes.iter().flat_map(|node| [node.kafka, node.http, node.raft]).collect();
-        assert!(ports.len() >= 9, "every port of the first three is another");
+        assert!(ports.len() >= 9, "the first three brokers have distinct ports");
     }
 }

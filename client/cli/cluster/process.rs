@@ -84,7 +84,7 @@ impl LocalNode {
     pub fn is_running(&self, cluster: &LocalCluster) -> bool {
         let Some(pid) = Pid::from_raw(self.pid).filter(|_| self.pid > 0) else { return false };
         let data = cluster.data(self.id);
-        #[allow(clippy::disallowed_methods, reason = "the system's table of processes")]
+        #[allow(clippy::disallowed_methods, reason = "this reads the system's process table")]
         let line = std::fs::read(format!("/proc/{}/cmdline", self.pid)).unwrap_or_default();
         let named = line.split(|byte| *byte == 0).any(|argument| argument == data.as_os_str().as_encoded_bytes());
         named && test_kill_process(pid).is_ok()

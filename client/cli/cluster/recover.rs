@@ -186,9 +186,9 @@ fn holds_data(dir: &Path) -> bool {
 fn failure(error: RecoverError) -> Failure {
     let failure = Failure::new(&error);
     match error {
-        RecoverError::OtherCluster { .. } => failure.next("give the directories of one cluster only"),
+        RecoverError::OtherCluster { .. } => failure.next("pass only directories that belong to the same cluster"),
         RecoverError::LeftOut(_) => failure.next("leave it out here, and move it away before its broker starts"),
-        RecoverError::NoMetadata => failure.next("give the directory of a broker that votes on the metadata, too"),
+        RecoverError::NoMetadata => failure.next("also pass the directory of a voter of the metadata quorum"),
         RecoverError::NoData(_) => failure.next("name the directories that brokers were started with (--data)"),
         _ => failure,
     }

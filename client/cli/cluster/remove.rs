@@ -79,7 +79,7 @@ async fn ensure_empty(admin: &Admin, id: i32) -> Result<(), Failure> {
     let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
     if held > 0 {
         return Err(Failure::new(format!("broker {id} holds {held} partitions"))
-            .next(format!("`tidemark cluster drain {id}` moves them to others")));
+            .next(format!("`tidemark cluster drain {id}` moves them to other brokers")));
     }
     Ok(())
 }
@@ -97,7 +97,7 @@ async fn remove_voter(
     }
     let others: Vec<i32> = voters.into_iter().filter(|voter| *voter != id).collect();
     if others.is_empty() {
-        return Err(Failure::new(format!("broker {id} is the only one that votes on the cluster's metadata"))
+        return Err(Failure::new(format!("broker {id} is the only voter of the metadata quorum"))
             .next("`tidemark cluster voters ID` lets another broker vote"));
     }
     set_voters(admin, &others, local, report_change).await

@@ -317,7 +317,7 @@ impl ClusterState {
         if rows.iter().any(Row::is_stuck) {
             writeln!(
                 out,
-                "a partition without a leader, or with half of its replicas in sync or fewer, takes no writes: start the others"
+                "a partition accepts no writes without a leader or with at most half of its replicas in sync; start the missing brokers"
             )?;
             writeln!(out, "  if their disks are lost: `tidemark cluster recover`, with all brokers stopped")?;
         }

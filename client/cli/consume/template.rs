@@ -43,7 +43,7 @@ impl FromStr for Template {
                     rest.next();
                     literal.push('}');
                 }
-                '}' => return Err("a `}` without its `{`; write `}}` for a brace".into()),
+                '}' => return Err("the template has a `}` without a `{`; write `}}` for a brace".into()),
                 '{' => {
                     let (name, after) = rest.as_str().split_once('}').ok_or("a `{` without its `}`")?;
                     pieces.push(Piece::Text(std::mem::take(&mut literal)));

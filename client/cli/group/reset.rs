@@ -64,7 +64,7 @@ impl Reset {
         let places = partitions(&admin, group, &self.topic, &self.partition).await?;
         if places.is_empty() {
             return Err(
-                Failure::new(format!("group {group} has committed nothing")).next("name a topic: --topic TOPIC")
+                Failure::new(format!("group {group} has no committed offsets")).next("name a topic: --topic TOPIC")
             );
         }
         let changes = plan(&admin, places, self.to, time::now_ms()).await?;

@@ -153,8 +153,10 @@ impl Audit {
         let topic = Log::topic_id_in(disk, &self.dir).or_else(|| headers.first().map(|(_, header)| header.topic_id));
         for (base_offset, header) in headers {
             if Some(header.topic_id) != topic {
-                let text =
-                    format!("{base_offset:020}.log belongs to topic {}, the directory to another", header.topic_id);
+                let text = format!(
+                    "{base_offset:020}.log belongs to topic {}, but its directory belongs to another topic",
+                    header.topic_id
+                );
                 self.remark(text, Remedy::None);
             }
             if partition.is_some_and(|partition| partition != header.partition) {

@@ -235,7 +235,7 @@ fn recover(
 fn reopen(directory: &Directory, audit: &Audit, print_line: LinePrinter) -> Result<(), Failure> {
     let header = audit.segments.iter().find_map(|segment| segment.header);
     let Some(header) = header else {
-        return Err(Failure::new(format!("{}: no segment has a whole header", audit.dir.display())));
+        return Err(Failure::new(format!("{}: no segment has a complete header", audit.dir.display())));
     };
     let identity = LogIdentity { topic_id: header.topic_id, partition: header.partition };
     let opened = Log::open(directory.disk.clone(), &audit.dir, identity, LogConfig::default(), Extent::LastSegment);

@@ -76,7 +76,7 @@ impl Move {
 /// Returns the number of partitions of a topic.
 async fn partitions(admin: &Admin, topic: &str) -> Result<usize, Failure> {
     let described = admin.describe_topics(&[topic]).await?.into_iter().next();
-    let (_, described) = described.ok_or_else(|| Failure::new(format!("topic {topic} is not described")))?;
+    let (_, described) = described.ok_or_else(|| Failure::new(format!("the broker did not describe topic {topic}")))?;
     Ok(described?.partitions.len())
 }
 

@@ -107,7 +107,7 @@ impl Produce {
         let producer = Producer::new(client, self.config());
         let (typed, is_message) = (source.typed, source.whole);
         if typed {
-            output::note("each line that you type is a record; Ctrl-D ends");
+            output::note("each line that you type is a record; press Ctrl-D to finish");
         }
         let shows_bar = !typed && !is_message && std::io::stderr().is_terminal();
         let bar = progress::bar(shows_bar, source.bytes, Unit::Bytes);

@@ -21,7 +21,7 @@ pub(super) fn parse(line: &[u8], topic: &str) -> Result<ProducerRecord, String> 
     // kcat calls the value `payload`.
     let payload = fields.get("payload").filter(|_| fields.get("value").is_none());
     let Some(value) = fields.get("value").or(payload) else {
-        return Err("no `value` (null writes a tombstone)".into());
+        return Err("the member `value` is missing (null writes a tombstone)".into());
     };
     record.value = content(value, fields.text("value_encoding").as_deref())?;
     record.key = fields.get("key").map_or(Ok(None), |key| content(key, fields.text("key_encoding").as_deref()))?;
@@ -36,7 +36,7 @@ pub(super) fn parse(line: &[u8], topic: &str) -> Result<ProducerRecord, String> 
 
 fn object(line: &[u8]) -> Result<Fields<'_>, String> {
     serde_json::from_slice(line).map_err(|cause| match line.trim_ascii_start().first() {
-        Some(b'[') => "a JSON array: write one object on each line, as `jq -c '.[]'` does".to_owned(),
+        Some(b'[') => "the input is a JSON array: write one object on each line, as `jq -c '.[]'` does".to_owned(),
         Some(b'{') if cause.is_eof() => {
             "the JSON object does not end: write each on one line, as `jq -c .` does".to_owned()
         }
@@ -272,7 +272,7 @@ mod tests {
             ("5", "not a JSON object"),
             ("[", "jq -c '.[]'"),
             ("{", "jq -c ."),
-            (r#"{"key":"a"}"#, "no `value`"),
+            (r#"{"key":"a"}"#, "`value` is missing"),
             (r#"{"value":{"base64":"*"}}"#, "bad base64"),
             (r#"{"value":"","headers":5}"#, "`headers`"),
             (r#"{"value":"","headers":[5]}"#, "header 5"),

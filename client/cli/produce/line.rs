@@ -46,7 +46,8 @@ impl LineFormat {
             None => (None, line),
             Some(separator) => {
                 let place = place(line, separator);
-                let place = place.ok_or_else(|| format!("no `{}` between key and value", separator.escape_debug()))?;
+                let place = place
+                    .ok_or_else(|| format!("the line has no `{}` between key and value", separator.escape_debug()))?;
                 (Some(Bytes::copy_from_slice(&line[..place])), &line[place + separator.len()..])
             }
         };

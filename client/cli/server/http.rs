@@ -42,7 +42,7 @@ pub(super) async fn run(
         serve_in(host, listener, client, bridge, metrics_page, shutdown).await.map_err(|error| error.to_string())
     };
     if let Err(error) = served.await {
-        tracing::error!(error, "HTTP is not served");
+        tracing::error!(error, "the HTTP bridge is not running");
         let _ = stopped.wait_for(|stopped| *stopped).await;
     }
 }

@@ -69,7 +69,7 @@ impl Mirroring {
         tasks::spawn(TaskKind::Signals, async move {
             match mirroring.await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::error!(%error, "nothing is mirrored"),
+                Ok(Err(error)) => tracing::error!(%error, "the mirror has stopped, so nothing is mirrored"),
                 Err(error) => tracing::error!(%error, "the mirror has failed: restart the broker to mirror again"),
             }
         });

@@ -19,7 +19,7 @@ pub const CRC_START: usize = 21;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The input is shorter than a header, or than the length in the header.
-    #[error("batch is cut short: {have} bytes of {need}")]
+    #[error("the batch is truncated: it has {have} of {need} bytes")]
     Truncated {
         /// Bytes present.
         have: usize,
@@ -33,7 +33,7 @@ pub enum BatchError {
     #[error("magic {0} is not 2")]
     Magic(i8),
     /// CRC-32C over bytes 21..end differs from the header's.
-    #[error("crc {found:#010x} is not the stored {stored:#010x}")]
+    #[error("the computed CRC {found:#010x} differs from the stored CRC {stored:#010x}")]
     Crc {
         /// The checksum in the header.
         stored: u32,

@@ -36,7 +36,7 @@ pub enum CompressionError {
         cause: String,
     },
     /// The output would exceed the limit.
-    #[error("inflates to more than {cap} bytes")]
+    #[error("the records decompress to more than {cap} bytes")]
     TooLarge {
         /// The limit in bytes.
         cap: usize,

@@ -110,9 +110,10 @@ impl<'a> SnappyBlocks<'a> {
     fn new(bytes: &'a [u8]) -> Result<Self, CompressionError> {
         let (rest, framed) = match bytes.strip_prefix(XERIAL_MAGIC) {
             None => (bytes, false),
-            Some(behind) => {
-                (behind.get(XERIAL_VERSIONS.len()..).ok_or_else(|| snappy_damage("frame head is cut short"))?, true)
-            }
+            Some(behind) => (
+                behind.get(XERIAL_VERSIONS.len()..).ok_or_else(|| snappy_damage("the frame header is truncated"))?,
+                true,
+            ),
         };
         Ok(Self { rest, framed, block: Vec::new(), taken: 0 })
     }
@@ -134,9 +135,9 @@ impl<'a> SnappyBlocks<'a> {
             return Ok(std::mem::take(&mut self.rest));
         }
         let (length, after) =
-            self.rest.split_first_chunk::<4>().ok_or_else(|| snappy_damage("block length is cut short"))?;
+            self.rest.split_first_chunk::<4>().ok_or_else(|| snappy_damage("a block length is truncated"))?;
         let length = u32::from_be_bytes(*length) as usize;
-        let (block, after) = after.split_at_checked(length).ok_or_else(|| snappy_damage("block is cut short"))?;
+        let (block, after) = after.split_at_checked(length).ok_or_else(|| snappy_damage("a block is truncated"))?;
         self.rest = after;
         Ok(block)
     }
@@ -148,7 +149,7 @@ impl<'a> SnappyBlocks<'a> {
             return Err(CompressionError::TooLarge { cap });
         }
         if claim > block.len().saturating_mul(32) {
-            return Err(snappy_damage("a block claims more than snappy can hold"));
+            return Err(snappy_damage("a snappy block declares an impossible size"));
         }
         self.taken = 0;
         self.block.resize(claim, 0);
@@ -220,7 +221,7 @@ mod tests {
                     if checked {
                         let middle = bytes.len() / 2;
                         bytes[middle] ^= 1;
-                        assert!(all(Compression::Lz4, &bytes).is_err(), "a checksum was not looked at");
+                        assert!(all(Compression::Lz4, &bytes).is_err(), "a checksum was not verified");
                     }
                 }
             }

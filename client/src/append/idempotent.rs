@@ -100,7 +100,7 @@ impl IdempotentWriter {
             check(topic, partition, response.error_code, response.error_message)?;
             let verdicts: Vec<_> = response.verdicts.iter().filter_map(RecordVerdict::verdict).collect();
             if verdicts.len() != records.len() {
-                let cause = format!("{} verdicts for {} records", verdicts.len(), records.len());
+                let cause = format!("the broker returned {} results for {} records", verdicts.len(), records.len());
                 return Err(ClientError::Malformed {
                     address: connection.address().to_owned(),
                     api: "IdempotentAppend",

@@ -69,7 +69,7 @@ async fn reset(
                 Ok(None) if spec != OffsetSpec::Latest => open.push((topic, partition, OffsetSpec::Latest)),
                 Err(error) if error.retryable() => open.push((topic, partition, spec)),
                 Err(error) if !error.kafka_error().is_some_and(KafkaError::metadata_stale) => return Err(error.into()),
-                Ok(None) | Err(_) => tracing::warn!(topic, partition, "the partition is gone"),
+                Ok(None) | Err(_) => tracing::warn!(topic, partition, "the partition no longer exists"),
             }
         }
     }

@@ -277,7 +277,7 @@ async fn a_cancelled_send_releases_its_buffer_space() {
         assert!(producer.queue(half.clone()).now_or_never().is_none(), "the topic is not known yet");
     }
     let sent = tokio::time::timeout(Duration::from_secs(60), producer.send(half)).await;
-    assert_eq!(sent.expect("there is room").unwrap().offset, Some(0));
+    assert_eq!(sent.expect("the buffer has space").unwrap().offset, Some(0));
 }
 
 #[tokio::test(start_paused = true)]

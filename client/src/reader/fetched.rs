@@ -133,7 +133,7 @@ pub(super) fn next_batch(records: &mut Bytes) -> Result<Batch, String> {
     let header = BatchHeader::parse(records).map_err(|cause| cause.to_string())?;
     let size = header.size_in_bytes();
     if size > records.len() {
-        return Err(format!("batch is cut short: {} bytes of {size}", records.len()));
+        return Err(format!("the batch is truncated: it has {} of {size} bytes", records.len()));
     }
     let bytes = records.split_to(size);
     batch::verify(&bytes).map_err(|cause| cause.to_string())?;

@@ -69,7 +69,7 @@ impl Reader {
             return Ok(reader);
         }
         let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
-        let error = error.with_message(Some(format!("the topic has {partitions} partitions, from 0")));
+        let error = error.with_message(Some(format!("the topic has {partitions} partitions, numbered from 0")));
         Err(ClientError::kafka(Subject::Partition(topic.to_owned(), partition), error).into())
     }
 

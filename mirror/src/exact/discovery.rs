@@ -197,7 +197,7 @@ async fn claim(clusters: &Clusters, topic: &TopicListing, name: &str, known_epoc
     {
         tracing::debug!(copy = name, %error, "the settings will be applied with the next report");
     }
-    tracing::info!(topic = topic.name, copy = name, epoch = copy.epoch, "topic is mirrored");
+    tracing::info!(topic = topic.name, copy = name, epoch = copy.epoch, "the topic is mirrored");
     add_partitions(clusters, topic, CopyHandle::of(&copy), copy.partitions, Arc::new(settings)).await
 }
 

@@ -76,7 +76,7 @@ impl Mirror {
         for (name, reason) in found.refused {
             self.remove_topic(&name);
             if self.refused.get(&name) != Some(&reason) {
-                tracing::error!(topic = name, %reason, "topic is not mirrored");
+                tracing::error!(topic = name, %reason, "the topic is not mirrored");
                 self.refused.insert(name, reason);
             }
         }
@@ -233,7 +233,7 @@ impl Mirror {
                 self.discovery_due = self.discovery_due.map(|_| Instant::now());
             }
             _ if !is_logged && partition.error == message => {
-                tracing::warn!(topic = key.0, partition = key.1, %error, "cannot copy; the mirror keeps retrying");
+                tracing::warn!(topic = key.0, partition = key.1, %error, "copying failed; the mirror keeps retrying");
             }
             _ => {}
         }

@@ -284,7 +284,7 @@ mod tests {
         let (old, new, later) = (batch(3, 2, 0), batch(5, 3, 0), batch(9, 1, 1));
         let taken = partition.take(&stored(&[old, new.clone(), later.clone()])).unwrap().unwrap();
         assert_eq!((taken.expected_end, taken.progress.next_offset, taken.progress.count), (5, 10, 4));
-        assert!(std::mem::take(&mut partition.is_unsaved), "its epochs are news");
+        assert!(std::mem::take(&mut partition.is_unsaved), "the batch adds new epochs");
         assert_eq!(taken.records, [new, later].concat());
         assert_eq!((partition.sent, partition.copied, partition.lag()), (10, 5, 5));
         assert!(partition.take(&stored(&[batch(10, 1, 1)])).unwrap().is_some() && !partition.is_unsaved);
@@ -314,7 +314,7 @@ mod tests {
         (0..50).for_each(|_| partition.fail(&CopyError::Unreachable("an outage".to_owned())).unwrap());
         let behind = CopyError::SourceBehind("it ends at 3".to_owned());
         let tries = (0..).take_while(|_| partition.fail(&behind).is_ok()).count();
-        assert_eq!(tries, BEHIND_MAX as usize, "it had its time after the outage, too");
+        assert_eq!(tries, BEHIND_MAX as usize, "the grace period after the outage has also passed");
         assert!(partition.fail(&CopyError::Diverged("gone".to_owned())).is_err());
     }
 }

@@ -41,7 +41,7 @@ pub async fn run(
     let mirroring = async {
         loop {
             let clusters = Arc::new(connect(&source, &target).await?);
-            tracing::info!(source = clusters.source_id, target = clusters.target_id, "mirror has begun");
+            tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
             let mut mirror = Mirror::new(clusters.clone(), config.clone());
             tokio::select! {
                 () = follow_limit(&clusters.target, &clusters.source_id, &config.bandwidth) => {}

@@ -45,7 +45,7 @@ const KEYS: &[(&str, KeyUse, &str)] = &[
     ("ssl.protocol ssl.provider ssl.keymanager.* ssl.trustmanager.* \
       ssl.secure.random.* ssl.client.auth security.providers", Ignored, "it configures Java's TLS library or a server"),
     ("security.protocol ssl.* sasl.*", Used, "a security setting of the client"),
-    ("refresh.groups.enabled refresh.groups.interval.seconds", Ignored, "groups are listed anew for every checkpoint"),
+    ("refresh.groups.enabled refresh.groups.interval.seconds", Ignored, "groups are listed again for every checkpoint"),
     ("tasks.max tasks.max.enforce", Ignored, "one process copies all partitions of a flow concurrently"),
     ("use.incremental.alter.configs", Ignored, "Kafka 4.0 removed it; settings are always changed incrementally"),
     ("add.source.alias.to.metrics", Ignored, "Kafka 4.0 removed it; metrics always have the label source"),

@@ -53,7 +53,7 @@ async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
         refused.into_iter().filter(|(_, code, _)| *code != ResponseError::TopicAlreadyExists.code()).collect();
     // One line is logged, however many topics the request names.
     if let Some((topic, _, error)) = refused.first() {
-        tracing::info!(topic, error, others = refused.len() - 1, "topic not created automatically");
+        tracing::info!(topic, error, others = refused.len() - 1, "the topic could not be created automatically");
     }
 }
 

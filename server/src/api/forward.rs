@@ -8,7 +8,7 @@ use bytes::Bytes;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
     /// The other broker is not the controller either.
-    #[error("not the controller")]
+    #[error("the broker is not the controller")]
     NotController {
         /// The controller's id, if that broker knows it.
         leader: Option<i32>,

@@ -72,7 +72,7 @@ impl ControllerRequest {
                         }
                         Ok(Err(error)) => {
                             let api = self.api.name;
-                            tracing::debug!(api, leader, %error, "request not forwarded");
+                            tracing::debug!(api, leader, %error, "the request could not be forwarded to the controller");
                         }
                         Err(_) => {}
                     }

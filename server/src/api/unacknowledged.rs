@@ -89,7 +89,7 @@ mod tests {
         assert!(!connection.begin(sent(0, 0)) && connection.begin(sent(0, 5)) && !connection.begin(sent(1, 5)));
         connection.end(sent(0, 0), Some(ResponseError::NotLeaderOrFollower));
         connection.end(sent(0, 5), Some(ResponseError::OutOfOrderSequenceNumber));
-        assert!(connection.begin(sent(0, 5)), "the first comes again");
+        assert!(connection.begin(sent(0, 5)), "the first batch is retried");
         assert!(!connection.begin(sent(0, 0)));
         connection.end(sent(0, 0), None);
         assert!(!connection.begin(sent(0, 5)));

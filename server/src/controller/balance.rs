@@ -136,7 +136,7 @@ mod tests {
         let mut image = image(&[(1, &[1, 2]), (2, &[1, 2]), (3, &[2, 3]), (-1, &[1])]);
         let none = BTreeSet::new();
         assert_eq!(moves(&misplaced(&image, &none)), [(1, 2, 1)]);
-        assert!(misplaced(&image, &BTreeSet::from([1])).is_empty(), "home is about to stop");
+        assert!(misplaced(&image, &BTreeSet::from([1])).is_empty(), "the preferred replica is about to stop");
         fence(&mut image, 1);
         assert!(misplaced(&image, &none).is_empty());
     }

@@ -20,7 +20,7 @@ const REGISTER_WITH_LISTENERS: u8 = 16;
 
 /// The bytes are not a valid message of this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a controller message that this version knows")]
+#[error("this version does not recognise the controller message")]
 pub struct MessageError;
 
 /// The registration of a broker (Kafka `BrokerRegistrationRequest`).

@@ -270,18 +270,22 @@ mod tests {
         assert_eq!(change(&mut image, None), Err(ControllerError::NoReassignmentInProgress));
         change(&mut image, Some(&[4, 2, 1])).unwrap();
         let target = vec![Replica::new(4, 1), Replica::new(2, 0), Replica::new(1, 0)];
-        assert_eq!(info(&image).target, Some(target), "who is there already stays, who comes is new");
+        assert_eq!(info(&image).target, Some(target), "existing replicas are kept, and added ones are new");
         change(&mut image, Some(&[5, 4, 1])).unwrap();
-        assert_eq!(info(&image).wanted()[..2], [Replica::new(5, 2), Replica::new(4, 1)], "4 is on its way already");
+        assert_eq!(
+            info(&image).wanted()[..2],
+            [Replica::new(5, 2), Replica::new(4, 1)],
+            "the replica on broker 4 is already being added"
+        );
         change(&mut image, None).unwrap();
         assert_eq!((info(&image).is_reassigning(), info(&image).broker_ids()), (false, vec![1, 2, 3]));
-        assert!(info(&image).target.is_some(), "the leader has yet to take back what it did");
+        assert!(info(&image).target.is_some(), "the leader has yet to revert its change");
         change(&mut image, Some(&[4, 2, 1])).unwrap();
         assert_eq!(info(&image).wanted()[0], Replica::new(4, 1), "it may be a member by now");
         change(&mut image, None).unwrap();
         reached(&mut image);
         change(&mut image, Some(&[4, 2, 1])).unwrap();
-        assert_eq!(info(&image).wanted()[0], Replica::new(4, 3), "what was out comes back as another");
+        assert_eq!(info(&image).wanted()[0], Replica::new(4, 3), "a removed replica returns as a new incarnation");
     }
 
     #[test]
@@ -318,11 +322,7 @@ mod tests {
         change(&mut image, Some(&[2, 3, 4])).unwrap();
         assert_eq!(info(&image).wanted(), [Replica::new(2, 1), Replica::new(3, 0), Replica::new(4, 2)]);
         change(&mut image, None).unwrap();
-        assert_eq!(
-            info(&image).wanted()[1],
-            Replica::new(2, 1),
-            "taking the move back does not bring the lost log back"
-        );
+        assert_eq!(info(&image).wanted()[1], Replica::new(2, 1), "cancelling the move does not restore the lost log");
         let again = plan_replacement(&image, id, 0, Replica::new(2, 1)).unwrap();
         again.iter().for_each(|record| image.apply(record));
         assert_eq!(info(&image).wanted()[1], Replica::new(2, 3));
@@ -352,12 +352,12 @@ mod tests {
             plan_replacement(&image, id, 0, lost).unwrap().iter().for_each(|record| image.apply(record));
             let info = &image.topic_by_id(id).unwrap().partitions[0];
             assert!(info.is_gone(lost) && !info.is_gone(stays));
-            assert!(!moves || info.target == wanted, "it goes where it went");
-            assert!(!has_majority_without(&image, id, 0, stays), "it is the last");
+            assert!(!moves || info.target == wanted, "the target is unchanged");
+            assert!(!has_majority_without(&image, id, 0, stays), "this is the last replica");
             let incarnation = Uuid::nil();
             let mut silent = image.clone();
             silent.apply(&MetadataRecord::FenceBroker { broker_id: 1, incarnation });
-            assert!(!has_majority_without(&silent, id, 0, lost), "nobody is up");
+            assert!(!has_majority_without(&silent, id, 0, lost), "no broker is running");
         }
     }
 

@@ -66,7 +66,7 @@ mod tests {
     fn report(image: &mut Image, broker_id: i32, led: &Leadership) -> usize {
         let records = plan(image, broker_id, led);
         records.iter().for_each(|record| image.apply(record));
-        assert!(!needs_report(image, broker_id, led), "said once is enough");
+        assert!(!needs_report(image, broker_id, led), "one report is enough");
         records.len()
     }
 
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(image.topic("t").unwrap().partitions[0].isr, [1, 2, 3]);
         let target = vec![Replica::new(4, 1), Replica::new(2, 0), Replica::new(3, 0)];
         image.apply(&MetadataRecord::PartitionTarget { topic_id: TOPIC, partition: 0, target: Some(target.clone()) });
-        assert_eq!(report(&mut image, 2, &led(4, &[1, 2, 3], &replicas)), 0, "not there yet");
+        assert_eq!(report(&mut image, 2, &led(4, &[1, 2, 3], &replicas)), 0, "the target is not reached yet");
         let reached: Vec<Replica> = target.iter().rev().copied().collect();
         assert_eq!(report(&mut image, 2, &led(4, &[2, 3, 4], &reached)), 3);
         let info = &image.topic("t").unwrap().partitions[0];

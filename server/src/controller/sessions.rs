@@ -191,7 +191,7 @@ mod tests {
     fn a_new_controller_gives_a_whole_session_to_all() {
         let (image, mut sessions) = (image(false), Sessions::new(SESSION_MS));
         sessions.restart(&Image::default(), 49_000);
-        assert!(sessions.silent(&image, 50_000).is_empty(), "registered under the one before, seen now");
+        assert!(sessions.silent(&image, 50_000).is_empty(), "the broker registered with the previous controller");
         assert!(sessions.silent(&image, 50_000 + SESSION_MS - 1).is_empty());
         assert_eq!(sessions.silent(&image, 50_000 + SESSION_MS).len(), 2);
     }
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(sessions.leaving(), BTreeSet::from([2]));
         let shy = Heartbeat { wants_fence: true, ..heartbeat(2, 1) };
         assert_eq!(sessions.heard(&shy, unfenced.broker(2).unwrap(), 0), Next::Fence);
-        assert!(sessions.leaving().is_empty(), "it stays after all");
+        assert!(sessions.leaving().is_empty(), "the broker no longer wants to stop");
         assert_eq!(sessions.heard(&shy, fenced.broker(2).unwrap(), 0), Next::Stay);
     }
 }

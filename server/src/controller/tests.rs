@@ -185,5 +185,5 @@ async fn the_log_starts_at_the_newest_snapshot_and_gives_the_same_image() {
         starts.push(start);
     }
     starts.dedup();
-    assert!((4..20).contains(&starts.len()), "again and again, and not each time: {starts:?}");
+    assert!((4..20).contains(&starts.len()), "snapshots are taken repeatedly, but not after every change: {starts:?}");
 }

@@ -79,7 +79,7 @@ impl Controller {
             tasks::spawn(TaskKind::Order, async move {
                 let Transfer { topic_id, partition, from, to } = transfer;
                 if let Err(why) = answer.await {
-                    tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "leadership not transferred");
+                    tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "the leadership could not be transferred");
                 }
                 drop(slot);
             });

@@ -85,7 +85,7 @@ impl JournalError {
 /// ends, and recovery decides at the next start.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error(
-    "the journal could not {action}: {cause}; nothing more is acknowledged. Check the disk, then start again: what was acknowledged is recovered"
+    "the journal could not {action}: {cause}; nothing more is acknowledged. Check the disk, then start again: all acknowledged records are recovered"
 )]
 pub struct JournalFailed {
     /// `write` or `sync`.

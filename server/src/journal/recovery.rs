@@ -180,7 +180,7 @@ impl Recovery {
             let bytes_behind_header = |len: u64| len.saturating_sub(FILE_HEADER_LEN);
             let from = Lsn(part.header.start.0.saturating_add(bytes_behind_header(part.file.len)));
             let to = Lsn(part.header.start.0.saturating_add(bytes_behind_header(part.header.len)));
-            tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "journal file is truncated");
+            tracing::error!(path = %part.file.path.display(), len = part.file.len, was = part.header.len, "a journal file is truncated");
             self.damage.push(Damage::of(from, to, None));
         }
         self.damage.sort_by_key(|damage| damage.from);

@@ -169,7 +169,11 @@ fn corruption_below_a_synced_mark_is_damage_and_never_a_clean_end() {
             if byte - start >= 72 {
                 assert_eq!(damage.entry, Some((ReplicaId(7), victim as u64)));
             }
-            assert_eq!(damage.only, damage.entry.map(|(replica, _)| replica), "one record is one replica's loss");
+            assert_eq!(
+                damage.only,
+                damage.entry.map(|(replica, _)| replica),
+                "a damaged record affects only one replica"
+            );
             let expected: Vec<u64> = (0..6).filter(|index| *index != victim as u64).collect();
             assert_eq!(replayed(&recovery), expected);
         }
@@ -463,7 +467,7 @@ fn a_clean_end_is_distinguished_from_a_torn_tail() {
     // Corrupt the file header and the first record header before anything in the file is synced.
     let left = disk.process_killed();
     left.corrupt(&file, 20, 1);
-    assert_eq!(torn(&left), None, "its records tell what it was");
+    assert_eq!(torn(&left), None, "the header is rebuilt from the records");
     left.corrupt(&file, 64 + 20, 1);
     assert_eq!(torn(&left), Some(TornTail { only: None }));
     // The next startup notes the torn tail in the record that overwrites it.
@@ -474,7 +478,7 @@ fn a_clean_end_is_distinguished_from_a_torn_tail() {
     let journal = recovery.start(2, SALT).unwrap();
     journal.append(&Record::BootEpoch { epoch: 2, torn: torn_here, nonce: 0 }, None).unwrap();
     let (recovery, mut found) = (open(&left).unwrap(), Vec::new());
-    assert_eq!(recovery.torn(), None, "what lies behind it is of the process before");
+    assert_eq!(recovery.torn(), None, "the bytes after the end are from the previous process");
     recovery
         .replay(|_, record| {
             found.extend(matches!(record, OwnedRecord::BootEpoch { .. }).then_some(record));
@@ -496,7 +500,7 @@ fn old_records_in_a_reused_file_are_not_a_torn_tail() {
             journal.sync_blocking(journal.written()).unwrap();
             let replay_from = journal.mark();
             journal.checkpoint(&Checkpoint { replay_from, boot_epoch: 1, ..Checkpoint::default() }).unwrap();
-            assert_eq!(torn(&disk.process_killed()), None, "checkpoint behind entry {index}");
+            assert_eq!(torn(&disk.process_killed()), None, "checkpoint after entry {index}");
             used_again = used_again.max(journal_files(&disk).len());
         }
     }

@@ -93,7 +93,7 @@ pub enum AppendError {
         next: u64,
     },
     /// The bytes are not a valid frame.
-    #[error("not a frame: {0}")]
+    #[error("the bytes are not a frame: {0}")]
     Frame(#[from] tidemark_record::BatchError),
 }
 

@@ -503,7 +503,7 @@ fn retention_asks_for_whole_expired_segments() {
     let start = log.expired_log_start(0).unwrap().unwrap();
     assert!(start > 100 && start < 200);
     log.set_config(LogConfig { retention_bytes: 0, ..config() });
-    assert_eq!(log.expired_log_start(0).unwrap(), Some(200), "nothing may stay");
+    assert_eq!(log.expired_log_start(0).unwrap(), Some(200), "all segments must be deleted");
     log.set_config(LogConfig { retention_bytes: 500, deletes: false, ..config() });
     assert_eq!(log.expired_log_start(0).unwrap(), None);
 }
@@ -580,9 +580,9 @@ fn a_sealed_segment_that_is_lost_or_cut_short_leaves_a_hole_that_is_refused() {
         for inside in [from, to - 1] {
             assert!(matches!(log.read(inside, 100, true, 200), Err(ReadError::Damaged { .. })));
         }
-        assert_eq!(read_batches(&log, to, 200).len() as i64, (200 - to) / 5, "all that lies behind is served");
+        assert_eq!(read_batches(&log, to, 200).len() as i64, (200 - to) / 5, "all later records are served");
         let before = read_batches_below(&log, from);
-        assert_eq!(before as i64, from / 5, "all that lies before is served, and nothing beyond it at once");
+        assert_eq!(before as i64, from / 5, "all earlier records are served, and the read stops at the gap");
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) enum Close {
     #[error("the session has expired")]
     SessionExpired,
     /// `connections.max.idle.ms`.
-    #[error("idle for too long")]
+    #[error("the connection was idle for too long")]
     Idle,
     #[error("a frame did not arrive in time")]
     SlowFrame,

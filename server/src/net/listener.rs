@@ -70,7 +70,7 @@ pub(super) async fn accept_loop(
             }
             Err(error) => {
                 if let Some(suppressed) = net.log_limit.allow() {
-                    tracing::warn!(%error, suppressed, "connection not accepted");
+                    tracing::warn!(%error, suppressed, "cannot accept a connection");
                 }
                 sleep(ACCEPT_BACKOFF).await;
             }

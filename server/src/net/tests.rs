@@ -296,7 +296,7 @@ async fn too_many_connections_are_refused_and_others_stay() {
     let (mut first, mut second) = (fixture.connect_tcp().await, fixture.connect_tcp().await);
     for stream in [&mut first, &mut second] {
         stream.write_all(&api_versions(8)).await.unwrap();
-        assert_eq!(next_answer(stream).await, 8, "those inside the process count for nobody");
+        assert_eq!(next_answer(stream).await, 8, "in-process connections are not counted");
     }
     let mut third = fixture.connect_tcp().await;
     assert!(is_closed(&mut third).await);
@@ -322,7 +322,7 @@ async fn slow_frames_from_one_address_hold_up_no_other() {
     let mut other = fixture.connect_tcp_from("127.0.0.2").await;
     other.write_all(&long).await.unwrap();
     assert_eq!(timeout(Duration::from_secs(20), next_answer(&mut other)).await.unwrap(), 1);
-    assert!(fixture.net.budget.free_bytes() >= 6 << 20, "a quarter is for one address");
+    assert!(fixture.net.budget.free_bytes() >= 6 << 20, "one address may use a quarter");
     // The requests get their memory one after another.
     let rest = slow.iter_mut().map(async |stream| {
         stream.write_all(&long[128 << 10..]).await.unwrap();

@@ -47,7 +47,7 @@ pub enum RunError {
     #[error("{0}")]
     Disk(Arc<str>),
     /// The last checkpoint could not be written; the next start replays the journal instead.
-    #[error("stopped without a last checkpoint: {0}; what was acknowledged is recovered at the next start")]
+    #[error("the broker stopped without a final checkpoint: {0}; acknowledged records are recovered at the next start")]
     Close(#[from] StorageError),
     /// Another process has this broker's id.
     #[error(

@@ -61,7 +61,7 @@ impl MetadataLog for PartitionLog {
     fn start_at(&self, offset: i64) -> Starting<'_> {
         Box::pin(async move {
             let started = tokio::time::timeout(COMMIT_WITHIN, self.partition.start_at(offset)).await;
-            started.map_err(|_| "not committed in time".to_owned())?.map_err(|error| error.to_string())
+            started.map_err(|_| "the records were not committed in time".to_owned())?.map_err(|error| error.to_string())
         })
     }
 
@@ -101,7 +101,11 @@ impl PartitionLog {
     /// Reports a change that may or may not be committed later, as after a loss of leadership.
     fn unknown(&self) -> ProposeError {
         let (node_id, within) = (self.node_id, COMMIT_WITHIN);
-        tracing::warn!(node_id, ?within, "metadata is not committed in time: are enough brokers up?");
+        tracing::warn!(
+            node_id,
+            ?within,
+            "the metadata change was not committed in time; check that a majority of the voters is running"
+        );
         ProposeError::NotController { leader: None }
     }
 
@@ -249,7 +253,7 @@ fn hand_out_all<B: AsRef<[u8]>>(
     while offset < end() {
         let next = hand_out(read(offset)?.as_ref(), &mut each)?;
         if next <= offset {
-            return Err(unreadable(format!("nothing follows offset {offset}")));
+            return Err(unreadable(format!("there is no record after offset {offset}")));
         }
         offset = next;
     }
@@ -275,7 +279,7 @@ fn hand_out(mut rest: &[u8], each: &mut impl FnMut(i64, &[MetadataRecord], i64))
     Ok(next_offset)
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+#[allow(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn unreadable(cause: impl ToString) -> StartError {
     StartError::Metadata(cause.to_string())
 }

@@ -94,7 +94,7 @@ mod tests {
         let budget = Budget::new(40 * UNIT_BYTES);
         let [one, other] = [budget.part_of_one(), budget.part_of_one()];
         let held = one.charge(usize::MAX).await;
-        assert_eq!(budget.free_bytes(), 0, "a frame above the whole takes all of it, wherever it comes from");
+        assert_eq!(budget.free_bytes(), 0, "a frame larger than the budget takes all of it, from any address");
         drop(held);
         let held = one.charge(10 * UNIT_BYTES).await;
         assert!(!one.is_calm() && other.is_calm() && budget.is_calm());

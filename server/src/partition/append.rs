@@ -250,7 +250,7 @@ pub enum AppendError {
         log_end_offset: i64,
     },
     /// NOT_ENOUGH_REPLICAS (19).
-    #[error("{in_sync} replicas in sync, {needed} needed")]
+    #[error("{in_sync} replicas are in sync, but {needed} are required")]
     NotEnoughReplicas {
         /// Replicas in sync.
         in_sync: usize,
@@ -258,7 +258,7 @@ pub enum AppendError {
         needed: usize,
     },
     /// The batch is in the log, but too few replicas are in sync: NOT_ENOUGH_REPLICAS_AFTER_APPEND (20).
-    #[error("{in_sync} replicas in sync, {needed} needed; the batch may stay")]
+    #[error("{in_sync} replicas are in sync, but {needed} are required; the batch may remain in the log")]
     NotEnoughReplicasAfterAppend {
         /// Replicas in sync.
         in_sync: usize,

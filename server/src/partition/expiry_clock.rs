@@ -90,7 +90,11 @@ impl Partitions {
         let trusted = trust.judge(wall_ms, monotonic_ms, newest);
         if !trusted && trust.held_since_ms != before {
             let newest_record_ms = trust.newest.0;
-            tracing::warn!(wall_ms, newest_record_ms, "the clock jumped ahead: nothing expires by time for a day");
+            tracing::warn!(
+                wall_ms,
+                newest_record_ms,
+                "the clock jumped ahead, so time-based expiry is suspended for a day"
+            );
         }
         trusted.then_some(wall_ms)
     }
@@ -122,7 +126,7 @@ mod tests {
         assert!(trust.judge(NOW + GAP_MS_MAX, 1000, || NOW));
         let mut trust = Trust::default();
         assert!(trust.judge(0, 0, || NOW));
-        assert!(!trust.judge(NOW + YEAR_MS, 1000, || NOW), "and not to a far future");
+        assert!(!trust.judge(NOW + YEAR_MS, 1000, || NOW), "the clock may not jump far into the future");
     }
 
     #[test]

@@ -95,10 +95,10 @@ mod tests {
         let mut solo = PartitionInfo::new(first_replicas(&[1]));
         assert_eq!((Presence::of(&solo, 1), Presence::of(&solo, 2)), (Presence::Solo, Presence::Absent));
         solo.target = Some(vec![metadata::Replica::new(1, 0), metadata::Replica::new(2, 1)]);
-        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "its log goes on as a group's");
+        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "the log becomes that of a Raft group");
         assert_eq!(Presence::of(&solo, 2), member(2, 1, Begin::Filled));
         solo.target = Some(vec![metadata::Replica::new(2, 1)]);
-        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "it moves away, by way of a group");
+        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "a move goes through a Raft group");
         assert_eq!(Presence::of(&solo, 2), member(2, 1, Begin::Filled));
         let mut group = PartitionInfo::new(first_replicas(&[1, 2, 3]));
         let voters = [1, 2, 3].map(|id| NodeId::new(id, 0)).to_vec();
@@ -107,9 +107,17 @@ mod tests {
         group.leader = 2;
         assert_eq!([1, 2].map(|id| Presence::of(&group, id).leads_first()), [Some(false), Some(true)]);
         group.leader_epoch = 4;
-        assert_eq!(Presence::of(&group, 2), member(2, 0, Begin::Filled), "who comes late is filled by the leader");
+        assert_eq!(
+            Presence::of(&group, 2),
+            member(2, 0, Begin::Filled),
+            "the leader fills a replica that is added later"
+        );
         group.target = Some(vec![metadata::Replica::new(1, 0), metadata::Replica::new(4, 1)]);
         assert_eq!(Presence::of(&group, 4), member(4, 1, Begin::Filled));
-        assert_eq!(Presence::of(&group, 2), member(2, 0, Begin::Never), "who leaves stays to the end, if it is there");
+        assert_eq!(
+            Presence::of(&group, 2),
+            member(2, 0, Begin::Never),
+            "an existing replica stays until its removal is complete"
+        );
     }
 }

@@ -66,12 +66,12 @@ mod tests {
         assert_eq!((reassignment.reached(4), reassignment.reached(5)), (new.clone(), Vec::new()));
         reassignment.follow(Some(&old));
         reassignment.reach(4, &nodes(&new));
-        assert!(reassignment.reached(4).is_empty(), "they are not wanted any more");
+        assert!(reassignment.reached(4).is_empty(), "the target has changed");
         reassignment.reach(4, &nodes(&old));
         reassignment.follow(Some(&old));
         assert_eq!(reassignment.reached(4), old, "the image changed elsewhere");
         reassignment.follow(Some(&new));
         reassignment.follow(Some(&old));
-        assert!(reassignment.reached(4).is_empty(), "others were wanted meanwhile");
+        assert!(reassignment.reached(4).is_empty(), "the target was different in between");
     }
 }

@@ -295,10 +295,10 @@ async fn retention_ms_and_retention_bytes_and_cleanup_policy_drop_old_segments()
     assert_eq!(partition.log_start_offset(), 1, "compact keeps");
     fixture.set(&[("cleanup.policy", "delete")]);
     fixture.partitions.apply_retention().await;
-    assert_eq!(partition.log_start_offset(), 3, "the active segment holds a young record");
+    assert_eq!(partition.log_start_offset(), 3, "the active segment holds a recent record");
     fixture.clock.set(NOW + 20 * 365 * 86_400_000);
     fixture.partitions.apply_retention().await;
-    assert_eq!(partition.log_start_offset(), 3, "a clock that jumped is not believed");
+    assert_eq!(partition.log_start_offset(), 3, "a clock that jumped is not trusted");
     let again = fixture.after_power_cut(9);
     assert_eq!((again.partition().log_start_offset(), again.partition().log_end_offset()), (3, 5));
 }
@@ -307,7 +307,7 @@ async fn retention_ms_and_retention_bytes_and_cleanup_policy_drop_old_segments()
 async fn retention_bytes_0_deletes_everything() {
     let (fixture, partition) = Fixture::topic(&[("retention.bytes", "0")]);
     committed(append(&partition, NOW)).await;
-    assert_eq!(base_offsets(&partition, 0), [0], "until retention looks at it");
+    assert_eq!(base_offsets(&partition, 0), [0], "the record stays until retention runs");
     fixture.partitions.apply_retention().await;
     assert_eq!((partition.log_start_offset(), partition.log_end_offset()), (1, 1));
     assert_eq!(committed(append(&partition, NOW)).await, 1);
@@ -360,9 +360,9 @@ async fn with_one_replica_acks_1_promises_what_acks_all_does() {
     for offset in 0..20 {
         let append = partition.append(&batch(NOW, 9), &AppendOptions::client(AckLevel::Leader)).unwrap();
         assert_eq!(committed(append).await, offset);
-        assert_eq!(partition.high_watermark(), offset + 1, "it is visible");
+        assert_eq!(partition.high_watermark(), offset + 1, "the record is visible");
         let after = fixture.after_power_cut(offset as u64).partition().log_end_offset();
-        assert_eq!(after, offset + 1, "it survives a power cut");
+        assert_eq!(after, offset + 1, "the record survives a power cut");
     }
 }
 
@@ -379,10 +379,10 @@ async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_
     }
     assert_eq!(fixture.storage.journal_syncs(), syncs);
     let found = |fixture: &Fixture, seed| fixture.after_power_cut(seed).partition().log_end_offset();
-    assert!((0..20).any(|seed| found(&fixture, seed) < 10), "a power cut may take them");
+    assert!((0..20).any(|seed| found(&fixture, seed) < 10), "a power cut may lose the records");
     fixture.set(&[("flush.messages", "2")]);
     append(&partition, NOW);
-    assert!((0..20).all(|seed| found(&fixture, seed) == 11), "flush.messages: those before it too");
+    assert!((0..20).all(|seed| found(&fixture, seed) == 11), "flush.messages also syncs the earlier records");
     append(&partition, NOW);
     append(&partition, NOW);
     assert!((0..20).all(|seed| found(&fixture, seed) == 13), "flush.messages");
@@ -586,10 +586,10 @@ async fn a_member_of_another_incarnation_is_created_once_the_old_one_has_gone() 
     let made = tokio::select! {
         made = made => made,
         () = Arc::clone(&partitions).run_groups() => panic!("it runs for ever"),
-        () = tokio::time::sleep(Duration::from_secs(30)) => panic!("it was not made"),
+        () = tokio::time::sleep(Duration::from_secs(30)) => panic!("the partition was not created"),
     };
     assert_eq!(made.replica.node(), Some(NodeId::new(1, 1)));
-    assert_eq!(storage.replicas().len(), 2, "it, and the metadata's log");
+    assert_eq!(storage.replicas().len(), 2, "only this log and the metadata log exist");
     let entries = disk.read_dir(Path::new(DIR)).unwrap();
     assert_eq!(entries.iter().filter(|entry| entry.name.starts_with("t-0")).count(), 1, "{entries:?}");
 }

@@ -29,7 +29,7 @@ pub(super) enum Close {
     HeaderChecksum,
     #[error("a frame's body does not match its checksum")]
     BodyChecksum,
-    #[error("a frame of unknown form {0}")]
+    #[error("a frame has the unknown type {0}")]
     Form(u8),
     #[error("a frame of {len} bytes is above the limit of {max}")]
     TooLong { len: usize, max: usize },

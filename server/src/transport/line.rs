@@ -162,7 +162,7 @@ impl PeerConnection {
         let mut state = self.state();
         state.back_off = self.shared.config.back_off_min;
         if state.said.take().is_some() {
-            tracing::info!(broker = self.to, lane = self.lane.name(), "broker reached again");
+            tracing::info!(broker = self.to, lane = self.lane.name(), "the broker is reachable again");
         }
     }
 
@@ -184,9 +184,9 @@ impl PeerConnection {
         if close.is_stall() {
             self.log_once(&error);
         } else if !close.is_notable() {
-            tracing::debug!(broker = self.to, lane = self.lane.name(), %close, "connection to a broker ended");
+            tracing::debug!(broker = self.to, lane = self.lane.name(), %close, "the connection to a broker ended");
         } else if let Some(suppressed) = self.shared.log_limit.allow() {
-            tracing::warn!(broker = self.to, lane = self.lane.name(), %close, suppressed, "connection to a broker closed");
+            tracing::warn!(broker = self.to, lane = self.lane.name(), %close, suppressed, "the connection to a broker was closed");
         }
         let calls = self.back_off(&CallError::Unreachable { broker_id: self.to, why: why.clone() });
         let unsent = if close.is_stall() { error.clone() } else { CallError::Unreachable { broker_id: self.to, why } };
@@ -258,7 +258,7 @@ impl PeerConnection {
             CallError::NotAdmitted { why, .. } if *why != NotAdmitted::NoCluster => {
                 tracing::warn!(broker, lane, %host, port, %why, next_step = why.next_step(), "a broker rejects calls from this broker");
             }
-            error => tracing::info!(broker, lane, %host, port, %error, "broker not reached"),
+            error => tracing::info!(broker, lane, %host, port, %error, "cannot connect to a broker"),
         }
     }
 }

@@ -65,7 +65,7 @@ pub(super) async fn accept_loop(port: Port, mut listener: Listener) {
             }
             (Err(error), _) => {
                 if let Some(suppressed) = port.shared.log_limit.allow() {
-                    tracing::warn!(%error, suppressed, "connection of a broker not accepted");
+                    tracing::warn!(%error, suppressed, "cannot accept a connection from a broker");
                 }
                 sleep(ACCEPT_BACKOFF).await;
             }
@@ -90,12 +90,12 @@ impl Port {
         if let Close::Unauthenticated(_) = close {
             audit::login_failed(None, peer, "broker TLS", &close);
         } else if !close.is_notable() {
-            tracing::debug!(%peer, %close, "connection of a broker ended");
+            tracing::debug!(%peer, %close, "a connection from a broker ended");
         } else if let Some(suppressed) = shared.log_limit.allow() {
             if let Close::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } = &close {
-                tracing::error!(%peer, %close, suppressed, next_step = why.next_step(), "connection of a broker refused");
+                tracing::error!(%peer, %close, suppressed, next_step = why.next_step(), "a connection from a broker was refused");
             } else {
-                tracing::warn!(%peer, %close, suppressed, "connection of a broker closed");
+                tracing::warn!(%peer, %close, suppressed, "a connection from a broker was closed");
             }
         }
     }

@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
                 if len <= max {
                     self.writer.push(Form::Answer, kind, id, body);
                 } else {
-                    self.refuse(id, kind, format!("its answer of {len} bytes is above the limit of {max}"));
+                    self.refuse(id, kind, format!("its response of {len} bytes is above the limit of {max}"));
                 }
             }
             Err(Refusal::Answer(text)) => self.refuse(id, kind, text),

@@ -188,7 +188,7 @@ impl Node {
 async fn until(what: impl Fn() -> bool) {
     let since = tokio::time::Instant::now();
     while !what() {
-        assert!(since.elapsed() < 2 * PATIENCE, "it does not come true");
+        assert!(since.elapsed() < 2 * PATIENCE, "the condition did not become true in time");
         tokio::task::yield_now().await;
         tokio::time::sleep(Duration::from_millis(1)).await;
     }

@@ -130,7 +130,7 @@ impl Fixture {
     async fn until(&self, is_so: impl Fn() -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !is_so() {
-            assert!(Instant::now() < deadline, "it does not come about");
+            assert!(Instant::now() < deadline, "the condition did not become true in time");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }

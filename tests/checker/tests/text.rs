@@ -67,10 +67,13 @@ fn hostile_lines_are_named_by_number() {
         (r#"{"index":1,"time_ns":4,"type":"final","state":"end"}"#, "time_ns 4 follows 5"),
         (r#"{"index":1,"time_ns":6,"process":4294967296,"type":"ok","f":"send"}"#, "process is out of range"),
         (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"seek"}"#, "unknown f"),
-        (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":[["s","a-0",1.5]]}"#, "1.5 is no value"),
-        (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":[["s","a-0",1,-4]]}"#, "-4 is no offset"),
+        (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":[["s","a-0",1.5]]}"#, "1.5 is not a value"),
+        (
+            r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":[["s","a-0",1,-4]]}"#,
+            "-4 is not an offset",
+        ),
         (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":[["z",1]]}"#, "unknown micro-op"),
-        (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":["s"]}"#, "no list that begins"),
+        (r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"send","ops":["s"]}"#, "not a list that begins"),
         (
             r#"{"index":1,"time_ns":6,"process":0,"type":"ok","f":"poll","ops":[["p",{"a-0":[[1]]}]]}"#,
             "[offset, value]",

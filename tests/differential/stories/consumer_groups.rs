@@ -89,13 +89,13 @@ fn refusals(peer: &mut Peer, topic: Uuid) {
         ("an empty instance", good.clone().with_instance_id(Some(text("")))),
         ("an empty rack", good.clone().with_rack_id(Some(text("")))),
         ("no timeout", good.clone().with_rebalance_timeout_ms(-1)),
-        ("no partitions said", good.clone().with_topic_partitions(None)),
+        ("null partitions", good.clone().with_topic_partitions(None)),
         ("partitions of its own", owning(good.clone(), topic, &[0])),
         ("no subscription", good.clone().with_subscribed_topic_names(None)),
         ("an unknown assignor", good.clone().with_server_assignor(Some(text("fair")))),
-        ("an epoch below all", beat(peer, group, "a", -3)),
-        ("away without a name", beat(peer, group, "a", -2)),
-        ("a regex that is none", good.clone().with_subscribed_topic_regex(Some(text("a(")))),
+        ("an epoch below the valid range", beat(peer, group, "a", -3)),
+        ("a temporary leave without an instance id", beat(peer, group, "a", -2)),
+        ("an invalid regex", good.clone().with_subscribed_topic_regex(Some(text("a(")))),
     ];
     for (case, request) in cases {
         ask(peer, case, &request);
@@ -123,7 +123,7 @@ fn hostile(peer: &mut Peer, topic: Uuid) {
         ("a regex that looks back", by(r"(a)\1")),
         ("partitions below 0", owning(known.clone(), topic, &[-1, i32::MIN])),
         ("an epoch of 2^31 - 1", beat(peer, group, "known", i32::MAX)),
-        ("it still lives", known),
+        ("the member is still in the group", known),
     ];
     for (case, request) in cases {
         // Texts above 32 KiB close the connection.
@@ -161,25 +161,25 @@ fn epochs(peer: &mut Peer, topic: Uuid) {
     ask(peer, "the first joins again", &request);
     describe(peer, "one member", group);
     let request = beat(peer, group, "a", 2);
-    ask(peer, "the first lives", &request);
+    ask(peer, "the first sends a heartbeat", &request);
     let request = join(peer, group, "b");
     ask(peer, "the second joins", &request);
     describe(peer, "a member that waits", group);
     let request = beat(peer, group, "a", 2);
-    ask(peer, "the first hears of it", &request);
-    ask(peer, "the first says nothing", &request);
-    describe(peer, "a member that gives back", group);
+    ask(peer, "the first learns of the revocation", &request);
+    ask(peer, "the first omits its partitions", &request);
+    describe(peer, "a member that is revoking", group);
     ask(peer, "the second waits", &beat(peer, group, "b", 3));
     ask(peer, "the first has one too many", &owning(request.clone(), topic, &[0, 1, 2]));
-    ask(peer, "the first has given back", &owning(request.clone(), topic, &[0, 1]));
-    ask(peer, "the answer was lost", &owning(request.clone(), topic, &[0, 1]));
+    ask(peer, "the first has revoked", &owning(request.clone(), topic, &[0, 1]));
+    ask(peer, "the response was lost", &owning(request.clone(), topic, &[0, 1]));
     ask(peer, "an old epoch with too much", &owning(request.clone(), topic, &[0, 1, 2]));
     ask(peer, "an old epoch", &request);
-    ask(peer, "an epoch to come", &beat(peer, group, "a", 9));
+    ask(peer, "a future epoch", &beat(peer, group, "a", 9));
     ask(peer, "a stranger", &beat(peer, group, "x", 3));
-    ask(peer, "a stranger leaves", &beat(peer, group, "x", -1));
-    ask(peer, "the second gets its own", &beat(peer, group, "b", 3));
-    describe(peer, "both have their own", group);
+    ask(peer, "an unknown member leaves", &beat(peer, group, "x", -1));
+    ask(peer, "the second gets its partitions", &beat(peer, group, "b", 3));
+    describe(peer, "both have their partitions", group);
     let member = |id: &str, generation: i32| Member { id: id.to_owned(), generation, instance: None };
     let commits = [
         ("its own", member("a", 3), 0),
@@ -187,7 +187,7 @@ fn epochs(peer: &mut Peer, topic: Uuid) {
         ("its own, by an old epoch", member("a", 1), 0),
         ("another's, by the epoch before", member("a", 2), 3),
         ("another's", member("a", 3), 3),
-        ("an epoch to come", member("a", 4), 0),
+        ("a future epoch", member("a", 4), 0),
         ("a stranger's", member("x", 3), 0),
         ("nobody's", Member::outside(), 0),
     ];
@@ -206,9 +206,9 @@ fn epochs(peer: &mut Peer, topic: Uuid) {
     ask(peer, "the second has left", &beat(peer, group, "b", 3));
     ask(peer, "the first gets all", &beat(peer, group, "a", 3));
     ask(peer, "the first reads nothing", &beat(peer, group, "a", 4).with_subscribed_topic_names(Some(Vec::new())));
-    ask(peer, "the first has given back all", &owning(beat(peer, group, "a", 4), topic, &[]));
+    ask(peer, "the first has revoked all", &owning(beat(peer, group, "a", 4), topic, &[]));
     ask(peer, "the first leaves", &beat(peer, group, "a", -1));
-    describe(peer, "nobody is left", group);
+    describe(peer, "no member is left", group);
     peer.ask("DeleteGroups, a consumer group", &delete, 2);
     describe(peer, "it is deleted", group);
 }
@@ -221,10 +221,10 @@ fn returns(peer: &mut Peer, topic: Uuid) {
     let first = ask(peer, "returns: the first joins", &request).member_epoch;
     let request = join(peer, group, "b");
     let second = ask(peer, "returns: the second joins", &request).member_epoch;
-    ask(peer, "returns: the first hears of it", &beat(peer, group, "a", first));
+    ask(peer, "returns: the first learns of the revocation", &beat(peer, group, "a", first));
     ask(peer, "returns: the second leaves", &beat(peer, group, "b", -1));
     let request = owning(beat(peer, group, "a", first), topic, &[0, 1]);
-    ask(peer, "returns: the first has given back", &request);
+    ask(peer, "returns: the first has revoked", &request);
     describe(peer, "returned to", group);
     ask(peer, "returns: the first lives", &beat(peer, group, "a", second + 1));
 }
@@ -236,19 +236,19 @@ fn statics(peer: &mut Peer) {
     let named = |request: ConsumerGroupHeartbeatRequest| request.with_instance_id(Some(text("one")));
     let request = named(join(peer, group, "a"));
     ask(peer, "a name", &request);
-    ask(peer, "a name again", &request);
-    ask(peer, "a name that is taken", &named(join(peer, group, "b")));
-    ask(peer, "a name that is another's", &named(beat(peer, group, "b", 2)));
+    ask(peer, "the same instance id again", &request);
+    ask(peer, "an instance id that is in use", &named(join(peer, group, "b")));
+    ask(peer, "another member's instance id", &named(beat(peer, group, "b", 2)));
     ask(peer, "an unknown name", &beat(peer, group, "a", 2).with_instance_id(Some(text("two"))));
-    ask(peer, "another's name leaves", &named(beat(peer, group, "b", -2)));
-    ask(peer, "a name leaves for now", &named(beat(peer, group, "a", -2)));
-    describe(peer, "a name that is away", group);
-    ask(peer, "a name that is away lives", &named(beat(peer, group, "a", 2)));
-    ask(peer, "a name comes back", &named(join(peer, group, "b")));
-    ask(peer, "its former self", &named(beat(peer, group, "a", 2)));
-    describe(peer, "a name that is back", group);
-    ask(peer, "a name leaves for good", &named(beat(peer, group, "b", -1)));
-    describe(peer, "a name that is gone", group);
+    ask(peer, "a leave with another member's instance id", &named(beat(peer, group, "b", -2)));
+    ask(peer, "a static member leaves temporarily", &named(beat(peer, group, "a", -2)));
+    describe(peer, "a static member that is away", group);
+    ask(peer, "a heartbeat of a static member that is away", &named(beat(peer, group, "a", 2)));
+    ask(peer, "a static member returns", &named(join(peer, group, "b")));
+    ask(peer, "the previous member id", &named(beat(peer, group, "a", 2)));
+    describe(peer, "a static member that has returned", group);
+    ask(peer, "a static member leaves permanently", &named(beat(peer, group, "b", -1)));
+    describe(peer, "a static member that has left", group);
 }
 
 fn assignors(peer: &mut Peer) {
@@ -293,24 +293,24 @@ fn both_protocols(peer: &mut Peer, topic: Uuid) {
     let all = [all, (0..4_i32).flat_map(i32::to_be_bytes).collect(), vec![0xff; 4]].concat();
     let all: &'static [u8] = Box::leak(all.into_boxed_slice());
     assert_eq!(peer.prepare(&old.sync(peer, group, &[(&old.id, all)]), 3).error_code, 0);
-    ask(peer, "a stranger to a classic group", &beat(peer, group, "n", 1));
+    ask(peer, "an unknown member of a classic group", &beat(peer, group, "n", 1));
     let request = join(peer, group, "n");
     ask(peer, "one joins a classic group", &request);
     describe(peer, "both protocols", group);
     peer.ask("Heartbeat, the old one among new ones", &old.heartbeat(peer, group), 3);
     peer.ask("SyncGroup, the old one before it joins", &old.sync(peer, group, &[]), 3);
     let request = classic(peer, group, &old, &[0, 1, 2, 3]);
-    peer.ask("JoinGroup, the old one has to give back", &request, 3);
-    peer.ask("SyncGroup, the old one has to give back", &old.sync(peer, group, &[]), 3);
-    peer.ask("Heartbeat, the old one has given back", &old.heartbeat(peer, group), 3);
+    peer.ask("JoinGroup, the old one has to revoke", &request, 3);
+    peer.ask("SyncGroup, the old one has to revoke", &old.sync(peer, group, &[]), 3);
+    peer.ask("Heartbeat, the old one has revoked", &old.heartbeat(peer, group), 3);
     ask(peer, "the new one waits for the old one", &beat(peer, group, "n", 2));
     let request = classic(peer, group, &old, &[0, 1]);
-    let again = peer.ask("JoinGroup, the old one has given back", &request, 3).expect("an answer");
+    let again = peer.ask("JoinGroup, the old one has revoked", &request, 3).expect("an answer");
     let old = Member { generation: again.generation_id, ..old };
-    peer.ask("SyncGroup, the old one has given back", &old.sync(peer, group, &[]), 3);
+    peer.ask("SyncGroup, the old one has revoked", &old.sync(peer, group, &[]), 3);
     peer.ask("Heartbeat, the old one has its own", &old.heartbeat(peer, group), 3);
-    ask(peer, "the new one gets its own", &beat(peer, group, "n", 2));
-    describe(peer, "both have their own, in both protocols", group);
+    ask(peer, "the new one gets its partitions", &beat(peer, group, "n", 2));
+    describe(peer, "both have their partitions, in both protocols", group);
     let stranger = Member { id: "n".to_owned(), ..old };
     peer.ask("SyncGroup, one that speaks the other protocol", &stranger.sync(peer, group, &[]), 3);
     peer.ask("Heartbeat, one that speaks the other protocol", &stranger.heartbeat(peer, group), 3);

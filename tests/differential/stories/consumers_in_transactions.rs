@@ -54,13 +54,13 @@ pub fn tell(peer: &mut Peer) {
     let request = join_topic(peer, GROUP, "b", TOPIC);
     ask(peer, "in a transaction, the second joins", &request);
     let request = beat(peer, GROUP, "a", first);
-    ask(peer, "in a transaction, the first hears of it", &request);
+    ask(peer, "in a transaction, the first learns of the revocation", &request);
     let begun = begin(peer);
-    commits(peer, &begun, first, "before it has given back");
+    commits(peer, &begun, first, "before it has revoked");
     let request = owning(beat(peer, GROUP, "a", first), topic, &[0, 1]);
-    let next = ask(peer, "in a transaction, the first has given back", &request).member_epoch;
-    ask(peer, "in a transaction, the second gets its own", &beat(peer, GROUP, "b", next));
-    commits(peer, &begun, next, "after it has given back");
+    let next = ask(peer, "in a transaction, the first has revoked", &request).member_epoch;
+    ask(peer, "in a transaction, the second gets its partitions", &beat(peer, GROUP, "b", next));
+    commits(peer, &begun, next, "after it has revoked");
 }
 
 /// Commits as the first member, which has this epoch, and as others.
@@ -73,7 +73,7 @@ fn commits(peer: &mut Peer, begun: &TxnOffsetCommitRequest, epoch: i32, when: &s
         ("another's, by the epoch before", "a", epoch - 1, 3, ""),
         ("another's, by the epoch before, with a long note", "a", epoch - 1, 3, long),
         ("another's", "a", epoch, 3, ""),
-        ("an epoch to come", "a", epoch + 1, 0, ""),
+        ("a future epoch", "a", epoch + 1, 0, ""),
         ("a stranger's", "x", epoch, 0, ""),
         ("nobody's", "", -1, 0, ""),
     ] {

@@ -191,11 +191,11 @@ fn classic(told: &mut TxnSession<'_>) {
     told.add("an unknown partition", producer, &[(TOPIC, 9)]);
     told.add("an internal topic", producer, &[("__consumer_offsets", 0)]);
     told.add("one", producer, &[(TOPIC, 0)]);
-    told.add("the same again", producer, &[(TOPIC, 0)]);
+    told.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
     told.write("the first", producer, 0);
     told.add_offsets("a group", producer);
     told.commit("a place", producer, TOPIC);
-    told.commit("a place nowhere", producer, "nowhere");
+    told.commit("an offset for an unknown partition", producer, "nowhere");
     told.describe("open");
     told.end("commits", producer, true);
     told.describe("committed");
@@ -212,7 +212,7 @@ fn classic(told: &mut TxnSession<'_>) {
     let next = told.init("once that is aborted", 60_000, NOBODY);
     told.refused("a zombie", producer);
     told.refused("a stranger", (next.0 + 990_000, next.1));
-    told.refused("an epoch to come", (next.0, next.1 + 1));
+    told.refused("a future epoch", (next.0, next.1 + 1));
     told.init("after an error", 60_000, next);
     told.init("after an error, its answer lost", 60_000, next);
     told.init("a zombie after an error", 60_000, producer);
@@ -230,7 +230,7 @@ fn newest(told: &mut TxnSession<'_>) {
     told.end("commits again", first, true);
     told.end("aborts what is committed", first, false);
     told.describe("committed");
-    told.commit("a place alone", second, TOPIC);
+    told.commit("only an offset", second, TOPIC);
     told.write("the epoch before", first, 1);
     let third = told.end("aborts", second, false);
     told.end("aborts again", second, false);
@@ -239,7 +239,7 @@ fn newest(told: &mut TxnSession<'_>) {
     let next = told.init("once that is aborted", 60_000, NOBODY);
     told.refused("a zombie", third);
     told.refused("a stranger", (next.0 + 990_000, next.1));
-    told.refused("an epoch to come", (next.0, next.1 + 1));
+    told.refused("a future epoch", (next.0, next.1 + 1));
     told.describe("at last");
 }
 
@@ -339,7 +339,7 @@ pub fn repeat(peer: &mut Peer, case: &str) {
     told.add("one", producer, &[(TOPIC, 0)]);
     told.write("the first", producer, 0);
     told.end("aborts", producer, false);
-    told.add("the same again", producer, &[(TOPIC, 0)]);
+    told.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
     let request = told.record(producer, 0, 0);
     peer.ask(case, &request, CLASSIC[1].produce);
 }

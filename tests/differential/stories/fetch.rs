@@ -105,8 +105,8 @@ fn limits(peer: &mut Peer) {
         ("partition max bytes 0", 1 << 20, 0),
         ("partition max bytes 1", 1 << 20, 1),
         ("partition max bytes -1", 1 << 20, -1),
-        ("room for one batch", 150, 1 << 20),
-        ("room for one batch and a bit", 1 << 20, 200),
+        ("space for one batch", 150, 1 << 20),
+        ("space for a little more than one batch", 1 << 20, 200),
     ] {
         let mut wanted = [partition(0, 0), partition(1, 0)];
         for partition in &mut wanted {

@@ -30,7 +30,7 @@ pub fn tell(peer: &mut Peer) {
     let further = request(peer, "session-b", vec![partition(0, 3)]).topics;
     peer.ask("Fetch session, all at the end", &within(3, further, 50), VERSION);
     append(peer, "session-b", batch(1));
-    peer.ask("Fetch session, one has news", &within(4, vec![], 50), VERSION);
+    peer.ask("Fetch session, one has new records", &within(4, vec![], 50), VERSION);
     let forgotten = ForgottenTopic::default().with_topic(peer.topic("session-b")).with_partitions(vec![0]);
     let forget = within(5, vec![], 0).with_forgotten_topics_data(vec![forgotten]);
     peer.ask("Fetch session, one forgotten", &forget, VERSION);

@@ -198,7 +198,7 @@ fn refusals(peer: &mut Peer) {
 /// Waits until a heartbeat reports a rebalance, and stores that response.
 fn hears(peer: &mut Peer, case: &str, group: &str, member: &Member) {
     let request = member.heartbeat(peer, group);
-    harness::eventually("a rebalance is heard of", PATIENCE, || {
+    harness::eventually("a heartbeat reports the rebalance", PATIENCE, || {
         (peer.prepare(&request, 3).error_code == REBALANCE_IN_PROGRESS).then_some(())
     });
     peer.ask(case, &request, 3);

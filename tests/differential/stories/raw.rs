@@ -26,11 +26,11 @@ pub fn tell(peer: &mut Peer) {
         ("an unknown key", 9999, 0),
         ("a negative key", -1, 0),
         ("a key that was removed", 4, 0),
-        ("a version to come", 3, 99),
+        ("a future version", 3, 99),
         ("a negative version", 3, -1),
         ("a version that was removed", 1, 3),
-        ("a key that brokers speak among themselves", 52, 0),
-        ("Produce of old", 0, 2),
+        ("an inter-broker key", 52, 0),
+        ("an old version of Produce", 0, 2),
     ] {
         peer.ask_bytes::<MetadataRequest>(&format!("raw, {case}"), &with(key, version, &[0, 0, 0, 0]), 1);
     }

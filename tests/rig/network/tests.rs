@@ -44,7 +44,7 @@ fn arrives(stream: &mut TcpStream, bytes: &[u8]) -> bool {
 
 fn is_silent(stream: &mut TcpStream) -> bool {
     stream.set_read_timeout(Some(QUIET)).unwrap();
-    let error = stream.read(&mut [0; 16]).expect_err("silence, not bytes nor an end");
+    let error = stream.read(&mut [0; 16]).expect_err("the connection must stay open and silent");
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 

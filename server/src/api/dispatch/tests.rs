@@ -189,7 +189,7 @@ fn mutated_messages_cause_no_panic_in_the_check_or_the_decoder() {
             }
         }
     });
-    assert!(passed > 500, "only {passed} mutated messages were well formed: the test has lost its point");
+    assert!(passed > 500, "only {passed} mutated messages were well formed, which is too few for this test");
 }
 
 #[test]

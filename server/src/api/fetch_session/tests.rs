@@ -189,8 +189,8 @@ fn there_is_no_session_beyond_the_bounds_until_one_is_idle() {
     consumer.now += IDLE_BEFORE_EVICTION / 2;
     consumer.fetch(request(first, 1), vec![], &[], |_| told(5)).unwrap();
     consumer.now += IDLE_BEFORE_EVICTION / 2;
-    assert!(consumer.full(1) > 0, "an idle one had to go");
-    assert!(consumer.fetch(request(first, 2), vec![], &[], |_| told(5)).is_ok(), "the used one stays");
+    assert!(consumer.full(1) > 0, "an idle session was evicted");
+    assert!(consumer.fetch(request(first, 2), vec![], &[], |_| told(5)).is_ok(), "the active session is kept");
     assert_eq!(consumer.sessions.cache().slots.len(), SESSIONS_MAX);
 }
 

@@ -91,9 +91,9 @@ async fn metadata_knows_all_none_unknown_and_ids() {
     let id = create(&client, "a", 1).await;
     create(&client, "b", 1).await;
     let count = |answer: MetadataResponse| answer.topics.len();
-    assert_eq!(count(client.ask(0, by_name(&[])).await), 2, "version 0: an empty list is all");
-    assert_eq!(count(client.ask(1, by_name(&[])).await), 0, "an empty list is none");
-    assert_eq!(count(client.ask(1, MetadataRequest::default().with_topics(None)).await), 2, "null is all");
+    assert_eq!(count(client.ask(0, by_name(&[])).await), 2, "in version 0, an empty list means all topics");
+    assert_eq!(count(client.ask(1, by_name(&[])).await), 0, "an empty list means no topics");
+    assert_eq!(count(client.ask(1, MetadataRequest::default().with_topics(None)).await), 2, "null means all topics");
     let answer = client.ask(1, by_name(&["b", "nope", "b", "no/pe"])).await;
     let expected = [("b", 0), ("nope", code(UnknownTopicOrPartition)), ("no/pe", code(InvalidTopicException))];
     assert_eq!(errors(&answer.topics), expected.map(|(name, error)| (name.to_owned(), error)));
@@ -120,7 +120,11 @@ async fn metadata_creates_topics_only_if_client_and_broker_allow_it() {
     for _ in 0..2 {
         assert_eq!(client.ask(9, forbidden.clone()).await.topics[0].error_code, unknown);
     }
-    assert_eq!(client.ask(9, by_name(&["auto", "b/d"])).await.topics[0].error_code, unknown, "told when asked again");
+    assert_eq!(
+        client.ask(9, by_name(&["auto", "b/d"])).await.topics[0].error_code,
+        unknown,
+        "the next response includes the topic"
+    );
     let answer = client.ask(9, by_name(&["auto", "b/d"])).await;
     assert_eq!(errors(&answer.topics), [("auto".into(), 0), ("b/d".into(), code(InvalidTopicException))]);
     assert_eq!(answer.topics[0].partitions.len(), 2, "num.partitions");
@@ -250,7 +254,7 @@ async fn configs_are_described_changed_and_replaced() {
     }
     let answer = client.ask(4, read(vec!["retention.ms", "segment.ms"])).await.results.remove(0);
     let found: Vec<_> = answer.configs.iter().map(|config| (config.value.as_deref(), config.config_source)).collect();
-    assert_eq!(found, [(Some("604800000"), 5), (Some("7"), 1)], "what was not named is back at its default");
+    assert_eq!(found, [(Some("604800000"), 5), (Some("7"), 1)], "omitted settings return to their defaults");
 }
 
 #[tokio::test]

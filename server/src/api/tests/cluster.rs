@@ -241,7 +241,7 @@ async fn a_request_waits_for_a_controller_until_its_timeout() {
     pair.elect(None);
     let other = pair.client(2);
     let refused = other.ask(7, create(vec![assigned("t", &[1])])).await.topics.remove(0);
-    assert_eq!(refused.error_code, NotController.code(), "in the shape of its own answer");
+    assert_eq!(refused.error_code, NotController.code(), "the error uses the response type of its API");
     let waiting = other.answer(frame(7, 77, &create(vec![assigned("t", &[1])])));
     let elected = async {
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
@@ -266,7 +266,7 @@ async fn a_request_is_retried_when_the_controller_changes() {
     pair.brokers[0].controller.set_role(Role::Observer { leader: Some(3) });
     pair.reach.0.lock().unwrap().insert(3, pair.brokers[0].clone());
     let refused = other.ask(7, request).await.topics.remove(0);
-    assert_eq!(refused.error_code, NotController.code(), "nobody is it any more");
+    assert_eq!(refused.error_code, NotController.code(), "there is no controller any more");
 }
 
 #[tokio::test]

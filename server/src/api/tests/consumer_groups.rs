@@ -30,23 +30,27 @@ async fn invalid_heartbeats_are_rejected() {
     let (let_through, refused) = (NotCoordinator.code(), InvalidRequest.code());
     let cases = [
         ("good", good(), let_through),
-        ("a member that lives", lives.clone(), let_through),
+        ("a regular heartbeat", lives.clone(), let_through),
         ("an empty group", good().with_group_id(GroupId(text(""))), refused),
         ("no member id", good().with_member_id(text("")), refused),
         ("no member id, later", lives.clone().with_member_id(text(" ")), refused),
         ("an empty instance", good().with_instance_id(Some(text(""))), refused),
         ("an empty rack", lives.clone().with_rack_id(Some(text(""))), refused),
         ("no timeout", good().with_rebalance_timeout_ms(-1), refused),
-        ("partitions before it has any", good().with_topic_partitions(Some(owned)), refused),
-        ("no word of partitions", good().with_topic_partitions(None), refused),
+        ("owned partitions in a join", good().with_topic_partitions(Some(owned)), refused),
+        ("null partitions in a join", good().with_topic_partitions(None), refused),
         ("no subscription", good().with_subscribed_topic_names(None), refused),
         ("an empty subscription", good().with_subscribed_topic_names(Some(Vec::new())), let_through),
         ("by a regular expression", good().with_subscribed_topic_regex(Some(text("t.*"))), let_through),
-        ("away without a name", lives.clone().with_member_epoch(-2), refused),
-        ("away with a name", lives.clone().with_member_epoch(-2).with_instance_id(Some(text("i"))), let_through),
-        ("an epoch below all", lives.clone().with_member_epoch(-3), refused),
-        ("an assignor of Kafka's", good().with_server_assignor(Some(text("range"))), let_through),
-        ("an assignor of nobody's", lives.with_server_assignor(Some(text("fair"))), UnsupportedAssignor.code()),
+        ("a temporary leave without an instance id", lives.clone().with_member_epoch(-2), refused),
+        (
+            "a temporary leave with an instance id",
+            lives.clone().with_member_epoch(-2).with_instance_id(Some(text("i"))),
+            let_through,
+        ),
+        ("an epoch below the valid range", lives.clone().with_member_epoch(-3), refused),
+        ("a known assignor", good().with_server_assignor(Some(text("range"))), let_through),
+        ("an unknown assignor", lives.with_server_assignor(Some(text("fair"))), UnsupportedAssignor.code()),
     ];
     for (case, request, code) in cases {
         assert_eq!(client.ask(1, request).await.error_code, code, "{case}");

@@ -54,10 +54,14 @@ async fn the_mirror_with_the_newest_epoch_writes_where_the_copy_ends() {
     let id = copy.topic_id;
     let at = |base| edited(&batch(3), |header| header.base_offset = base);
     assert_eq!(append(&client, id, (1, 0), at(40)).await, (None, 43));
-    assert_eq!(append(&client, id, (1, 0), at(40)).await, (Some(OffsetOutOfRange), 43), "it repeats itself");
-    assert_eq!(append(&client, id, (1, 0), Bytes::new()).await, (None, 43), "it only asks");
+    assert_eq!(append(&client, id, (1, 0), at(40)).await, (Some(OffsetOutOfRange), 43), "the request is a duplicate");
+    assert_eq!(append(&client, id, (1, 0), Bytes::new()).await, (None, 43), "an empty append only queries the end");
     assert_eq!(append(&client, id, (1, 43), at(42)).await.0, Some(OffsetOutOfRange));
-    assert_eq!(append(&client, id, (2, 43), at(43)).await, (Some(UnknownLeaderEpoch), -1), "not heard of yet");
+    assert_eq!(
+        append(&client, id, (2, 43), at(43)).await,
+        (Some(UnknownLeaderEpoch), -1),
+        "the epoch is not known yet"
+    );
     assert_eq!(append(&client, Uuid::nil(), (1, 43), at(43)).await, (Some(UnknownTopicId), -1));
     assert_eq!(alter(&client, CLAIM, -1).await.mirror_epoch, 2);
     assert_eq!(append(&client, id, (1, 43), at(43)).await, (Some(ProducerFenced), -1));

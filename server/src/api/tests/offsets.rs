@@ -120,8 +120,8 @@ async fn epochs_end_where_kafka_says() {
         assert_eq!(ask(version, 0, -1, 1).await, (0, 1, 3));
     }
     assert_eq!(ask(4, 0, -1, -1).await, (0, -1, -1));
-    assert_eq!(ask(4, 0, -1, 2).await, (0, -1, -1), "it did not begin");
-    assert_eq!(ask(4, 0, -1, 0).await, (0, 0, 0), "older than all there is");
+    assert_eq!(ask(4, 0, -1, 2).await, (0, -1, -1), "the epoch never began");
+    assert_eq!(ask(4, 0, -1, 0).await, (0, 0, 0), "the epoch precedes all known ones");
     assert_eq!(ask(4, 0, -1, -5).await, (0, -5, 0));
     assert_eq!(ask(4, 1, -1, 1).await, (0, 1, 0), "an empty log");
     assert_eq!(ask(4, 0, 0, 1).await.0, FencedLeaderEpoch.code());
@@ -145,7 +145,7 @@ async fn deleted_records_are_gone_and_stay_within_bounds() {
         (answer.error_code, answer.low_watermark)
     };
     assert_eq!(delete(0, "t", 0, 2).await, (0, 2));
-    assert_eq!(delete(1, "t", 0, 1).await, (0, 2), "it does not go back");
+    assert_eq!(delete(1, "t", 0, 1).await, (0, 2), "the log start never moves back");
     let earliest = client.ask(10, list("t", &[(0, -1, -2)])).await;
     assert_eq!(earliest.topics[0].partitions[0].offset, 2);
     for (offset, index, topic, error) in [

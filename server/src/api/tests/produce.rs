@@ -151,7 +151,11 @@ async fn errors_have_kafkas_error_codes() {
     let by_id = |id| to("t", 0, Some(batch(1))).with_name(TopicName::default()).with_topic_id(id);
     let unknown = only(client.ask(13, request(by_id(Uuid::from_u128(99)), 1)).await);
     assert_eq!((unknown.error_code, unknown.base_offset), (UnknownTopicId.code(), -1));
-    assert_eq!(only(client.ask(13, request(by_id(id), 1)).await).base_offset, 0, "nothing of the others is there");
+    assert_eq!(
+        only(client.ask(13, request(by_id(id), 1)).await).base_offset,
+        0,
+        "the rejected batches were not written"
+    );
 }
 
 #[tokio::test]
@@ -174,7 +178,7 @@ async fn acks_0_is_silent_and_any_error_closes() {
     assert_eq!(silent, Err("silent".into()));
     let closed = client.answer(frame(9, 1, &request(to("t", 7, Some(batch(2))), 0))).await.unwrap_err();
     assert!(closed.contains("acks=0"), "{closed}");
-    assert_eq!(produce(&client, "t", batch(1)).await, 2, "the silent one is there");
+    assert_eq!(produce(&client, "t", batch(1)).await, 2, "the batch with acks=0 was written");
 }
 
 #[tokio::test]

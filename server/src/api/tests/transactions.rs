@@ -39,7 +39,7 @@ async fn client(mut config: ApiConfig) -> (Client, Arc<BrokerServices>, watch::S
 async fn eventually(is_so: impl AsyncFn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !is_so().await {
-        assert!(Instant::now() < deadline, "it does not come about");
+        assert!(Instant::now() < deadline, "the condition did not become true in time");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
@@ -115,7 +115,7 @@ async fn a_classic_producer_adds_its_partitions_and_keeps_its_epoch() {
     let (client, broker, _stop) = client(ApiConfig::default()).await;
     create(&client, "a", &[]).await;
     let producer = take(&client).await;
-    assert_eq!(write(&client, 9, producer, 0).await, is(InvalidTxnState), "the partition does not belong to it");
+    assert_eq!(write(&client, 9, producer, 0).await, is(InvalidTxnState), "the partition is not in the transaction");
     assert_eq!(write(&client, 11, producer, 0).await, is(TransactionAbortable));
     for version in 0..=3 {
         assert_eq!(add(&client, version, producer, "a").await, 0);
@@ -127,12 +127,12 @@ async fn a_classic_producer_adds_its_partitions_and_keeps_its_epoch() {
     let partition = broker.partitions.get(broker.controller.image().topic("a").unwrap().id, 0).unwrap();
     assert_eq!((partition.high_watermark(), partition.last_stable_offset()), (2, 0));
     for version in 0..=4 {
-        assert_eq!(end(&client, version, producer, true).await.0, 0, "asked again, it is so already");
+        assert_eq!(end(&client, version, producer, true).await.0, 0, "a retry succeeds");
         eventually(async || describe(&client).await == (0, "CompleteCommit".to_owned())).await;
     }
     assert_eq!((partition.high_watermark(), partition.last_stable_offset()), (3, 3));
     assert_eq!(end(&client, 4, producer, false).await.0, InvalidTxnState.code());
-    assert_eq!(write(&client, 9, producer, 2).await, is(InvalidTxnState), "it would stay open for ever");
+    assert_eq!(write(&client, 9, producer, 2).await, is(InvalidTxnState), "the transaction would stay open forever");
     assert_eq!(add(&client, 3, producer, "a").await, 0);
     assert_eq!(write(&client, 9, producer, 2).await, (0, 3));
 }

@@ -123,7 +123,7 @@ fn only_what_the_metadata_does_not_know_is_reported() {
     let Request::Report { leaderships, .. } = &request else { panic!("{request:?}") };
     assert_eq!(leaderships, &led[1..]);
     agent.answered(&request, Some(Answer::Done), 20);
-    assert_eq!(waits(&mut agent, &image, &led, 21), 20 + REPORT_REPEAT_MS, "the image will bring it");
+    assert_eq!(waits(&mut agent, &image, &led, 21), 20 + REPORT_REPEAT_MS, "the report is on its way into the image");
     image.apply(&state(1, 4));
     assert_eq!(waits(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS), 10 + HEARTBEAT_MS);
 }
@@ -153,7 +153,7 @@ fn new_reports_do_not_wait_for_earlier_ones_to_be_applied() {
     assert_eq!(
         reported(&sent(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS)),
         led[..1],
-        "the image does not bring it"
+        "the report never reached the image"
     );
 }
 

@@ -7,7 +7,7 @@ use crate::metadata::{FieldReader, FieldWriter};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// NOT_CONTROLLER: another broker is the controller, or there is none yet.
-    #[error("not the controller")]
+    #[error("the broker is not the controller")]
     NotController {
         /// The active controller, if it is known.
         leader: Option<i32>,

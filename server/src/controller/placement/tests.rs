@@ -36,10 +36,10 @@ fn leaders_rotate_and_followers_are_mixed() {
     assert_eq!(
         placed,
         [[1, 2, 3], [2, 3, 1], [3, 1, 2], [1, 3, 2], [2, 1, 3], [3, 2, 1]],
-        "a broker's end spreads its leaderships over all others"
+        "a broker's failure spreads its leaderships over all others"
     );
     let later = placer(&[(1, None, false), (2, None, false), (3, None, false)]).place(1, 1, 4).unwrap();
-    assert_eq!(later, [[2]], "the dealing goes on where a growing topic ended");
+    assert_eq!(later, [[2]], "added partitions continue the rotation");
 }
 
 #[test]

@@ -139,7 +139,7 @@ async fn brokers_come_fall_silent_and_come_back() {
     sim.agents.remove(&3);
     // The broker's last heartbeat was up to two seconds ago.
     sim.run(6800).await;
-    assert_eq!(sim.available(), [1, 2, 3], "not yet silent for a session's time");
+    assert_eq!(sim.available(), [1, 2, 3], "the session has not expired yet");
     sim.run(2500).await;
     assert_eq!(sim.available(), [1, 2]);
     sim.agents.insert(3, Agent::new(registration(3, 2)));

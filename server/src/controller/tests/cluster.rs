@@ -192,7 +192,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
     assert_eq!(fenced(new), [0; 0], "a whole session under a new controller");
     tokio::time::advance(Duration::from_secs(1)).await;
     controller.tick().await;
-    assert_eq!(fenced(controller), [0; 0], "the old one decides nothing");
+    assert_eq!(fenced(controller), [0; 0], "the old controller makes no decisions");
     new.tick().await;
     assert_eq!(fenced(new), [1, 2, 3]);
 }
@@ -213,7 +213,7 @@ async fn any_request_renews_the_session() {
         controller.tick().await;
     }
     let available: Vec<i32> = (1..=3).filter(|id| controller.image().is_available(*id)).collect();
-    assert_eq!(available, [1, 2], "another process of 3 says nothing for this one");
+    assert_eq!(available, [1, 2], "another process of broker 3 does not renew this session");
 }
 
 #[tokio::test(start_paused = true)]
@@ -227,7 +227,7 @@ async fn a_second_broker_with_the_same_id_is_refused_while_the_first_lives() {
     assert_eq!(cluster.say(1, &say(&other)).await, Answer::Refused(refused));
     let restarted = registration(2, 2);
     assert_eq!(cluster.say(1, &say(&restarted)).await, Answer::Done, "the same ports: the old process is gone");
-    assert_eq!(cluster.beat(1, 2).await, Answer::Refused(Refused::NotRegistered), "so its heartbeats are not heard");
+    assert_eq!(cluster.beat(1, 2).await, Answer::Refused(Refused::NotRegistered), "its heartbeats are rejected");
     assert!(!cluster.controllers[&1].image().is_available(2), "the new one has yet to catch up");
     let alive = cluster.say(1, &say(&registration(2, 1))).await;
     assert_eq!(alive, Answer::Refused(Refused::DuplicateBroker), "it was not gone: two processes, one address");
@@ -249,7 +249,7 @@ async fn a_broker_that_comes_with_an_empty_disk_gets_new_replicas() {
     let info = cluster.partition("t", 0);
     assert_eq!(info.wanted(), [Replica::new(2, 1), Replica::new(3, 0), Replica::new(1, 0)]);
     assert_eq!(info.lost, [Replica::new(2, 0)]);
-    assert_eq!(cluster.partition("alone", 0).target, None, "nobody could fill it");
+    assert_eq!(cluster.partition("alone", 0).target, None, "no other replica could fill it");
     assert_eq!(cluster.partition("elsewhere", 0).target, None);
 }
 
@@ -320,10 +320,10 @@ async fn a_lost_log_is_replaced_while_most_others_are_in_sync() {
     assert_eq!(cluster.partition("t", 0).wanted(), [Replica::new(1, 0), Replica::new(2, 0), Replica::new(3, 1)]);
     assert_eq!(cluster.say(1, &lost("t", 3)).await, Answer::Done, "asked again");
     let asked = cluster.say(1, &lost("t", 1)).await;
-    assert!(too_few(&asked), "nobody has filled the one on 3 yet: {asked:?}");
-    assert_eq!(cluster.say(1, &lost("pair", 1)).await, Answer::Done, "of two each has all");
+    assert!(too_few(&asked), "the replica on broker 3 is not filled yet: {asked:?}");
+    assert_eq!(cluster.say(1, &lost("pair", 1)).await, Answer::Done, "each of two replicas has all committed records");
     let pair = cluster.say(1, &lost("pair", 2)).await;
-    assert!(too_few(&pair), "nobody has filled the one on 1 yet: {pair:?}");
+    assert!(too_few(&pair), "the replica on broker 1 is not filled yet: {pair:?}");
 }
 
 /// A log whose commits can be slow.
@@ -373,7 +373,7 @@ async fn a_late_commit_counts_for_the_next_decision() {
     let (answers, ()) = tokio::join!(decide(), committed);
     assert_eq!(answers, Ok(vec![Ok(())]));
     let wanted = controller.image().topic("t").unwrap().partitions[0].wanted().to_vec();
-    assert_eq!(wanted, [Replica::new(3, 2), Replica::new(2, 1)], "never again the log that was lost");
+    assert_eq!(wanted, [Replica::new(3, 2), Replica::new(2, 1)], "the lost log is never used again");
 }
 
 #[tokio::test]
@@ -427,7 +427,10 @@ async fn a_broker_stops_once_its_leaderships_are_transferred() {
     assert_eq!(cluster.leaders.0.lock().unwrap().0, [order]);
     let placed = controller.create_topics(&[NewTopic { replication_factor: 2, ..new_topic("u") }], false).await;
     assert!(placed[0].is_ok());
-    assert!((0..3).all(|index| !cluster.partition("u", index).broker_ids().contains(&2)), "nothing new for it");
+    assert!(
+        (0..3).all(|index| !cluster.partition("u", index).broker_ids().contains(&2)),
+        "the broker gets no new replicas"
+    );
     cluster.report(3, 4, &[2, 3], first_replicas(&[2, 3])).await;
     assert_eq!(cluster.say(1, &stops()).await, Answer::Heard { fenced: true, may_stop: true });
     assert!(!controller.image().is_available(2));
@@ -480,5 +483,9 @@ async fn raft_replicas_per_broker_are_limited() {
     assert!(made[0].is_ok() && full(&made[1]) && made[2].is_ok(), "{made:?}");
     let moved = |brokers: &[i32]| Reassignment { topic: "alone".into(), partition: 0, brokers: Some(brokers.to_vec()) };
     assert!(full(&controller.alter_reassignments(&[moved(&[1, 2])], true).await[0]));
-    assert_eq!(controller.alter_reassignments(&[moved(&[2])], true).await, [Ok(())], "no group is made for it");
+    assert_eq!(
+        controller.alter_reassignments(&[moved(&[2])], true).await,
+        [Ok(())],
+        "a single replica needs no Raft group"
+    );
 }

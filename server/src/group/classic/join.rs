@@ -208,7 +208,7 @@ impl Group {
             self.protocol_name = None;
             self.note_subscriptions();
             self.transition(GroupState::Empty, step.now);
-            tracing::info!(group = self.id, generation = self.generation_id, "group is empty now");
+            tracing::info!(group = self.id, generation = self.generation_id, "the group is now empty");
             return self.store(&std::collections::HashMap::new(), StorePurpose::Empty, step);
         }
         self.protocol_name = self.supported.choose(self.members.values());
@@ -220,7 +220,7 @@ impl Group {
     /// Sends the JoinGroup responses for the new generation. Each member must then send SyncGroup.
     fn announce(&mut self, step: &mut Step<'_>) {
         let (generation, members) = (self.generation_id, self.members.len());
-        tracing::info!(group = self.id, generation, members, "group has a new generation");
+        tracing::info!(group = self.id, generation, members, "the group has a new generation");
         let mut for_leader = self.joined_members();
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for member_id in ids {

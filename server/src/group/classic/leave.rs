@@ -21,7 +21,7 @@ impl Group {
             let found = self.leaving(&member_id, group_instance_id.as_deref());
             if let Ok(found) = &found {
                 let reason = reason.as_deref().unwrap_or("not provided");
-                tracing::info!(group = self.id, member = found, reason, "member left the group");
+                tracing::info!(group = self.id, member = found, reason, "a member left the group");
                 self.evict(found, step);
             }
             left.push(LeftMember { member_id, group_instance_id, error: found.err() });

@@ -107,7 +107,7 @@ impl Group {
         // The member may have left, or a rebalance may have answered its request.
         let Some(token) = self.members.get(&new_id).and_then(|member| member.joining) else { return };
         if let Err(error) = result {
-            tracing::warn!(group = self.id, member = new_id, %error, "static member could not be stored under its new id");
+            tracing::warn!(group = self.id, member = new_id, %error, "a static member could not be stored under its new id");
             self.restore(&new_id, &former, step);
             return step.refuse_join(token, error, "");
         }

@@ -209,7 +209,7 @@ impl Group {
             let error = match found {
                 Ok(id) => {
                     let reason = reason.as_deref().unwrap_or("not provided");
-                    tracing::info!(group = self.id, member = %id, reason, "member left the consumer group");
+                    tracing::info!(group = self.id, member = %id, reason, "a member left the consumer group");
                     if !ids.contains(&id) {
                         ids.push(id);
                     }

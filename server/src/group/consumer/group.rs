@@ -171,7 +171,7 @@ impl Group {
         let topics_hash = self.topics_hash(step.topics);
         if has_reason || topics_hash != self.epoch.map_or(0, |epoch| epoch.topics_hash) {
             let epoch = self.epoch().saturating_add(1);
-            tracing::info!(group = self.id, epoch, "consumer group has a new epoch");
+            tracing::info!(group = self.id, epoch, "the consumer group has a new epoch");
             self.put(ConsumerGroupRecord::Group(Some(GroupEpoch { epoch, topics_hash })), step);
         }
         if self.has_partition_metadata {

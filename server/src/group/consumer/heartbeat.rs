@@ -100,7 +100,7 @@ impl Group {
             }
             self.replace(&former, &id, step);
         }
-        tracing::info!(group = self.id, member = %id, is_classic, "member joins the consumer group");
+        tracing::info!(group = self.id, member = %id, is_classic, "a member joins the consumer group");
         Ok(id)
     }
 

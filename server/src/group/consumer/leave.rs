@@ -21,7 +21,7 @@ impl Group {
     ) -> Result<ConsumerHeartbeatAnswer, GroupError> {
         let id = self.known(&request.member_id, request.instance_id.as_deref())?;
         let (group, epoch) = (&self.id, request.member_epoch);
-        tracing::info!(group, member = %id, epoch, "member left the consumer group");
+        tracing::info!(group, member = %id, epoch, "a member left the consumer group");
         if request.instance_id.is_some() && epoch == LEAVES_FOR_NOW {
             self.leave_for_now(&id, step);
         } else {

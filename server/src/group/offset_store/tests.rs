@@ -46,7 +46,7 @@ fn offsets_expire_by_the_default_or_the_requested_retention() {
     assert_eq!(offsets.expired(149, 1000, since), []);
     assert_eq!(offsets.expired(150, 1000, since), [("t".to_owned(), 1)]);
     assert_eq!(offsets.expired(1099, 1000, since), [("t".to_owned(), 1)]);
-    assert_eq!(offsets.expired(1100, 1000, since), [("t".to_owned(), 0), ("t".to_owned(), 1)], "one is on its way");
+    assert_eq!(offsets.expired(1100, 1000, since), [("t".to_owned(), 0), ("t".to_owned(), 1)], "a commit is pending");
 }
 
 /// A record of the log. Of two producers, on two partitions.

@@ -72,7 +72,7 @@ async fn ten_thousand_consumers_share_the_partitions() {
     let mut rounds = 0;
     while rounds == 0 || fixture.coordinator.describe_consumer_group("a").unwrap().state.name() != "Stable" {
         rounds += 1;
-        assert!(rounds < 10, "they do not come to an end");
+        assert!(rounds < 10, "the members do not converge");
         for (first, some) in (0..).step_by(AT_ONCE).zip(held.chunks_mut(AT_ONCE)) {
             let beats = (first..).zip(some.iter()).map(|(number, (epoch, owned))| {
                 fixture.coordinator.consumer_heartbeat(consumer(number, *epoch, owned.clone()))
@@ -89,7 +89,7 @@ async fn ten_thousand_consumers_share_the_partitions() {
     }
     let mut partitions: Vec<i32> = held.iter().flat_map(|(_, owned)| owned.values().flatten().copied()).collect();
     partitions.sort_unstable();
-    assert_eq!(partitions, (0..TOPIC_PARTITIONS).collect::<Vec<_>>(), "each has one reader");
+    assert_eq!(partitions, (0..TOPIC_PARTITIONS).collect::<Vec<_>>(), "each partition has one owner");
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn oversized_member_metadata_is_rejected_and_other_members_stay() {
     assert_eq!(refused.error, GroupError::GroupMaxSizeReached);
     let again = JoinGroup { member_id: first.member_id.clone(), ..says(4 * record) };
     assert_eq!(fixture.coordinator.join(again).await.unwrap_err().error, GroupError::GroupMaxSizeReached);
-    assert_eq!(fixture.heartbeat("a", &first), Ok(()), "nothing of that has touched the group");
+    assert_eq!(fixture.heartbeat("a", &first), Ok(()), "the rejected requests did not change the group");
     // A member whose metadata fits is admitted.
     let (other, again) = tokio::join!(fixture.coordinator.join(says(record)), fixture.join("a", &first.member_id));
     assert_eq!(again.unwrap().generation_id, other.unwrap().generation_id);

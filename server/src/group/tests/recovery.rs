@@ -52,7 +52,7 @@ async fn a_deletion_removes_earlier_commits_and_keeps_later_ones() {
         fixture.commit(simple("a", "t", 3)),
     );
     assert!(before.is_ok() && deleted.is_ok());
-    assert_eq!(behind, Err(GroupError::CoordinatorNotAvailable), "it is on its way out");
+    assert_eq!(behind, Err(GroupError::CoordinatorNotAvailable), "the deletion is pending");
     assert_eq!((fixture.offset("a", "t"), fixture.offset("a", "u")), (-1, -1));
     assert_eq!(fixture.after_power_cut(quick()).await.offset("a", "t"), -1);
 }

@@ -28,7 +28,7 @@ fn records_recovered_after_a_failed_sync_survive_a_power_cut() {
             );
         }
     }
-    assert!(failures > 20, "{failures} runs met their fault");
+    assert!(failures > 20, "{failures} runs hit their fault");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_sector_that_cannot_be_read_is_damage_and_not_the_end() {
                 // A record of the journal takes up to 536 bytes.
                 assert!(whole.len() - found.len() <= 4096 / 136 + 2, "{about}: {} of {}", found.len(), whole.len());
                 let told = !recovery.damage().is_empty() || recovery.torn().is_some();
-                assert!(found == whole || told, "{about}: lost without a word");
+                assert!(found == whole || told, "{about}: data was lost silently");
                 let journal = recovery.start(2, SALT).unwrap_or_else(|error| panic!("{about}: {error}"));
                 for index in 180..400 {
                     append_entry(&journal, index).unwrap_or_else(|error| panic!("{about}: {error}"));

@@ -128,7 +128,7 @@ mod tests {
         assert!(keys as usize > bytes_max / SLOT_BYTES / 5, "{keys}: more of the memory could be used");
         for key in 0..keys {
             assert_eq!(map.get(&key.to_be_bytes()), Some(key));
-            assert!(map.put(&key.to_be_bytes(), keys + key), "a key that is known needs no room");
+            assert!(map.put(&key.to_be_bytes(), keys + key), "a known key needs no new slot");
         }
         assert_eq!(map.get(&7_i64.to_be_bytes()), Some(keys + 7));
         assert_eq!((map.get(b"other"), map.get(b"")), (None, None));

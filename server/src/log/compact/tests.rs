@@ -120,7 +120,7 @@ fn compact(log: &mut Log, config: &CompactionConfig, now_ms: i64, map_bytes: usi
         }
         segments += pass.stats().segments_after;
         passes += 1;
-        assert!(pass.stats().bytes_read > 0 && passes < 1000, "it comes to no end");
+        assert!(pass.stats().bytes_read > 0 && passes < 1000, "compaction does not terminate");
     }
     Ok(segments)
 }
@@ -374,7 +374,7 @@ fn a_tombstone_stays_for_its_time_and_not_longer() {
     assert_eq!(tombstones(&story), 1);
     story.now_ms = began + 1000;
     compact(&mut story.log, &config(1000), story.now_ms, LARGE_MAP).unwrap();
-    assert_eq!(tombstones(&story), 0, "nothing new was written, and it goes all the same");
+    assert_eq!(tombstones(&story), 0, "the tombstone is removed even without new writes");
     story.check();
 }
 

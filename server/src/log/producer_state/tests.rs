@@ -50,14 +50,14 @@ fn a_duplicate_from_a_finished_transaction_is_rejected() {
     let mut states = ProducerStates::default();
     states.update(&within(9, 0, 0, 0), None, true);
     let repeat = SequenceCheck::Duplicate { base_offset: 0, last_offset: 0, timestamp: 1 };
-    assert_eq!(states.check_data(&within(9, 0, 0, 1)), Ok(repeat), "it is open");
+    assert_eq!(states.check_data(&within(9, 0, 0, 1)), Ok(repeat), "a transaction is open");
     states.end(&ending(9, 0, 0, 1));
     let refused = Err(SequenceError::OutOfOrder { producer_id: 9, sequence: 0, last: 0 });
     assert_eq!(states.check_data(&within(9, 0, 0, 2)), refused);
     assert_eq!(states.check_data(&within(9, 0, 1, 2)), Ok(SequenceCheck::Fresh));
     states.update(&within(9, 0, 1, 2), None, true);
     let repeat = SequenceCheck::Duplicate { base_offset: 2, last_offset: 2, timestamp: 1 };
-    assert_eq!(states.check_data(&within(9, 0, 1, 3)), Ok(repeat), "the next one is open");
+    assert_eq!(states.check_data(&within(9, 0, 1, 3)), Ok(repeat), "the next transaction is open");
 }
 
 #[test]
@@ -87,12 +87,12 @@ fn follows_kafkas_sequence_rules() {
 #[test]
 fn follows_kafkas_rules_for_markers() {
     let mut states = ProducerStates::default();
-    assert_eq!(states.check_end(&ending(9, 4, 7, 0)), Ok(()), "an unknown producer: any epoch");
+    assert_eq!(states.check_end(&ending(9, 4, 7, 0)), Ok(()), "an unknown producer may have any epoch");
     assert_eq!(states.end(&ending(9, 4, 7, 0)), None, "nothing was open");
     assert!(matches!(states.check_end(&ending(9, 3, 7, 1)), Err(SequenceError::InvalidEpoch { current: 4, .. })));
     let fenced = states.check_end(&ending(9, 4, 6, 1));
     assert!(matches!(fenced, Err(SequenceError::CoordinatorFenced { coordinator_epoch: 6, current: 7, .. })));
-    assert_eq!(states.check_end(&ending(9, 4, 7, 1)), Ok(()), "the same again");
+    assert_eq!(states.check_end(&ending(9, 4, 7, 1)), Ok(()), "the marker is a duplicate");
     // A marker sets the epoch, in which the producer has not written yet.
     assert!(matches!(states.check_data(&header(4, 5, 1, 1)), Err(SequenceError::OutOfOrder { last: -1, .. })));
     assert_eq!(states.check_data(&header(4, 0, 1, 1)), Ok(SequenceCheck::Fresh));
@@ -124,7 +124,7 @@ fn a_marker_of_version_2_must_bump_the_epoch() {
     states.update(&within(9, 4, 0, 0), None, true);
     assert!(!check(&states, 3) && !check(&states, 4) && check(&states, 5));
     states.end(&ending(9, 5, 1, 1));
-    assert!(check(&states, 5), "the answer was lost, and it is asked again");
+    assert!(check(&states, 5), "the request is retried after a lost response");
     states.update(&within(9, 5, 0, 2), None, true);
     assert!(!check(&states, 5), "late: another transaction is open in that epoch");
 }
@@ -144,7 +144,7 @@ fn a_verification_is_valid_until_the_next_marker() {
     let again = states.verify(9, 1).unwrap();
     assert_eq!(check(&states, again), Ok(SequenceCheck::Fresh));
     states.update(&within(9, 1, 0, 1), None, true);
-    assert_eq!(states.verify(9, 1), Ok(None), "open: nobody need be asked");
+    assert_eq!(states.verify(9, 1), Ok(None), "an open transaction needs no verification");
     assert!(states.verify(9, 2).unwrap().is_some(), "open in another epoch");
     let duplicate = check(&states, asked);
     assert!(matches!(duplicate, Ok(SequenceCheck::Duplicate { base_offset: 1, .. })), "{duplicate:?}");
@@ -163,7 +163,7 @@ fn a_transaction_of_version_2_begins_at_sequence_0() {
     assert_eq!(states.check_data(&within(9, 1, 3, 0)), Ok(SequenceCheck::Fresh));
     assert_eq!(check(&states, &header(1, 3, 1, 0)), Ok(SequenceCheck::Fresh));
     states.end(&ending(9, 1, 1, 0));
-    assert_eq!(check(&states, &within(9, 1, 3, 1)), refused, "only a marker is known of it");
+    assert_eq!(check(&states, &within(9, 1, 3, 1)), refused, "the producer is known only from a marker");
 }
 
 /// Clients abort the transaction after the epoch error, but treat the state error as fatal.
@@ -177,7 +177,7 @@ fn a_stale_epoch_is_reported_before_the_transaction_state() {
         let terms = ProducerTerms { verified, ..TERMS };
         assert_eq!(states.check(&within(9, 1, 0, 1), None, &terms), Err(old.clone()));
     }
-    assert_eq!(states.verify(9, 1), Err(old), "nobody need be asked");
+    assert_eq!(states.verify(9, 1), Err(old), "no verification is needed");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn open_and_unreplicated_transactions_hold_back_the_last_stable_offset() {
     states.update(&within(3, 0, 0, 2), None, true);
     assert_eq!(states.first_unstable(3), Some(0));
     let aborted = states.end(&ending(1, 0, 0, 3)).unwrap();
-    assert_eq!(aborted.last_stable_offset, 1, "another is open from there on");
+    assert_eq!(aborted.last_stable_offset, 1, "another transaction is open from that offset");
     // Its marker is not committed.
     assert_eq!((states.first_unstable(3), states.first_unstable(4)), (Some(0), Some(1)));
     states.end(&ending(3, 0, 0, 4));
@@ -225,7 +225,11 @@ fn truncation_reverts_state_and_snapshots_preserve_it() {
     file.write_all_at(&[IoSlice::new(b"!")], 20).unwrap();
     assert!(ProducerStates::read(&disk, Path::new("/s")).is_none());
     states.expire(1 + 86_400_000, 86_400_000);
-    assert_eq!(states.producers.keys().collect::<Vec<_>>(), [&8], "never one with an open transaction");
+    assert_eq!(
+        states.producers.keys().collect::<Vec<_>>(),
+        [&8],
+        "a producer with an open transaction is never evicted"
+    );
 }
 
 /// One record of a producer, at an offset.
@@ -262,7 +266,7 @@ fn a_flood_of_new_ids_evicts_the_longest_idle_producers() {
     for offset in half + 1..flood {
         restarted.update(&written(offset), None, false);
     }
-    assert_eq!(restarted.producers, states.producers, "a restart forgets the same");
+    assert_eq!(restarted.producers, states.producers, "a restart evicts the same producers");
 }
 
 /// Each eviction scans all producers while the log is locked.
@@ -278,5 +282,5 @@ fn producers_are_evicted_in_bulk() {
             looked_at += before;
         }
     }
-    assert!(looked_at > 0 && looked_at <= 11 * flood, "{looked_at} looks for {flood} producers");
+    assert!(looked_at > 0 && looked_at <= 11 * flood, "{looked_at} entries were inspected for {flood} producers");
 }

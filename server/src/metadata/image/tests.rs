@@ -101,7 +101,7 @@ fn only_a_reassignment_lists_adding_and_removing_replicas() {
     image.apply(&target(Some(vec![Replica::new(1, 3), Replica::new(2, 0), Replica::new(3, 0)])));
     assert!(!image.topic("t").unwrap().partitions[0].is_reassigning());
     image.apply(&target(None));
-    assert_eq!(image.topic("t").unwrap().partitions[0].last_incarnation, 3, "an incarnation is given once");
+    assert_eq!(image.topic("t").unwrap().partitions[0].last_incarnation, 3, "an incarnation is never reused");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_fence_is_for_one_incarnation() {
     };
     let mut image = image(&topic_of(&[1]));
     let only = |image: &Image| image.leader_of(&image.topic("t").unwrap().partitions[0]);
-    assert_eq!(only(&image), None, "nobody is registered");
+    assert_eq!(only(&image), None, "no broker is registered");
     image.apply(&register(1));
     image.apply(&register(2));
     image.apply(&MetadataRecord::FenceBroker { broker_id: 1, incarnation: Uuid::from_u128(1) });
@@ -141,7 +141,7 @@ fn consumer_groups_are_enabled_unless_the_metadata_disables_them() {
         let mut after = older.clone();
         after.apply(&level(set));
         assert_eq!(after.feature_level(GROUP_VERSION), is);
-        assert_eq!(image(&after.to_records()), after, "a snapshot says the same");
+        assert_eq!(image(&after.to_records()), after, "a snapshot gives the same result");
     }
 }
 

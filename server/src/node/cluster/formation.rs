@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(
             judge(9, &fresh(9), &VOTERS, &responses(&[1, 2, 3])),
             Verdict::Wait(vec![]),
-            "no voter forms nothing"
+            "a broker that is not a voter forms no cluster"
         );
         assert!(matches!(judge(1, &fresh(1), &[1], &responses(&[])), Verdict::Form(quorum) if quorum.len() == 1));
     }

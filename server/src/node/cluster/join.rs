@@ -195,7 +195,7 @@ mod tests {
         let joining = JoinRequest { node: NodeId::new(4, 77), was_in: true, raft };
         let body = joining.encode();
         assert_eq!(JoinRequest::decode(&body), Some(joining));
-        assert!((0..12).all(|len| JoinRequest::decode(&body[..len]).is_none()), "no host is no place");
+        assert!((0..12).all(|len| JoinRequest::decode(&body[..len]).is_none()), "an empty host is not an address");
         let too_long = [&body[..11], &[b'h'; HOST_BYTES_MAX + 1]].concat();
         assert!(JoinRequest::decode(&too_long).is_none());
         assert!(JoinRequest::decode(&[&body[..11], &[0xff]].concat()).is_none(), "not UTF-8");

@@ -136,7 +136,7 @@ impl Member {
         let damaged = self.partitions.to_be_replaced(&self.controller.image()).await.into_iter();
         damaged
             .map(|(topic_id, partition, node)| {
-                tracing::warn!(%topic_id, partition, %node, "replica is damaged; requesting a replacement");
+                tracing::warn!(%topic_id, partition, %node, "a replica is damaged; requesting a replacement");
                 (topic_id, partition, node.into())
             })
             .collect()

@@ -132,7 +132,10 @@ async fn cluster(of: i32) -> SimDisk {
     for round in 0..20_u8 {
         write(&leader, batch_of(&[vec![round], vec![round]])).await;
     }
-    until("all have all", || orders.iter().all(|replica| replica.high_watermark() == 40).then_some(())).await;
+    until("all replicas have all records", || {
+        orders.iter().all(|replica| replica.high_watermark() == 40).then_some(())
+    })
+    .await;
     until("all metadata", || metadata.iter().all(|replica| replica.high_watermark() == 3).then_some(())).await;
     for ((storage, groups), replicas) in storages.iter().zip(metadata.iter().zip(&orders)) {
         groups.stop(replicas.0).await.unwrap();
@@ -164,7 +167,7 @@ fn check(disk: &SimDisk, (brokers, of): (&[i32], i32), about: &str) {
     for broker in brokers {
         let properties = MetaProperties::of(&(Arc::new(disk.clone()) as SharedDisk), &dir(*broker)).unwrap();
         assert!(properties.recovery > 0 && properties.recovering.is_none(), "{about}: {properties:?}");
-        assert_eq!(properties.incarnation == 0, *broker == 1, "{about}: only one goes on with its metadata");
+        assert_eq!(properties.incarnation == 0, *broker == 1, "{about}: only one broker keeps its metadata log");
     }
 }
 

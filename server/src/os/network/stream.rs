@@ -32,7 +32,7 @@ pub async fn addresses_of(host: &str) -> io::Result<Vec<IpAddr>> {
     Ok(found.map(|address| address.ip()).collect())
 }
 
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
 pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
     let stream = TcpStream::connect((host, port)).await?;
     stream.set_nodelay(true)?;

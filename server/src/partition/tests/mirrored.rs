@@ -50,7 +50,7 @@ async fn batches_keep_their_offsets_and_gaps_where_the_log_ends_as_expected() {
         Err(AppendError::UnexpectedEnd { expected_end: 1, log_end_offset: 0 })
     ));
     assert_eq!(all(partition.append_mirrored(0, &two).unwrap()).await, [5, 9]);
-    assert!(partition.append_mirrored(0, &two).is_err(), "nothing is there twice");
+    assert!(partition.append_mirrored(0, &two).is_err(), "no batch is duplicated");
     assert_eq!((base_offsets(&partition, 0), partition.log_end_offset()), (vec![5, 9], 10));
     // a source whose beginning is long gone
     let far = 5_000_000_000;
@@ -106,9 +106,9 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
         builder.build().unwrap()
     };
     let cases: &[(&str, Bytes, &str)] = &[
-        ("a frame of this cluster's own", with(|header| header.last_offset_delta = -1), "invalid offset range"),
+        ("an internal frame", with(|header| header.last_offset_delta = -1), "invalid offset range"),
         (
-            "one that names the members of a group",
+            "a membership frame",
             sealed(
                 BatchHeader {
                     attributes: Attributes(0x20),
@@ -120,11 +120,11 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
             ),
             "invalid offset range",
         ),
-        ("other bytes than were summed", rotten.into(), "crc"),
+        ("a wrong checksum", rotten.into(), "crc"),
         ("an old format", legacy.into(), "magic"),
         ("half a batch", built(&at(2, 2)).slice(..70), "bytes"),
         ("an offset that is taken", built(&at(1, 1)), "does not follow offset 2"),
-        ("an offset beyond all", with(|header| header.base_offset = i64::MAX - 1), "does not follow"),
+        ("an offset that overflows", with(|header| header.base_offset = i64::MAX - 1), "does not follow"),
         ("a negative offset", with(|header| header.base_offset = -5), "does not follow"),
         ("more records than offsets", with(|header| header.records_count = 3), "3 records in 2 offsets"),
         ("fewer records than it holds", with(|header| header.records_count = 1), "offset 2"),
@@ -137,8 +137,8 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
         ("an unknown codec", with(|header| header.attributes = Attributes(7)), "codec 7"),
         ("transaction without a producer", with(|header| header.attributes = Attributes(0x10)), "no producer id"),
         ("a control record that ends nothing", control(2), "does not end a transaction"),
-        ("Raft's leader change of Kafka", control(4), "does not end a transaction"),
-        ("records that call themselves control", with(|header| header.attributes = Attributes(0x30)), "no producer id"),
+        ("a KRaft leader change record", control(4), "does not end a transaction"),
+        ("data records with the control flag", with(|header| header.attributes = Attributes(0x30)), "no producer id"),
         ("a marker of two offsets", changed(&control(0), |header| header.last_offset_delta = 1), "does not end"),
         ("too many bytes", built(&at(2, 200)), "above max.message.bytes 1000"),
     ];

@@ -68,7 +68,7 @@ fn flipped(batch: &Bytes, place: usize, bit: u8) -> Bytes {
 }
 
 /// The error's number and the records it names.
-#[allow(clippy::needless_pass_by_value, reason = "cases are made where they are judged")]
+#[allow(clippy::needless_pass_by_value, reason = "the cases are built in the call")]
 fn refusal(batch: Bytes, settings: &PartitionSettings, options: &AppendOptions) -> (i16, Vec<i32>) {
     let named = |errors: RecordErrors| errors.errors.into_iter().map(|(index, _)| index).collect();
     match validate(&batch, None, settings, options, NOW_MS) {
@@ -83,7 +83,7 @@ fn refusal(batch: Bytes, settings: &PartitionSettings, options: &AppendOptions) 
     }
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "cases are made where they are judged")]
+#[allow(clippy::needless_pass_by_value, reason = "the cases are built in the call")]
 fn ok(batch: Bytes, settings: &PartitionSettings) -> ValidatedBatch {
     validate(&batch, None, settings, &options(), NOW_MS).unwrap()
 }
@@ -119,7 +119,7 @@ fn each_structural_rule_has_its_error() {
         ("magic 1", flipped(&good, 16, 3), 87),
         ("magic 3", flipped(&good, 16, 1), 87),
         ("two batches", [&good[..], &good].concat().into(), 87),
-        ("zeros behind it", [&good[..], &[0; 17]].concat().into(), 2),
+        ("trailing zeros", [&good[..], &[0; 17]].concat().into(), 2),
         ("checksum", flipped(&good, 17, 1), 2),
         ("a bit of the payload", flipped(&good, good.len() - 1, 1), 2),
         ("base offset", edited(&good, |header| header.base_offset = 1), 87),
@@ -133,7 +133,7 @@ fn each_structural_rule_has_its_error() {
         ("codec 5", edited(&good, |header| header.attributes.0 |= 5), 76),
         ("codec 7", edited(&good, |header| header.attributes.0 |= 7), 76),
         ("producer id without a sequence", edited(&good, |header| header.producer_id = 7), 87),
-        ("the beginning of another batch behind it", [&good[..], &good[..60]].concat().into(), 0),
+        ("a trailing partial batch", [&good[..], &good[..60]].concat().into(), 0),
         ("a sequence without a producer id", edited(&good, |header| header.base_sequence = 7), 0),
         ("leader epoch of its own", edited(&good, |header| header.partition_leader_epoch = 9), 0),
     ];
@@ -150,7 +150,7 @@ fn each_rule_for_uncompressed_records_has_its_error() {
         ("one fewer than counted", over(&records(&[(0, 0), (1, 0)], None)), 87),
         ("one more than counted", over(&records(&[(0, 0), (1, 0), (2, 0), (3, 0)], None)), 87),
         ("no payload", over(&[]), 87),
-        ("bytes behind the last", over(&[&whole[..], &[0]].concat()), 87),
+        ("bytes after the last record", over(&[&whole[..], &[0]].concat()), 87),
         ("record length of i32::MAX", over(&[0xfe, 0xff, 0xff, 0xff, 0x0f]), 87),
         ("negative record length", over(&[1]), 87),
         ("header count of i32::MAX", over(&[22, 0, 0, 0, 1, 1, 0xfe, 0xff, 0xff, 0xff, 0x0f]), 87),
@@ -407,7 +407,7 @@ fn headers_of_compressed_batches_are_validated() {
         ("as many records as fit", counting(most), 0),
         ("one more", counting(most + 1), 87),
         ("i32::MAX records", counting(i32::MAX), 87),
-        ("a base behind the maximum", times(NOW_MS, NOW_MS - 5, 0), 0),
+        ("a base after the maximum", times(NOW_MS, NOW_MS - 5, 0), 0),
         ("a base far ahead that the maximum hides", times(far, NOW_MS, 0), 32),
         ("a base near i64::MAX", times(i64::MAX - 5, NOW_MS, 0), 32),
         ("a base near i64::MIN", times(i64::MIN, NOW_MS, 0), 32),

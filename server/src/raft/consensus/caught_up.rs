@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(
             (count.for_need((3, 1020), 3), count.for_need((3, 1021), 3)),
             (Some(2), None),
-            "too few: looked at again"
+            "a count that is too low is recomputed"
         );
         assert_eq!(count.for_need((4, 1000), 2), None, "another leadership");
     }

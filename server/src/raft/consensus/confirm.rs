@@ -351,8 +351,12 @@ mod tests {
         assert_eq!(judge(own, &voters, &two, true), Verdict::Wait { missing: 1 });
         assert_eq!(judge(own, &voters, &two, false), compared((3, 4)));
         let three = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4))), (VOTERS[2], account(false, 9, (2, 5)))]);
-        assert_eq!(judge(own, &voters, &three, true), compared((2, 9)), "its own is the longest");
-        assert_eq!(judge(own, &voters, &BTreeMap::new(), false), Verdict::Wait { missing: 2 }, "it is no majority");
+        assert_eq!(judge(own, &voters, &three, true), compared((2, 9)), "the local log is the longest");
+        assert_eq!(
+            judge(own, &voters, &BTreeMap::new(), false),
+            Verdict::Wait { missing: 2 },
+            "the responses are not a majority"
+        );
         assert_eq!(judge(own, &[], &two, false), Verdict::Wait { missing: 0 }, "it knows no voter");
     }
 
@@ -381,7 +385,7 @@ mod tests {
     fn an_unconfirmed_member_neither_votes_nor_acknowledges() {
         let (trust, last) = (Confirmation::new(false), |index| Some(LogId::new_term_index(2, index)));
         assert!(!trust.takes(VOTERS[1], 9) && !trust.votes_for(last(9).as_ref()));
-        assert!(lock(&trust.callers).contains(&VOTERS[1]), "who calls is asked");
+        assert!(lock(&trust.callers).contains(&VOTERS[1]), "a member that calls is queried");
         *lock(&trust.doubt) = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
         assert!(trust.takes(VOTERS[1], 4) && !trust.takes(VOTERS[1], 3) && !trust.votes_for(last(99).as_ref()));
         *lock(&trust.doubt) = ConfirmationState::Compared { last: last(9) };

@@ -146,17 +146,17 @@ mod tests {
         };
         let pair = of_voters(&[node(1), node(2)]);
         let learner = RaftMembership::new_with_defaults(vec![list(&[1, 2])], list(&[3]));
-        assert!(judge(std::slice::from_ref(&pair), &[2]) && judge(&[learner], &[2]), "who learns has no say");
+        assert!(judge(std::slice::from_ref(&pair), &[2]) && judge(&[learner], &[2]), "a learner does not count");
         assert!(
             !judge(std::slice::from_ref(&pair), &[]) && !judge(std::slice::from_ref(&pair), &[1, 2]),
             "the other is there, or nobody is"
         );
         assert!(!judge(&[joint(&[&[1]])], &[2]), "it is alone already");
         assert!(!judge(&[joint(&[&[1, 2, 3]])], &[2, 3]), "two others may have committed without it");
-        assert!(!judge(&[joint(&[&[2, 3]])], &[2, 3]), "it is none of them");
+        assert!(!judge(&[joint(&[&[2, 3]])], &[2, 3]), "the member is not a voter");
         let replaced = joint(&[&[1, 2], &[1, 3]]);
         assert!(judge(&[replaced.clone(), pair.clone()], &[2, 3]) && !judge(&[replaced, pair.clone()], &[2]));
-        assert!(judge(&[joint(&[&[1], &[1, 2]]), joint(&[&[1]])], &[2]), "the second was never one of a majority");
+        assert!(judge(&[joint(&[&[1], &[1, 2]]), joint(&[&[1]])], &[2]), "the second was never part of a majority");
         assert!(!judge(&[pair, joint(&[&[2], &[1, 2]])], &[2]), "the other may have been alone still");
         assert!(!judge(&[joint(&[&[1, 2], &[1, 2, 3]])], &[2]), "two become three");
         assert!(!judge(&[], &[2]));

@@ -237,7 +237,7 @@ impl Replica {
         let place = held.state.log().map_err(io::Error::other)?.dir().to_path_buf();
         let words =
             members.log_id().as_ref().map(|id| (id.index, epoch_of(id), membership::encode(members.membership())));
-        let log = received.log.as_ref().ok_or_else(|| io::Error::other("the snapshot is gone"))?;
+        let log = received.log.as_ref().ok_or_else(|| io::Error::other("the snapshot is no longer available"))?;
         let installed = InstalledSnapshot {
             dir: dir.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             log_start_offset: log.log_start_offset(),
@@ -253,7 +253,9 @@ impl Replica {
             return Err(io::Error::other(self.refused(&mut held.state, error)));
         }
         // From here on the journal may refer to the staging directory, so it must not be deleted.
-        let Some(mut log) = received.log.take() else { return Err(io::Error::other("the snapshot is gone")) };
+        let Some(mut log) = received.log.take() else {
+            return Err(io::Error::other("the snapshot is no longer available"));
+        };
         let synced = written.map_err(io::Error::other);
         let synced = synced.and_then(|written| shared.journal.sync_blocking(written).map_err(io::Error::other));
         let placed = synced.and_then(|()| rename_into_place(&*shared.disk, &dir, &place));

@@ -18,7 +18,7 @@ pub enum SpreadError {
     #[error("the leadership was lost")]
     NotLeader,
     /// Too few replicas are in sync.
-    #[error("{in_sync} replicas in sync, {needed} needed")]
+    #[error("{in_sync} replicas are in sync, but {needed} are required")]
     TooFew {
         /// The number of in-sync replicas.
         in_sync: usize,

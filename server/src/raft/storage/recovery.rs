@@ -117,10 +117,10 @@ pub(in crate::raft) fn recover(
 ) -> Result<RecoveryOutcome, StorageError> {
     let recovery = journal::recover(disk, &dir.join("journal"), config)?;
     for damage in recovery.damage() {
-        tracing::error!(from = damage.from.0, to = damage.to.0, "journal is damaged: recovering from the segments");
+        tracing::error!(from = damage.from.0, to = damage.to.0, "the journal is damaged: recovering from the segments");
     }
     if let Some(path) = recovery.bad_checkpoint() {
-        tracing::error!(path = %path.display(), "checkpoint is damaged: recovering from the previous checkpoint and the segments");
+        tracing::error!(path = %path.display(), "the checkpoint is damaged: recovering from the previous checkpoint and the segments");
     }
     let damaged = !recovery.damage().is_empty() || recovery.bad_checkpoint().is_some() || recovery.is_unreadable();
     let mut rebuild = Rebuild {

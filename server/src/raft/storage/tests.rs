@@ -316,8 +316,8 @@ fn a_full_disk_rejects_writes_and_recovers_without_a_restart() {
         }
         refused += i64::from(append(&replica, round).is_err());
     }
-    assert!(refused > 0, "the fault must be met");
-    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "a full disk is no failure");
+    assert!(refused > 0, "the fault must be triggered");
+    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "a full disk is not fatal");
     storage.sync().unwrap();
     let found = rounds(&only_replica(&open(&disk.power_cut(5)).unwrap()));
     assert_eq!(found.len() as i64, 200 - refused);
@@ -334,7 +334,7 @@ fn the_log_start_stays_if_the_full_journal_rejects_the_change() {
     let refused =
         (1..180).find_map(|start| replica.move_log_start(start).err().map(|_| start)).expect("the file is full");
     assert_eq!(replica.look(|log| log.log_start_offset()).unwrap(), refused - 1);
-    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "a full disk is no failure");
+    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "a full disk is not fatal");
     disk.limit_free_space(None);
     assert_eq!(replica.move_log_start(180).unwrap().0, 180);
 }

@@ -128,7 +128,7 @@ async fn calls_in_flight_are_bounded_and_reading_resumes_when_one_ends() {
     writing.write_all(&(0..30).flat_map(|id| framed(Form::Call, GATED, id, &[])).collect::<Vec<u8>>()).await.unwrap();
     for ten in 1..=3 {
         let all_here = until(|| node.script.seen().len() == 10_000 + 10 * ten);
-        timeout(PATIENCE, all_here).await.expect("reading goes on");
+        timeout(PATIENCE, all_here).await.expect("reading resumes");
         node.script.gate.notify_waiters();
     }
     let held: Vec<u8> = (0..50).flat_map(|id| framed(Form::Call, SILENCE, id, &[])).collect();

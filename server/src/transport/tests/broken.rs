@@ -79,7 +79,10 @@ async fn an_inbound_connection_resets_the_backoff() {
     one.serve(links.listen(1));
     assert!(matches!(one.call(2, ECHO, b"x").await, Err(CallError::Unreachable { .. })), "it is not there yet");
     two.serve(links.listen(2));
-    assert!(matches!(one.call(2, ECHO, b"x").await, Err(CallError::Unreachable { .. })), "it is left alone");
+    assert!(
+        matches!(one.call(2, ECHO, b"x").await, Err(CallError::Unreachable { .. })),
+        "the backoff is still running"
+    );
     tokio::time::sleep(Duration::from_secs(1)).await;
     two.call(1, ECHO, b"here").await.unwrap();
     one.call(2, ECHO, b"x").await.unwrap();

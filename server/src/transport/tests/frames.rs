@@ -48,7 +48,7 @@ fn read_all(bytes: &[u8], lens: &[usize]) -> (Vec<Sent>, Result<(), Close>) {
         let next = std::future::poll_fn(|cx| reader.poll_next(cx, &mut stream)).now_or_never().expect("never waits");
         let taken = bytes.len() - stream.bytes.len();
         assert!(reader.held_bytes() <= CHUNK_BYTES + BODY_BYTES_MAX + HEADER_BYTES);
-        assert!(reader.held_bytes() <= CHUNK_BYTES || taken >= CHUNK_BYTES, "memory for a claim");
+        assert!(reader.held_bytes() <= CHUNK_BYTES || taken >= CHUNK_BYTES, "a declared length caused an allocation");
         match next {
             Ok(Some(frame)) => {
                 assert_eq!(frame.charge.is_some(), HEADER_BYTES + frame.body.len() > CHUNK_BYTES);

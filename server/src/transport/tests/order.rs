@@ -41,7 +41,7 @@ async fn thousands_of_calls_arrive_in_order_and_match_their_responses() {
     assert_eq!(seen.len(), 10_000);
     for maker in 0..4 {
         let of_maker: Vec<_> = seen.iter().copied().filter(|n| n / 10_000 == maker).collect();
-        assert!(of_maker.is_sorted(), "calls of maker {maker} changed places");
+        assert!(of_maker.is_sorted(), "the calls of task {maker} were reordered");
     }
     assert_eq!(callee.metric("tidemark_peer_calls_served_total"), 10_000);
     assert_eq!(callee.metric("tidemark_peer_connections{made_by=\"peer\"}"), 1);

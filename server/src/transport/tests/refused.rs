@@ -87,10 +87,10 @@ fn hello_rows() -> Vec<Row> {
         row("bad checksum", false, flipped(end - 1), Closed, "hello"),
         row("bad word", false, flipped(20), Closed, "hello"),
         row("no such lane", false, forged(good.clone(), &[(8, &[7])], end), Closed, "hello"),
-        row("cluster id no text", false, forged(good.clone(), &[(end - 5, &[0xff])], end), Closed, "hello"),
-        row("words too short", false, enveloped(&[0; 10]), Closed, "hello"),
+        row("a cluster id that is not UTF-8", false, forged(good.clone(), &[(end - 5, &[0xff])], end), Closed, "hello"),
+        row("a handshake that is too short", false, enveloped(&[0; 10]), Closed, "hello"),
         row("no words", false, enveloped(&[]), Closed, "hello"),
-        row("words too long", false, enveloped(&[0; 513]), Closed, "hello"),
+        row("a handshake that is too long", false, enveloped(&[0; 513]), Closed, "hello"),
         row("cut hello", false, &good[..end / 2], Closed, "inside_frame"),
         row("half a magic", false, &good[..3], Closed, "peer"),
         row("HTTP", false, &b"GET /metrics HTTP/1.1\r\n\r\n"[..], Closed, "foreign"),
@@ -127,15 +127,9 @@ fn frame_rows() -> Vec<Row> {
         row("R4 body of the next frame", true, header(&[(0, &4_u32.to_be_bytes())]), Closed, "body_checksum"),
         row("R4 zeros", true, vec![0; 100], Closed, "header_checksum"),
         row("R4 a second hello", true, hello(10).encode(), Closed, "header_checksum"),
-        row("an answer to the side that serves", true, framed(Form::Answer, ECHO, 1, b"x"), Closed, "form"),
-        row("a ping to the side that serves", true, framed(Form::Ping, 0, 1, b""), Closed, "form"),
-        row(
-            "a pong that nobody asked for",
-            true,
-            [framed(Form::Pong, 0, 0, b""), call.clone()].concat(),
-            Answered(1),
-            "",
-        ),
+        row("a response sent to the server", true, framed(Form::Answer, ECHO, 1, b"x"), Closed, "form"),
+        row("a ping sent to the server", true, framed(Form::Ping, 0, 1, b""), Closed, "form"),
+        row("an unsolicited pong", true, [framed(Form::Pong, 0, 0, b""), call.clone()].concat(), Answered(1), ""),
         row("R8 duplicate, replayed, older id", true, twice, Answered(4), ""),
     ]
 }
@@ -150,7 +144,7 @@ fn enveloped(payload: &[u8]) -> Vec<u8> {
     forged(bytes, &[], end)
 }
 
-#[allow(clippy::disallowed_methods, reason = "whoever attacks stands outside the seams")]
+#[allow(clippy::disallowed_methods, reason = "the test uses a raw socket")]
 async fn attack(row: &Row, port: u16) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     if row.greeted {
@@ -185,7 +179,7 @@ async fn attack(row: &Row, port: u16) {
     for form in refusals {
         assert_eq!(next(&mut rest).await.unwrap().0.form, form);
     }
-    assert!(rest.is_empty(), "{} bytes more were said", rest.len());
+    assert!(rest.is_empty(), "{} more bytes were received", rest.len());
 }
 
 /// Returns the cluster id of the row's caller.
@@ -202,7 +196,7 @@ async fn each_invalid_input_affects_only_its_connection() {
     bystander.call(2, ECHO, b"before").await.unwrap();
     for row in hello_rows().iter().chain(&frame_rows()) {
         let (name, before) = (row.name, node.closed(row.reason));
-        timeout(PATIENCE, attack(row, port)).await.unwrap_or_else(|_| panic!("{name}: it does not end"));
+        timeout(PATIENCE, attack(row, port)).await.unwrap_or_else(|_| panic!("{name}: the connection stays open"));
         if !row.reason.is_empty() {
             let counted = until(|| node.closed(row.reason) == before + 1);
             timeout(PATIENCE, counted).await.unwrap_or_else(|_| panic!("{name}: {}", node.registry.render()));

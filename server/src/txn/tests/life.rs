@@ -33,7 +33,7 @@ async fn a_decided_transaction_completes_after_a_power_cut() {
     fixture.add("b", open, "t").await.unwrap();
     fixture.world.is_deaf.store(true, Ordering::Relaxed);
     let next = fixture.end("a", committed, true).await.unwrap();
-    assert_eq!(fixture.add("a", next, "t").await, Err(TxnError::ConcurrentTransactions), "it is ending");
+    assert_eq!(fixture.add("a", next, "t").await, Err(TxnError::ConcurrentTransactions), "the transaction is ending");
     assert_eq!(fixture.init("a", None).await, Err(TxnError::ConcurrentTransactions));
     let again = fixture.after_power_cut().await;
     assert_eq!(again.state("a"), Some(TransactionState::PrepareCommit));
@@ -58,7 +58,7 @@ async fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
     assert_eq!(fixture.init("a", Some(first)).await, Err(TxnError::ProducerFenced));
     let after_error = fixture.init("a", Some(second)).await.unwrap();
     assert_eq!(after_error.epoch, 3);
-    assert_eq!(fixture.init("a", Some(second)).await, Ok(after_error), "the answer was lost");
+    assert_eq!(fixture.init("a", Some(second)).await, Ok(after_error), "the response was lost");
 }
 
 #[tokio::test]
@@ -109,7 +109,7 @@ async fn a_flood_of_ids_evicts_idle_ones() {
     }
     let listed = fixture.coordinator.list(&TransactionFilter::default()).unwrap().len();
     assert!(listed < 1500 && refused > 0, "{listed} ids, {refused} refused");
-    assert_eq!(fixture.state("a"), Some(TransactionState::CompleteCommit), "those that were never used go first");
+    assert_eq!(fixture.state("a"), Some(TransactionState::CompleteCommit), "unused ids are evicted first");
 }
 
 #[tokio::test]

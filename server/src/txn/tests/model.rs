@@ -130,7 +130,7 @@ impl World {
             && next.state == TransactionState::Empty
         {
             self.owner = Some(at);
-            assert!(next.producer.epoch < i16::MAX, "there is none left to fence it");
+            assert!(next.producer.epoch < i16::MAX, "no producer is left that could fence it");
             self.producers[at] = Producer { identity: Some(next.producer), ..Producer::default() };
         }
     }
@@ -150,7 +150,7 @@ impl World {
         if !is_open && let Err(error) = self.become_of(|transaction, _| transaction.add(&request, now_ms)) {
             assert!(
                 self.owner != Some(at) || error == TxnError::ConcurrentTransactions,
-                "{error} is the end of a producer"
+                "{error} is fatal for a producer"
             );
             return;
         }

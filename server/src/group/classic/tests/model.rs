@@ -163,15 +163,15 @@ impl Model {
         for answer in std::mem::take(&mut self.rig.answers) {
             let (Answer::Join(token, _) | Answer::Sync(token, _)) = &answer;
             assert!(self.answered.insert(*token), "two answers to {token:?}");
-            let (who, member_id, generation) = self.waiting.remove(token).expect("an answer to nobody");
+            let (who, member_id, generation) = self.waiting.remove(token).expect("a response has no waiting client");
             let is_latest = self.clients[who].waits == Some(*token);
             match answer {
                 Answer::Join(_, Ok(joined)) => {
                     let known = (joined.leader.clone(), joined.protocol_name.clone());
                     let protocol = &self.generations.entry(joined.generation_id).or_insert(known).1;
-                    assert_eq!(protocol, &joined.protocol_name, "one protocol a generation");
+                    assert_eq!(protocol, &joined.protocol_name, "each generation has one protocol");
                     let newest = *self.generations.keys().next_back().unwrap();
-                    assert!(joined.generation_id == newest, "a generation of the past is given out");
+                    assert!(joined.generation_id == newest, "a response has an old generation");
                     let leads = !joined.members.is_empty() && !joined.skip_assignment;
                     let ids: Vec<String> = joined.members.into_iter().map(|member| member.member_id).collect();
                     if is_latest {
@@ -201,7 +201,7 @@ impl Model {
                     self.seen.assignments += usize::from(!synced.assignment.is_empty());
                     let known = self.assigned.get(&generation).into_iter().flatten();
                     let fits = |assigned: &HashMap<String, Bytes>| assigned.get(&member_id) == Some(&synced.assignment);
-                    assert!(known.into_iter().any(fits), "an assignment that nobody wrote");
+                    assert!(known.into_iter().any(fits), "an assignment did not come from the leader");
                     self.told(who, is_latest, Next::Heartbeat);
                 }
                 Answer::Sync(_, Err(GroupError::RebalanceInProgress)) => self.told(who, is_latest, Next::Join),
@@ -227,8 +227,8 @@ impl Model {
         let waits = |token: &Token| self.waiting.contains_key(token);
         let held = group.members.values().flat_map(|member| member.joining.into_iter().chain(member.syncing));
         let held: HashSet<Token> = held.collect();
-        assert!(held.iter().all(waits), "a token is held that nobody waits for");
-        assert_eq!(held.len(), self.waiting.len(), "an answer is lost");
+        assert!(held.iter().all(waits), "the group holds a token without a waiting client");
+        assert_eq!(held.len(), self.waiting.len(), "a response was lost");
         for (instance_id, member_id) in &group.statics {
             assert_eq!(group.members[member_id].instance_id.as_ref(), Some(instance_id));
         }
@@ -241,7 +241,7 @@ impl Model {
             assert!(group.members.is_empty());
         }
         let due = group.members.values().filter_map(|member| member.session_ends_ms).min().unwrap_or(u64::MAX);
-        assert!(group.wakes_ms <= due, "a session would end unseen");
+        assert!(group.wakes_ms <= due, "a session would expire without a deadline");
     }
 
     /// Sends the next request of a well-behaved client.

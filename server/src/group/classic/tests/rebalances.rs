@@ -18,7 +18,7 @@ fn the_first_rebalance_waits_for_more_members_and_not_for_ever() {
     assert!(rig.answers.is_empty());
     let second = rig.send_join(join(""));
     rig.pass(1);
-    assert!(rig.answers.is_empty(), "a new member came: three seconds more");
+    assert!(rig.answers.is_empty(), "a new member extends the wait by three seconds");
     rig.pass(3000);
     let (first, second) = (rig.joined(first).unwrap(), rig.joined(second).unwrap());
     assert_eq!((first.generation_id, first.leader.as_str(), first.members.len()), (1, first.member_id.as_str(), 2));
@@ -70,7 +70,7 @@ fn an_assignment_that_cannot_be_stored_is_discarded() {
         assert_eq!(rig.state(), GroupState::PreparingRebalance);
         assert_eq!(rig.group.described().members[0].assignment, "");
         rig.commit();
-        assert_eq!(rig.state(), GroupState::PreparingRebalance, "what is committed late changes nothing");
+        assert_eq!(rig.state(), GroupState::PreparingRebalance, "a late commit changes nothing");
     }
 }
 
@@ -81,7 +81,7 @@ fn members_that_do_not_rejoin_are_removed() {
     assert_eq!(rig.state(), GroupState::PreparingRebalance);
     for _ in 0..10 {
         rig.pass(5000);
-        assert_eq!(rig.heartbeat(&ids[1], 1), Err(GroupError::RebalanceInProgress), "and its session goes on");
+        assert_eq!(rig.heartbeat(&ids[1], 1), Err(GroupError::RebalanceInProgress), "the session continues");
     }
     assert!(rig.answers.is_empty(), "the second still has time; the third's session has ended");
     rig.pass(REBALANCE_MS as u64 - 50_000);
@@ -270,7 +270,7 @@ fn most_votes_choose_the_protocol() {
         assert_eq!(
             rig.joined(token).unwrap().protocol_name.as_deref(),
             Some("b"),
-            "a is not common; two each: the first"
+            "not all support a, and the first protocol wins a tie"
         );
     }
 }
@@ -287,7 +287,7 @@ fn a_group_is_restored_from_its_record() {
     assert_eq!(rig.heartbeat(&ids[0], 1), Ok(()));
     assert_eq!(rig.group.value(&assignments), value);
     rig.pass(SESSION_MS as u64);
-    assert_eq!(rig.state(), GroupState::Empty, "nobody came: their sessions end");
+    assert_eq!(rig.state(), GroupState::Empty, "no member returned, so the sessions expire");
     // An inconsistent record is rejected.
     let twice =
         GroupMetadataValue { members: [value.members.clone(), value.members.clone()].concat(), ..value.clone() };
@@ -310,7 +310,7 @@ fn a_consumers_topics_are_known_from_its_subscription() {
         let mut rig = Rig::new();
         rig.send_join(with(&Bytes::copy_from_slice(hostile)));
         rig.pass(3000);
-        assert!(rig.group.is_subscribed("any"), "nobody knows: nothing is deleted under it");
+        assert!(rig.group.is_subscribed("any"), "the subscription is unknown, so no offset may be deleted");
     }
 }
 

@@ -62,7 +62,7 @@ fn a_returning_leader_skips_the_assignment() {
         assert_eq!(joined.skip_assignment, supports_skipping_assignment);
         assert_eq!(joined.members.len(), usize::from(supports_skipping_assignment));
         let leader = if supports_skipping_assignment { &joined.member_id } else { &old };
-        assert_eq!(&joined.leader, leader, "else it would assign");
+        assert_eq!(&joined.leader, leader, "the leader would otherwise compute an assignment");
     }
 }
 
@@ -113,7 +113,11 @@ fn a_static_member_survives_a_rebalance_until_its_session_ends() {
         let _ = rig.heartbeat(&fixed, 1);
     }
     let joined = rig.joined(token).unwrap();
-    assert_eq!((joined.leader.as_str(), joined.members.len()), (dynamic.as_str(), 2), "it lives, and is assigned to");
+    assert_eq!(
+        (joined.leader.as_str(), joined.members.len()),
+        (dynamic.as_str(), 2),
+        "the member stays and gets an assignment"
+    );
     // If no member rejoins, the group waits and finally becomes empty.
     let (mut rig, [fixed, dynamic]) = stable();
     rig.leave(&dynamic, None);

@@ -103,7 +103,7 @@ proptest! {
                 before.iter().map(|(topic, all)| all.iter().filter(|one| !stays(topic, one)).count()).sum::<usize>()
             };
             let moved: usize = case.targets.iter().zip(&next).map(moved).sum();
-            prop_assert_eq!(moved, 0, "who is left keeps all; {} are shared out", size(&gone));
+            prop_assert_eq!(moved, 0, "remaining members keep their partitions; {} are reassigned", size(&gone));
         }
     }
 

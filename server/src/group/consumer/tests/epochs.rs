@@ -15,13 +15,21 @@ fn a_partition_is_revoked_before_it_is_reassigned() {
     let first = rig.join("a", &["t"]);
     assert_eq!((first.member_epoch, first.assignment), (2, Some(of("t", &[0, 1, 2, 3]))));
     let second = rig.join("b", &["t"]);
-    assert_eq!((second.member_epoch, second.assignment), (3, Some(Partitions::new())), "all are taken yet");
+    assert_eq!(
+        (second.member_epoch, second.assignment),
+        (3, Some(Partitions::new())),
+        "all partitions are still owned"
+    );
     assert_eq!(rig.group.state(), ConsumerGroupState::Reconciling);
     // Member a receives the revocation, and stays in its epoch until it has completed it.
     let told = rig.beat("a", 2, None).unwrap();
     assert_eq!((told.member_epoch, told.assignment), (2, Some(of("t", &[0, 1]))));
-    assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "nothing is free");
-    assert_eq!(rig.beat("a", 2, Some(&of("t", &[0, 1, 2]))).unwrap().member_epoch, 2, "it has one of them still");
+    assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "no partition is free");
+    assert_eq!(
+        rig.beat("a", 2, Some(&of("t", &[0, 1, 2]))).unwrap().member_epoch,
+        2,
+        "the member still owns one of the partitions"
+    );
     assert_eq!(rig.beat("a", 2, Some(&of("t", &[0, 1]))).unwrap().member_epoch, 3);
     assert_eq!(rig.beat("b", 3, None).unwrap().assignment, Some(of("t", &[2, 3])));
     assert_eq!(rig.group.state(), ConsumerGroupState::Stable);
@@ -100,8 +108,12 @@ fn static_members_keep_their_place() {
     assert_eq!(rig.heartbeat(of_instance(beat("a", LEAVES_FOR_NOW))).unwrap().member_epoch, LEAVES_FOR_NOW);
     let before = rig.group.epoch();
     let back = rig.heartbeat(of_instance(join("a2", &["t"]))).unwrap();
-    assert_eq!((back.member_epoch, back.assignment), (3, Some(of("t", &[0]))), "it has what is its own at once");
-    assert_eq!(rig.group.epoch(), before, "nobody else has to move");
+    assert_eq!(
+        (back.member_epoch, back.assignment),
+        (3, Some(of("t", &[0]))),
+        "the member gets its partitions back at once"
+    );
+    assert_eq!(rig.group.epoch(), before, "no other assignment changes");
     assert_eq!(rig.heartbeat(of_instance(beat("a", 2))), Err(GroupError::FencedInstanceId));
     assert_eq!(rig.beat("a", 2, None), Err(GroupError::UnknownMemberId));
     assert_eq!(rig.beat("b", 3, None).unwrap().assignment, Some(of("t", &[1])));
@@ -109,7 +121,7 @@ fn static_members_keep_their_place() {
     rig.heartbeat(of_instance(beat("a2", LEAVES_FOR_NOW))).unwrap();
     for _ in 0..4 {
         rig.pass(10_000);
-        assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "nobody gets what is its own");
+        assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "no other member gets its partitions");
     }
     rig.pass(5000);
     assert_eq!(rig.group.members.len(), 1);
@@ -148,7 +160,7 @@ fn assignments_follow_created_grown_and_deleted_topics() {
     let epoch = rig.group.epoch();
     rig.grow("other", 1);
     assert_eq!(rig.beat("a", 2, None).unwrap().assignment, None);
-    assert_eq!(rig.group.epoch(), epoch, "nobody reads it");
+    assert_eq!(rig.group.epoch(), epoch, "no member subscribes to the topic");
     rig.grow("t", 2);
     rig.grow("later", 1);
     let both: Partitions = of("t", &[0, 1]).into_iter().chain(of("later", &[0])).collect();
@@ -183,7 +195,7 @@ fn regular_expressions_are_matched_here() {
     assert_eq!(
         (joined.member_epoch, joined.assignment),
         (1, Some(Partitions::new())),
-        "topics are looked for behind it"
+        "the pattern is resolved after the heartbeat"
     );
     rig.pass(0);
     let told = rig.beat("m", 1, None).unwrap();
@@ -194,7 +206,7 @@ fn regular_expressions_are_matched_here() {
     rig.beat("m", 2, None).unwrap();
     rig.pass(10_000);
     let both = of("a1", &[0]).into_iter().chain(of("a2", &[0])).collect();
-    assert_eq!(rig.beat("m", 2, None).unwrap().assignment, Some(both), "new topics are found, whole names alone");
+    assert_eq!(rig.beat("m", 2, None).unwrap().assignment, Some(both), "new topics are matched by their whole name");
     rig.leave("m");
     assert!(rig.group.regexes.is_empty());
 }

@@ -88,7 +88,7 @@ fn a_classic_member_reads_beside_another() {
     let joined = rig.classic_join(classic_join("new", &[])).unwrap();
     assert_eq!((joined.generation_id, joined.leader.as_str()), (3, ""));
     assert_eq!(rig.classic_sync("new", 2), Err(GroupError::IllegalGeneration));
-    assert_eq!(rig.classic_sync("a", 2), Err(GroupError::UnknownMemberId), "it speaks another protocol");
+    assert_eq!(rig.classic_sync("a", 2), Err(GroupError::UnknownMemberId), "the member uses the other protocol");
     assert_eq!(
         rig.classic_sync("new", 3).unwrap().assignment,
         Bytes::from_static(&[0, 1, 0, 0, 0, 0, 255, 255, 255, 255])
@@ -96,7 +96,11 @@ fn a_classic_member_reads_beside_another() {
     assert_eq!(rig.classic_beat("new", 3), Ok(()), "it waits for a");
     rig.beat("a", 2, None).unwrap();
     rig.beat("a", 2, Some(&of("t", &[0]))).unwrap();
-    assert_eq!(rig.classic_beat("new", 3), Err(GroupError::RebalanceInProgress), "there is something for it now");
+    assert_eq!(
+        rig.classic_beat("new", 3),
+        Err(GroupError::RebalanceInProgress),
+        "a partition is now available for the member"
+    );
     assert_eq!(rig.classic_join(classic_join("new", &[])).unwrap().generation_id, 3);
     assert_eq!(rig.classic_sync("new", 3).unwrap().assignment, assignment("t", &[1]));
     assert_eq!(rig.classic_beat("new", 3), Ok(()));
@@ -121,7 +125,7 @@ fn the_last_consumer_leaves_a_classic_group_behind() {
     let written = classic.written();
     assert_eq!((written.generation, written.protocol.as_deref()), (3, Some("range")));
     assert_eq!(written.members.len(), 1);
-    assert_eq!(written.members[0].assignment, assignment("t", &[1]), "what it was to have");
+    assert_eq!(written.members[0].assignment, assignment("t", &[1]), "the member has its target assignment");
     assert_eq!(classic.described().state, GroupState::Stable);
 
     for policy in [MigrationPolicy::Upgrade, MigrationPolicy::Disabled] {
@@ -168,7 +172,7 @@ fn a_classic_group_becomes_a_consumer_group_and_keeps_reading() {
     })
     .unwrap();
     assert_eq!((rig.group.epoch(), rig.group.state()), (2, ConsumerGroupState::Stable));
-    assert_eq!(rig.classic_beat("c", 2), Ok(()), "it does not notice");
+    assert_eq!(rig.classic_beat("c", 2), Ok(()), "the member is not affected");
     let joined = rig.join("a", &["t"]);
     assert_eq!((joined.member_epoch, joined.assignment), (3, Some(Partitions::new())));
     assert_eq!(rig.classic_beat("c", 2), Err(GroupError::RebalanceInProgress));

@@ -86,5 +86,5 @@ fn recovery_completes_a_swap_after_a_second_crash() {
             return;
         }
     }
-    panic!("the start never came to its end");
+    panic!("the startup never completed");
 }

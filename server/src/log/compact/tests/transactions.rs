@@ -209,7 +209,7 @@ fn aborted_records_and_obsolete_markers_are_removed() {
         let (markers, data): (Vec<_>, Vec<_>) = batches.partition(|(header, _)| header.attributes.is_control());
         (markers.len(), data.iter().filter(|(header, _)| header.records_count > 0).count())
     };
-    assert_eq!(left(&story), (120, 5), "the last of each key that was committed; markers have their time");
+    assert_eq!(left(&story), (120, 5), "the last committed record of each key and recent markers remain");
     story.now_ms = now_ms + 1000;
     fill(&mut story);
     story.compact(1000, LARGE_MAP);

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    #[allow(clippy::disallowed_methods, reason = "a test stands outside the seam")]
+    #[allow(clippy::disallowed_methods, reason = "this test uses the real disk")]
     fn a_power_cut_exposes_a_skipped_sync() {
         let home = tempfile::tempdir().unwrap();
         let (root, lies) = (home.path().join("data"), home.path().join("lies"));

@@ -471,7 +471,7 @@ async fn only_a_power_cut_gives_up_a_write_caching_member() {
 
     let disk = fresh();
     let _alone = caching(&disk, &[node(1)]);
-    assert!(!distrusted(&disk.power_cut(3)), "nobody else relied on it, and nobody else could fill it");
+    assert!(!distrusted(&disk.power_cut(3)), "a single replica has no other source");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -514,7 +514,7 @@ async fn a_replica_that_lost_cached_entries_is_refilled_as_a_new_incarnation() {
         cluster.start(broker).await;
         assert!(
             cluster.replica(broker).has_failed(),
-            "nobody elects: whatever each of them lost, the others may have lost"
+            "there is no election, because all members may have lost the same entries"
         );
     }
 }

@@ -16,7 +16,7 @@ use crate::{
 const EMFILE: i32 = 24;
 
 fn goes_on(storage: &Storage) {
-    assert!(storage.failed().now_or_never().is_none(), "the broker ends");
+    assert!(storage.failed().now_or_never().is_none(), "the broker has failed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

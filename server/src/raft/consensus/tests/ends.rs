@@ -18,7 +18,7 @@ use crate::{
 const EMFILE: i32 = 24;
 
 fn still_runs(storage: &Storage) {
-    assert!(storage.failed().now_or_never().is_none(), "the broker ends");
+    assert!(storage.failed().now_or_never().is_none(), "the broker has failed");
 }
 
 /// Asserts that every member has the first `rounds` rounds. A round whose response was lost may appear twice.
@@ -35,7 +35,7 @@ async fn write_until_down(cluster: &Cluster, broker: i32, mut rounds: i64) -> i6
     while !cluster.replica(broker).is_down() {
         cluster.write_somewhere(rounds).await;
         rounds += 1;
-        assert!(tokio::time::Instant::now() < deadline, "the disk takes everything");
+        assert!(tokio::time::Instant::now() < deadline, "the disk never became full");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     rounds
@@ -60,7 +60,7 @@ async fn a_member_whose_disk_was_full_continues_once_there_is_space() {
         until("the member is down again", || cluster.replica(full).is_down()).await;
         assert!(!cluster.replica(full).has_failed());
         cluster.disks[&full].limit_free_space(None);
-        until("the member goes on", || !cluster.replica(full).is_down()).await;
+        until("the member continues", || !cluster.replica(full).is_down()).await;
         let end = cluster.write_somewhere(rounds).await.last_offset + 1;
         rounds += 1;
         all_have(&cluster, rounds, end).await;
@@ -84,7 +84,7 @@ async fn entries_are_durable_before_a_restarted_member_counts_them() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(cluster.replica(follower).is_down(), "openraft would count its end as durable");
     cluster.gates[&follower].open();
-    until("the member goes on", || !cluster.replica(follower).is_down()).await;
+    until("the member continues", || !cluster.replica(follower).is_down()).await;
     let end = cluster.write_somewhere(rounds).await.last_offset + 1;
     all_have(&cluster, rounds + 1, end).await;
 }
@@ -97,7 +97,7 @@ async fn a_member_without_descriptors_continues_once_there_are_some() {
     let rounds = write_until_down(&cluster, follower, 0).await;
     still_runs(&cluster.running[&follower].storage);
     cluster.disks[&follower].mend();
-    until("the member goes on", || !cluster.replica(follower).is_down()).await;
+    until("the member continues", || !cluster.replica(follower).is_down()).await;
     let end = cluster.write_somewhere(rounds).await.last_offset + 1;
     all_have(&cluster, rounds + 1, end).await;
 }
@@ -140,11 +140,12 @@ async fn a_member_whose_log_is_another_one_is_given_up_permanently() {
     let stray = Entry::new(LogId::new_term_index(1, 1), openraft::entry::RaftPayload::blank());
     LogStore(replica.clone()).append([stray], IOFlushed::noop()).await.unwrap_err();
     assert!(replica.is_down() && replica.has_failed());
-    assert_eq!(replica.node(), Some(node(follower)), "so that another can be asked for in its place");
+    assert_eq!(replica.node(), Some(node(follower)), "a replacement can be requested");
     still_runs(&cluster.running[&follower].storage);
     cluster.write_somewhere(2).await;
     let groups = &cluster.running[&follower].groups;
-    until("the leader calls it, whom another can be asked of", || groups.is_missed(&KEY, node(follower))).await;
+    until("the leader makes contact, so a replacement can be requested", || groups.is_missed(&KEY, node(follower)))
+        .await;
     // A restart cannot restore the data once a checkpoint has freed its journal records.
     cluster.running[&follower].storage.checkpoint().unwrap();
     cluster.kill(follower, SimDisk::process_killed).await;

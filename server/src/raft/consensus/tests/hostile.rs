@@ -31,10 +31,15 @@ async fn hostile_requests_change_nothing() {
     cluster.write_somewhere(0).await;
     let broker = &cluster.running[&1];
     let (term, other) = (broker.replica.role().epoch(), NodeId::new(2, 1));
-    let refused = |body: Bytes| broker.groups.serve(other, body).now_or_never().expect("judged at once").unwrap_err();
+    let refused = |body: Bytes| {
+        broker.groups.serve(other, body).now_or_never().expect("the request is validated at once").unwrap_err()
+    };
     assert!(matches!(refused(vote_request(u64::MAX, other)), ServeError::Malformed(_)));
     assert!(matches!(refused(vote_request(1 << 31, other)), ServeError::Malformed(_)));
-    assert!(matches!(refused(vote_request(9, NodeId::new(3, 1))), ServeError::Malformed(_)), "it speaks for another");
+    assert!(
+        matches!(refused(vote_request(9, NodeId::new(3, 1))), ServeError::Malformed(_)),
+        "the sender impersonates another member"
+    );
     let whole = vote_request(9, other);
     for len in 0..whole.len() {
         assert!(matches!(refused(whole.slice(..len)), ServeError::Malformed(_)), "{len} bytes");

@@ -118,7 +118,7 @@ async fn a_leader_that_applies_memberships_of_the_past_keeps_leading() {
     assert!(replica.role().leads());
     append(2);
     apply(2);
-    assert!(!replica.role().leads(), "it was taken out");
+    assert!(!replica.role().leads(), "the member was removed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -408,7 +408,7 @@ async fn a_write_can_wait_for_more_than_a_majority() {
         let header = tidemark_record::batch::verify(&bytes).unwrap();
         match leader.replica.propose(bytes, &header, Condition::default(), 0).unwrap() {
             ProposalOutcome::Pending(proposal) => proposal.committed_at().await.unwrap().1,
-            ProposalOutcome::Appended(_) => panic!("a group has others to ask"),
+            ProposalOutcome::Appended(_) => panic!("a Raft group must consult its other members"),
         }
     };
     until("all are in sync", || in_sync(60_000) == 3).await;

@@ -58,7 +58,7 @@ fn run(test: &str, bug: Option<Bug>) -> Output {
 fn reason(output: &Output) -> String {
     let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     let mut lines = said.lines().skip_while(|line| !line.contains("panicked at"));
-    lines.nth(1).unwrap_or("it came to no end").chars().take(70).collect()
+    lines.nth(1).unwrap_or("the test did not finish").chars().take(70).collect()
 }
 
 #[test]

@@ -26,7 +26,10 @@ async fn the_survivor_of_two_continues_and_gains_a_new_member() {
     for leader_goes in [false, true] {
         let (mut cluster, gone, stays) = pair(leader_goes).await;
         assert!(!become_sole_voter(&cluster, stays, &[]).await.unwrap(), "the other may come back");
-        assert!(!become_sole_voter(&cluster, stays, &[node(1), node(2)]).await.unwrap(), "it is gone itself");
+        assert!(
+            !become_sole_voter(&cluster, stays, &[node(1), node(2)]).await.unwrap(),
+            "the member itself was removed"
+        );
         if leader_goes {
             // The entry that the survivor misses is never acknowledged.
             cluster.net.isolate(stays, &[1, 2], true);
@@ -71,7 +74,7 @@ async fn a_member_that_was_being_replaced_is_not_waited_for() {
     let broker = &cluster.running[&stays];
     let voters = [node(stays), again];
     let change = broker.groups.change(&broker.replica, &voters);
-    assert!(tokio::time::timeout(Duration::from_millis(300), change).await.is_err(), "it needs the one that is gone");
+    assert!(tokio::time::timeout(Duration::from_millis(300), change).await.is_err(), "the removed member is required");
     assert!(become_sole_voter(&cluster, stays, &[node(gone)]).await.unwrap());
     let broker = &cluster.running[&stays];
     until("it leads", || broker.replica.role().leads()).await;

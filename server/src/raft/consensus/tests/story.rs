@@ -140,7 +140,7 @@ async fn story(seed: u64) {
     over.store(true, Ordering::SeqCst);
     let mut told = BTreeMap::new();
     for (writer, task) in (0..).zip(writers) {
-        told.insert(writer, tokio::time::timeout(SOON, task).await.expect("a writer came to no end").unwrap());
+        told.insert(writer, tokio::time::timeout(SOON, task).await.expect("a writer did not finish").unwrap());
     }
     let last = cluster.write_somewhere(7).await;
     for broker in 1..=3 {

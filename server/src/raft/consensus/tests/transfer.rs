@@ -120,7 +120,7 @@ async fn concurrent_catch_ups_per_broker_are_limited() {
     assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
     assert_eq!(begun(), AT_ONCE);
     assert!(copying(&other).now_or_never().is_none());
-    assert_eq!(begun(), AT_ONCE + 1, "another broker's turn is its own");
+    assert_eq!(begun(), AT_ONCE + 1, "each broker has its own limit");
     drop(all.remove(0));
     assert!(all.iter_mut().all(|copy| copy.now_or_never().is_none()));
     assert_eq!(begun(), AT_ONCE + 2);

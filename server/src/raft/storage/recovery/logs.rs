@@ -107,7 +107,7 @@ impl Rebuild<'_> {
             LogError::NewerVersion { .. } => Err(error.into()),
             LogError::Io { path, cause } if is_shortage(&cause) => Err(StorageError::Unreadable { path, cause }),
             error => {
-                tracing::error!(log = dir, %error, "log cannot be served; other partitions are not affected");
+                tracing::error!(log = dir, %error, "a log cannot be served; other partitions are not affected");
                 Ok(State::Failed(error.to_string().into()))
             }
         }

@@ -132,7 +132,7 @@ impl Story {
             .look(|log| {
                 let (end, start) = (log.log_end_offset(), log.log_start_offset());
                 let least = if killed { self.written } else { self.synced };
-                assert!(end >= least, "{about}: ends at {end}, not behind {least}");
+                assert!(end >= least, "{about}: ends at {end}, before {least}");
                 assert!((self.starts.0..=self.starts.1).contains(&start), "{about}: starts at {start}");
                 assert_eq!(log.quarantined(), [], "{about}");
                 self.model.split_off(&end);
@@ -223,7 +223,7 @@ fn a_full_disk_puts_compaction_off() {
     disk.fail(Fault::Open(".log.cleaned", 28));
     let failed = compact(&storage, &replica, &order(0, 1 << 20)).unwrap_err();
     assert!(matches!(failed, CompactionError::Log(ref error) if error.is_shortage()), "{failed}");
-    assert!(append(&replica, 60).is_ok(), "the broker goes on");
+    assert!(append(&replica, 60).is_ok(), "the broker keeps running");
     disk.mend();
     assert!(compact(&storage, &replica, &order(0, 1 << 20)).unwrap());
     let totals = storage.compaction_totals();

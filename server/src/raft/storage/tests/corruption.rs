@@ -245,7 +245,7 @@ fn a_lost_block_stops_neither_the_start_nor_later_writes() {
                 bad.fail(Fault::Block(path.clone(), place));
                 let storage = open(&bad).unwrap_or_else(|error| panic!("{about}: {error}"));
                 for key in keys {
-                    let replica = replica_of(&storage, key).unwrap_or_else(|| panic!("{about}: a log is gone"));
+                    let replica = replica_of(&storage, key).unwrap_or_else(|| panic!("{about}: a log is missing"));
                     all += 1;
                     if replica.has_failed() {
                         assert!(

@@ -5,7 +5,7 @@ use super::*;
 const EMFILE: i32 = 24;
 
 fn still_runs(storage: &Storage) {
-    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "the broker ends");
+    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "the broker has failed");
 }
 
 #[test]

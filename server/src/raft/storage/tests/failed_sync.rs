@@ -81,7 +81,7 @@ fn no_checkpoint_and_no_clean_stop_follow_a_failed_sync() {
         storage.sync().unwrap();
         disk.fail(Fault::Sync(nth));
         assert!(storage.checkpoint().is_err(), "sync {nth}");
-        assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_some(), "the broker goes on");
+        assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_some(), "the broker keeps running");
         assert!(storage.checkpoint().is_err() && storage.close().is_err(), "sync {nth}");
         assert_eq!(found_and_left(&disk, &format!("sync {nth}")).len(), 9);
         for seed in 0..8 {

@@ -10,7 +10,7 @@ use super::*;
 const SPACE_FOR_CHECKPOINTS: u64 = 6000;
 
 fn still_runs(storage: &Storage) {
-    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "the broker ends");
+    assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "the broker has failed");
 }
 
 #[test]
@@ -65,7 +65,8 @@ async fn a_full_journal_is_freed_by_a_checkpoint() {
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..200).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.limit_free_space(Some(SPACE_FOR_CHECKPOINTS));
-    let refused = (1..600).find(|start| replica.move_log_start(*start).is_err()).expect("the journal takes everything");
+    let refused =
+        (1..600).find(|start| replica.move_log_start(*start).is_err()).expect("the journal never became full");
     let deadline = Instant::now() + Duration::from_secs(30);
     while replica.move_log_start(refused).is_err() {
         assert!(Instant::now() < deadline, "the journal stays full");

@@ -224,12 +224,12 @@ impl Story {
                 let about = format!("seed {} replica {key} killed {killed}", self.seed);
                 match found.get(key) {
                     None => {
-                        assert!(!made || known.gone.tried, "{about}: it is lost");
+                        assert!(!made || known.gone.tried, "{about}: the replica is lost");
                         known.gone = Reach::all(true);
                         continue;
                     }
-                    Some(_) if gone => panic!("{about}: it came back"),
-                    Some(_) if !known.made.tried => panic!("{about}: nobody made it"),
+                    Some(_) if gone => panic!("{about}: a deleted replica came back"),
+                    Some(_) if !known.made.tried => panic!("{about}: the replica was never created"),
                     // The files were deleted, but the deletion record was lost. The metadata, which was synced earlier,
                     // knows that the replica is gone. Replay may recreate it with gaps, or empty if another replica
                     // owns its directory.

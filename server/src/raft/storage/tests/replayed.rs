@@ -110,7 +110,7 @@ fn truncated_frames_stay_gone_after_write_caching_is_enabled() {
         let disk = disk.power_cut(seed);
         assert_eq!(rounds(&only_replica(&open(&disk).unwrap())), kept, "seed {seed}");
     }
-    assert!(came_near > 0, "the power never kept what the journal lost");
+    assert!(came_near > 0, "no power cut kept segment data that the journal lost");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn truncated_frames_stay_gone_under_write_caching() {
         let left = rounds(&only_replica(&open(&disk.power_cut(seed * 31)).unwrap()));
         assert!(left == kept || left == [&kept[..], &[70]].concat(), "seed {seed}: {left:?}, {kept:?} were found");
     }
-    assert!(came_near > 0, "the power never kept what the journal lost");
+    assert!(came_near > 0, "no power cut kept segment data that the journal lost");
 }
 
 /// One record of an idempotent producer.
@@ -184,7 +184,7 @@ fn unjournaled_producer_state_survives_a_log_start_change() {
         }
         storage.checkpoint().unwrap();
         replica.delete_old_segments().unwrap();
-        assert!(segments(&disk).len() < kept, "what a checkpoint covers goes");
+        assert!(segments(&disk).len() < kept, "data that a checkpoint covers is removed");
     }
 }
 
@@ -222,5 +222,5 @@ fn a_deleted_log_that_comes_back_leaves_the_next_one_of_its_name_alone() {
             assert!(segments(&disk) == before, "seed {seed}");
         }
     }
-    assert!(came_near > 0, "no deleted log came back where another one lies");
+    assert!(came_near > 0, "no deleted log reappeared in the place of another");
 }

@@ -82,7 +82,7 @@ fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
         if place % 50 == 0 {
             storage.checkpoint().unwrap();
             let again = open(&rotten.power_cut(1)).unwrap();
-            assert_eq!(quarantined(&only_replica(&again)), found, "the next start knows it");
+            assert_eq!(quarantined(&only_replica(&again)), found, "the damage is remembered after a restart");
         }
     }
 }
