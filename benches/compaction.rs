@@ -27,7 +27,7 @@ const KEYS: u64 = 10_000;
 const PER_S: u32 = 1000;
 const NAME: &str = "compaction of one log";
 /// Long enough for Kafka's cleaner, which by default runs every 15 s.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
     rig::bench("compaction: its cost, and its effect on concurrent producers", run)
@@ -111,7 +111,7 @@ fn log_bytes(server: &Server, topic: &str) -> Result<u64, Failure> {
 }
 
 fn await_small(server: &Server, topic: &str, bytes: u64) -> Result<(), Failure> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     // The active segment stays as it is.
     while log_bytes(server, topic)? > bytes / 4 {
         if Instant::now() > end {

@@ -42,7 +42,7 @@ fn measure(options: &Options, series: &mut Series) -> Result<(), Failure> {
         return Err("the edge refused the first record".into());
     }
     add("first HTTP ack ms", 1, started.elapsed().as_secs_f64() * 1e3);
-    eventually("the topic is mirrored", harness::wait::PATIENCE, || {
+    eventually("the topic is mirrored", harness::wait::TIMEOUT, || {
         edge.printed().contains("topic is mirrored").then_some(())
     });
     await_copied(&edge, &core);

@@ -163,13 +163,13 @@ fn many(_: &Options, server: &mut Server, series: &mut Series) -> Result<(), Fai
 /// Runs transactions one at a time. Measures from `begin` to the commit response, and until a `read_committed` consumer
 /// has the record.
 fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> Result<(), Failure> {
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
     let producer: BaseProducer = Settings::new()
         .set("bootstrap.servers", server.address())
         .set("transactional.id", "bench")
         .set("linger.ms", "0")
         .create()?;
-    producer.init_transactions(PATIENCE)?;
+    producer.init_transactions(TIMEOUT)?;
     // librdkafka uses `read_committed` by default.
     let reader = rig::reader(server, TOPIC, 1, Offset::Beginning)?;
     for round in 0..=options.rounds {
@@ -181,9 +181,9 @@ fn transactions(options: &Options, server: &mut Server, series: &mut Series) -> 
             producer
                 .send(BaseRecord::<(), [u8]>::to(TOPIC).payload(&[7; 100]).partition(0))
                 .map_err(|(error, _)| error)?;
-            producer.commit_transaction(PATIENCE)?;
+            producer.commit_transaction(TIMEOUT)?;
             commit.add(began.elapsed());
-            reader.poll(PATIENCE).ok_or("a committed record was not consumed")??;
+            reader.poll(TIMEOUT).ok_or("a committed record was not consumed")??;
             end_to_end.add(began.elapsed());
         }
         // The first round warms up.

@@ -36,15 +36,15 @@ const IDLE: i32 = 70;
 const TOPIC: &str = "loaded";
 const RECORD_EVERY: Duration = Duration::from_millis(20);
 /// The timeout for the cluster to recover and for a partition to accept writes again.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Partitions whose leaders are moved, one after the other.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of partitions whose leadership is moved, one at a time.
 const MOVES: usize = 10;
 const WINDOW: Unit = Unit { name: "ms, median (min–max)", digits: 0, ratio: false };
 /// The pause between two kills. librdkafka's reconnect back-off grows to 10 s, and a shorter pause would measure that
 /// back-off whenever a leadership moves to the restarted broker.
 const RECONNECT: Duration = Duration::from_secs(11);
 /// Extra observation time after the first acknowledgements, in case another gap follows.
-const CALM: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
     rig::bench("leader_kill: the longest time without an ack after a kill -9 of a leader, and in a planned move", run)
@@ -78,7 +78,7 @@ impl Acks {
 
 /// The longest time between two acknowledgements.
 fn gap(times: &[Duration]) -> Duration {
-    times.windows(2).map(|two| two[1].saturating_sub(two[0])).max().unwrap_or(PATIENCE)
+    times.windows(2).map(|two| two[1].saturating_sub(two[0])).max().unwrap_or(TIMEOUT)
 }
 
 #[derive(Debug, Clone)]
@@ -104,7 +104,7 @@ impl ProducerContext for Context {
     }
 }
 
-/// A cluster with a client that asks about it.
+/// A cluster and an admin client for it.
 struct Stage {
     server: Server,
     client: Client,
@@ -120,7 +120,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
     let mut stage = Stage { server, client, runtime, acks };
     stage.create(TOPIC, LOADED)?;
     stage.create("idle", IDLE)?;
-    stage.await_whole()?;
+    stage.await_recovery()?;
     // Wait for startup work to finish.
     thread::sleep(Duration::from_secs(if kind == Kind::Kafka { 20 } else { 3 }));
     stage.idle(options, series)?;
@@ -140,7 +140,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
         writing.join().map_err(|_| "the writer panicked")??;
         measured
     })?;
-    producer.flush(PATIENCE)?;
+    producer.flush(TIMEOUT)?;
     let failed = stage.acks.failed.load(Ordering::Relaxed);
     if failed { Err(format!("{}: a record was not acknowledged", kind.name()).into()) } else { Ok(()) }
 }
@@ -164,10 +164,10 @@ impl Stage {
     fn create(&self, name: &str, partitions: i32) -> Result<(), Failure> {
         let topic = NewTopic::new(name).partitions(partitions).replication_factor(3);
         // Brokers register shortly after their ports open.
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            let made = self.runtime.block_on(self.client.admin().create_topics(std::slice::from_ref(&topic), false));
-            match made?.pop() {
+            let created = self.runtime.block_on(self.client.admin().create_topics(std::slice::from_ref(&topic), false));
+            match created?.pop() {
                 Some((_, Ok(_))) => return Ok(()),
                 Some((_, Err(error))) if Instant::now() >= end => return Err(error.into()),
                 _ => thread::sleep(Duration::from_millis(100)),
@@ -176,8 +176,8 @@ impl Stage {
     }
 
     /// Leaders of the loaded partitions, once all replicas of all topics are in sync.
-    fn await_whole(&self) -> Result<Vec<i32>, Failure> {
-        let end = Instant::now() + PATIENCE;
+    fn await_recovery(&self) -> Result<Vec<i32>, Failure> {
+        let end = Instant::now() + TIMEOUT;
         loop {
             let topics = self.runtime.block_on(self.client.admin().describe_topics(&[TOPIC, "idle"]));
             let topics: Vec<_> = topics.into_iter().flatten().filter_map(|(_, topic)| topic.ok()).collect();
@@ -207,11 +207,11 @@ impl Stage {
 
     /// Waits until every partition has had an acknowledgement after `since`, and a little longer.
     fn await_acks(&self, since: Duration) -> Result<HashMap<i32, Vec<Duration>>, Failure> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let acks = self.acks.between(since);
             if acks.values().filter(|times| !times.is_empty()).count() == LOADED as usize {
-                thread::sleep(CALM);
+                thread::sleep(SETTLE_TIME);
                 return Ok(self.acks.between(since));
             }
             if Instant::now() > end {
@@ -227,17 +227,17 @@ impl Stage {
 
     /// Kills a partition's leader and records the outage per partition and overall.
     fn kill(&mut self, round: usize, series: &mut Series) -> Result<(), Failure> {
-        let leaders = self.await_whole()?;
+        let leaders = self.await_recovery()?;
         let leader = leaders[round % leaders.len()];
         let place = usize::try_from(leader)? - 1;
-        let struck = self.acks.origin.elapsed();
+        let fault_time = self.acks.origin.elapsed();
         self.server.kill_node(place)?;
         // An acknowledgement may be on its way.
-        self.await_acks(struck + Duration::from_millis(200))?;
-        let acks = self.acks.between(struck.saturating_sub(Duration::from_secs(1)));
+        self.await_acks(fault_time + Duration::from_millis(200))?;
+        let acks = self.acks.between(fault_time.saturating_sub(Duration::from_secs(1)));
         let mut any: Vec<_> = acks.values().flatten().copied().collect();
         any.sort_unstable();
-        let worst = acks.values().map(|times| gap(times)).max().unwrap_or(PATIENCE);
+        let worst = acks.values().map(|times| gap(times)).max().unwrap_or(TIMEOUT);
         let mut add = |name, window: Duration| {
             series.add(name, None, self.server.kind, WINDOW, window.as_secs_f64() * 1e3);
         };
@@ -248,7 +248,7 @@ impl Stage {
         add("leader killed: the median key", led[led.len() / 2]);
         add("leader killed: any key", gap(&any));
         self.server.launch_node(place)?;
-        self.await_whole()?;
+        self.await_recovery()?;
         thread::sleep(RECONNECT);
         Ok(())
     }
@@ -264,15 +264,15 @@ impl Stage {
             let began = self.runtime.block_on(admin.alter_partition_reassignments(&[next]))?;
             began.into_iter().try_for_each(|(.., begun)| begun)?;
         }
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while !self.runtime.block_on(admin.list_partition_reassignments())?.is_empty() {
             if Instant::now() > end {
                 return Err("the order of replicas did not change".into());
             }
             thread::sleep(Duration::from_millis(50));
         }
-        self.await_whole()?;
-        thread::sleep(CALM);
+        self.await_recovery()?;
+        thread::sleep(SETTLE_TIME);
         let began = self.acks.origin.elapsed();
         for at in topic.partitions.iter().take(MOVES) {
             let elected = self.runtime.block_on(admin.elect_leaders(Some(&[(TOPIC, at.partition)])))?;
@@ -281,7 +281,7 @@ impl Stage {
         self.await_acks(self.acks.origin.elapsed())?;
         let acks = self.acks.between(began.saturating_sub(Duration::from_millis(500)));
         for at in topic.partitions.iter().take(MOVES) {
-            let window = acks.get(&at.partition).map_or(PATIENCE, |times| gap(times));
+            let window = acks.get(&at.partition).map_or(TIMEOUT, |times| gap(times));
             series.add("leader moved as planned", None, self.server.kind, WINDOW, window.as_secs_f64() * 1e3);
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! What does it cost to copy a topic between two clusters?
 //!
 //! Both modes of the mirror, a plain consumer with a plain producer, and with `--kafka` MirrorMaker 2 copy the same
-//! records between two Tidemark brokers. Each copier is a process of its own. It is suspended while a backlog is written
-//! and measured while it catches up, so its start and the warm-up round are not included.
+//! records between two Tidemark brokers. Each copier is a process of its own. It is suspended while a backlog is
+//! written and measured while it catches up, so its start and the warm-up round are not included.
 //!
 //! Goal: exact mode needs a tenth of MirrorMaker 2's CPU, and at most 1.3 times that of the plain copier.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]

@@ -1,7 +1,7 @@
 //! How much server CPU does a produced gigabyte cost, and how near is that to the least there is?
 //!
 //! Budget (server CPU against the floor in the same run): 1 KiB values in batches of 1 MB ≤ 1.4 ×; in batches of 16 KiB
-//! ≤ 1.5 ×; 100 B values over 6 partitions ≤ 1.5 ×; each with a sync before the answer ≤ 2.0 × the floor that syncs;
+//! ≤ 1.5 ×; 100 B values over 6 partitions ≤ 1.5 ×; each with a sync before the response ≤ 2.0 × the floor that syncs;
 //! three nodes with a sync on two of them ≤ 1.5 × three floors.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock and the real disk")]
 
@@ -68,7 +68,7 @@ fn once(
     server: &Server,
     shape: &Shape,
     durability: Durability,
-) -> Result<(u64, rig::Used), Failure> {
+) -> Result<(u64, rig::Usage), Failure> {
     let topics = Topics::of(server)?;
     let topic = rig::fresh_name("produce");
     topics.create(&topic, shape.partitions, durability, &[])?;

@@ -12,7 +12,7 @@ use rig::{Durability, Failure, Kind, Options, Raw, Series, Server, Shape, Topics
 
 const TOPIC: &str = "long";
 const SHAPE: Shape = Shape { name: "", value_bytes: 1024, batch_bytes: 1_000_000, partitions: 1, mb: 1074 };
-/// Keeps it all in one segment.
+/// Keeps the whole log in one segment.
 const SEGMENT: (&str, &str) = ("segment.bytes", "2000000000");
 
 fn main() -> ExitCode {

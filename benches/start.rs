@@ -33,7 +33,7 @@ fn add(series: &mut Series, name: &str, kind: Kind, port_ms: f64, ack_ms: f64) {
     series.add(name, None, kind, Unit { name: "first ack ms", digits: 1, ratio: false }, ack_ms);
 }
 
-/// A new directory; the topic is made by asking for it, the floor's by a request.
+/// Measures a start with an empty directory. Only the floor needs a request to create the topic.
 fn empty(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Failure> {
     let server = Server::start(kind, options)?;
     let since = Instant::now();

@@ -14,7 +14,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use rig::{Durability, Failure, Kind, Meter, Options, Server, Topics, Used, median};
+use rig::{Durability, Failure, Kind, Meter, Options, Server, Topics, Usage, median};
 use tidemark_client::{Client, ClientConfig, FetchLimits, Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
 
@@ -26,7 +26,7 @@ const WARM_UP_ROUNDS: usize = 2;
 const OPERATIONS: [&str; 2] = ["produce", "fetch"];
 
 /// The measurements of one round, indexed by protocol (plain text, TLS) and by operation.
-type Round = [[Used; 2]; 2];
+type Round = [[Usage; 2]; 2];
 
 fn main() -> ExitCode {
     rig::bench("tls: server CPU per gigabyte with and without TLS 1.3 (AES-256-GCM), 1 MB batches, page cache", run)
@@ -64,7 +64,7 @@ fn tls_config(server: &Server, certs: &Path) -> Result<ClientConfig, Failure> {
 }
 
 /// Writes a new topic, reads it back and deletes it.
-fn measure(runtime: &Runtime, server: &Server, config: ClientConfig, mb: usize) -> Result<[Used; 2], Failure> {
+fn measure(runtime: &Runtime, server: &Server, config: ClientConfig, mb: usize) -> Result<[Usage; 2], Failure> {
     let (topics, topic, records) = (Topics::of(server)?, rig::fresh_name("tls"), mb * 1_000_000 / VALUE.len());
     topics.create(&topic, 1, Durability::PageCache, &[])?;
     let client = runtime.block_on(Client::connect(config))?;
@@ -104,7 +104,7 @@ fn print(servers: &[(Server, Vec<Round>)], mb: f64) {
     for (operation, name) in OPERATIONS.iter().enumerate() {
         let mut tidemark = None;
         for (server, rounds) in servers {
-            let values = |protocol: usize, value: &dyn Fn(&Used) -> f64| -> Vec<f64> {
+            let values = |protocol: usize, value: &dyn Fn(&Usage) -> f64| -> Vec<f64> {
                 rounds.iter().map(|round| value(&round[protocol][operation])).collect()
             };
             let [plain, tls] = [0, 1].map(|protocol| values(protocol, &|used| used.server_s * 1000.0 / mb));
@@ -116,7 +116,7 @@ fn print(servers: &[(Server, Vec<Round>)], mb: f64) {
                 median(&tls) / median(&plain),
                 median(&tls) / *tidemark.get_or_insert(median(&tls)),
                 median(&values(1, &|used| mb / used.wall_s)),
-                median(&values(1, &Used::others_share)),
+                median(&values(1, &Usage::others_share)),
             );
         }
     }

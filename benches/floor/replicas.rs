@@ -17,7 +17,7 @@ use super::store::stream;
 
 const HEAD_BYTES: usize = 12;
 const READ_BYTES: usize = 64 * 1024;
-/// Frames that one write takes.
+/// The largest number of frames in one write.
 const FRAMES_AT_ONCE: usize = 64;
 
 /// The connections to the followers.
@@ -43,7 +43,7 @@ impl Replicas {
             let (sender, frames) = mpsc::unbounded_channel();
             let (position, positions) = watch::channel(0);
             tokio::spawn(write(writing, frames));
-            tokio::spawn(hear(reading, position));
+            tokio::spawn(read_acks(reading, position));
             senders.push(sender);
             synced.push(positions);
         }
@@ -83,7 +83,7 @@ async fn write(mut stream: tcp::OwnedWriteHalf, mut frames: mpsc::UnboundedRecei
     }
 }
 
-async fn hear(mut stream: tcp::OwnedReadHalf, position: watch::Sender<u64>) {
+async fn read_acks(mut stream: tcp::OwnedReadHalf, position: watch::Sender<u64>) {
     loop {
         match stream.read_u64().await {
             Ok(synced) => position.send_replace(synced),

@@ -12,7 +12,7 @@ use tokio::{
 
 use super::{
     replicas,
-    store::{Found, Store},
+    store::{FetchResult, Store},
     wire::{
         API_VERSIONS, CREATE_TOPICS, DELETE_TOPICS, FETCH, LIST_OFFSETS, METADATA, PRODUCE, Reader, Writer,
         api_versions,
@@ -25,7 +25,8 @@ const UNKNOWN_TOPIC: i16 = 3;
 const SENDFILE_BYTES: usize = 64 * 1024;
 const READ_BYTES: usize = 64 * 1024;
 
-/// Serves until it is killed. `--sync`; `--followers PORT,PORT` to replicate to, or `--follow` to be one of these.
+/// Serves until the process is killed. `--sync` syncs appends, `--followers PORT,PORT` replicates them, and `--follow`
+/// runs a follower.
 pub fn run(port: u16, dir: PathBuf, args: &[String]) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -58,7 +59,7 @@ pub fn run(port: u16, dir: PathBuf, args: &[String]) -> io::Result<()> {
     })
 }
 
-/// Lets tail fetches see what was synced.
+/// Makes synced batches visible to waiting fetches.
 async fn publish(store: Arc<Store>, mut synced: watch::Receiver<u64>) {
     while synced.changed().await.is_ok() {
         let upto = *synced.borrow_and_update();
@@ -109,8 +110,8 @@ impl Connection {
                     }
                     let upto = *synced.borrow_and_update();
                     let ready = self.waiting.partition_point(|(position, _)| *position <= upto);
-                    let answers: Vec<u8> = self.waiting.drain(..ready).flat_map(|(_, answer)| answer).collect();
-                    self.stream.write_all(&answers).await?;
+                    let responses: Vec<u8> = self.waiting.drain(..ready).flat_map(|(_, response)| response).collect();
+                    self.stream.write_all(&responses).await?;
                 }
                 _ => match self.stream.read(&mut buf[filled..end]).await? {
                     0 => return Ok(()),
@@ -122,7 +123,7 @@ impl Connection {
 
     async fn request(&mut self, frame: &mut [u8]) -> io::Result<()> {
         let (key, version, correlation_id) = fixed_header(frame).ok_or_else(malformed)?;
-        let answer = match key {
+        let response = match key {
             PRODUCE => return self.produce(frame, correlation_id, version).await,
             FETCH => return self.fetch(frame, correlation_id).await,
             API_VERSIONS => Some(api_versions(correlation_id, version)),
@@ -132,13 +133,13 @@ impl Connection {
             DELETE_TOPICS => self.delete_topics(frame, correlation_id)?,
             _ => None,
         };
-        self.stream.write_all(&answer.ok_or_else(malformed)?).await
+        self.stream.write_all(&response.ok_or_else(malformed)?).await
     }
 
     async fn produce(&mut self, frame: &mut [u8], correlation_id: i32, version: i16) -> io::Result<()> {
         let mut parts = Vec::new();
         produce_parts(frame, &mut parts).ok_or_else(malformed)?;
-        let mut out = Writer::answer(correlation_id);
+        let mut out = Writer::response(correlation_id);
         out.i32(parts.len() as i32);
         let mut upto = 0;
         for (name, partitions) in parts {
@@ -161,12 +162,12 @@ impl Connection {
             }
         }
         out.i32(0);
-        let answer = out.finish(0);
+        let response = out.finish(0);
         if self.store.synced.is_some() {
-            self.waiting.push_back((upto, answer));
+            self.waiting.push_back((upto, response));
             return Ok(());
         }
-        self.stream.write_all(&answer).await
+        self.stream.write_all(&response).await
     }
 
     async fn fetch(&mut self, frame: &[u8], correlation_id: i32) -> io::Result<()> {
@@ -192,10 +193,10 @@ impl Connection {
         }
     }
 
-    /// The header pieces, each followed by what was found for its partition.
-    fn found(&self, request: &FetchRequest, correlation_id: i32) -> (Vec<Vec<u8>>, Vec<Option<Found>>) {
-        let mut out = Writer::answer(correlation_id);
-        let (mut cuts, mut all, mut room) = (Vec::new(), Vec::new(), request.max_bytes);
+    /// Returns the parts of a response: each partition's header, followed by its records.
+    fn found(&self, request: &FetchRequest, correlation_id: i32) -> (Vec<Vec<u8>>, Vec<Option<FetchResult>>) {
+        let mut out = Writer::response(correlation_id);
+        let (mut cuts, mut all, mut bytes_left) = (Vec::new(), Vec::new(), request.max_bytes);
         out.i32(0);
         out.i32(request.topics.len() as i32);
         let mut bytes = Vec::new();
@@ -205,10 +206,10 @@ impl Connection {
             let topic = self.store.topic(name);
             for (index, offset, max_bytes) in partitions {
                 let found = topic.as_ref().and_then(|topic| {
-                    self.store.find(topic, *index as usize, *offset, (*max_bytes as usize).min(room))
+                    self.store.find(topic, *index as usize, *offset, (*max_bytes as usize).min(bytes_left))
                 });
                 let len = found.as_ref().map_or(0, |found| found.len);
-                room = room.saturating_sub(len);
+                bytes_left = bytes_left.saturating_sub(len);
                 let high_watermark = found.as_ref().map_or(-1, |found| found.high_watermark);
                 out.i32(*index);
                 out.i16(if found.is_some() { 0 } else { UNKNOWN_TOPIC });
@@ -242,7 +243,7 @@ impl Connection {
         for _ in 0..count.max(0) {
             names.push(request.string()?.to_owned());
         }
-        let mut out = Writer::answer(correlation_id);
+        let mut out = Writer::response(correlation_id);
         out.i32(1);
         out.i32(NODE_ID);
         out.string("127.0.0.1");
@@ -276,7 +277,7 @@ impl Connection {
         const EARLIEST: i64 = -2;
         let mut request = body(frame)?;
         request.i32()?;
-        let mut out = Writer::answer(correlation_id);
+        let mut out = Writer::response(correlation_id);
         let topics = request.count()?;
         out.i32(topics);
         for _ in 0..topics {
@@ -406,7 +407,7 @@ fn deleted(frame: &[u8]) -> Option<Vec<String>> {
 }
 
 fn names_without_error(correlation_id: i32, names: &[String]) -> Vec<u8> {
-    let mut out = Writer::answer(correlation_id);
+    let mut out = Writer::response(correlation_id);
     out.i32(names.len() as i32);
     for name in names {
         out.string(name);

@@ -18,15 +18,15 @@ use super::{replicas::Replicas, sync::GroupCommit};
 #[derive(Debug)]
 pub struct Store {
     dir: PathBuf,
-    pub synced: Option<Synced>,
+    pub synced: Option<SyncedFile>,
     topics: Mutex<HashMap<String, Arc<Topic>>>,
-    /// Counts appends, or syncs: a tail fetch waits for it.
+    /// Counts appends or syncs, and wakes waiting fetches.
     pub changed: watch::Sender<u64>,
 }
 
 /// The file of a store that syncs.
 #[derive(Debug)]
-pub struct Synced {
+pub struct SyncedFile {
     file: Arc<File>,
     position: Mutex<u64>,
     commit: Arc<GroupCommit>,
@@ -36,7 +36,7 @@ pub struct Synced {
     pub committed: watch::Receiver<u64>,
 }
 
-/// The one file of a store that syncs, and its syncs.
+/// Opens the single file of a syncing store and starts its group commit.
 pub fn stream(dir: &Path) -> io::Result<(Arc<File>, Arc<GroupCommit>)> {
     let file = Arc::new(open(&dir.join("synced"))?);
     Ok((file.clone(), GroupCommit::start(file)?))
@@ -71,9 +71,9 @@ impl Batch {
     }
 }
 
-/// What a fetch sends.
+/// The records of one partition in a fetch response.
 #[derive(Debug)]
-pub struct Found {
+pub struct FetchResult {
     pub file: Arc<File>,
     pub ranges: Vec<(u64, usize)>,
     pub len: usize,
@@ -93,7 +93,7 @@ impl Store {
         let synced = if sync {
             let (file, commit) = stream(&dir)?;
             let committed = commit.subscribe();
-            Some(Synced { file, position: Mutex::new(0), commit, replicas: None, committed })
+            Some(SyncedFile { file, position: Mutex::new(0), commit, replicas: None, committed })
         } else {
             None
         };
@@ -178,7 +178,7 @@ impl Store {
     }
 
     /// Whole batches from an offset on, up to `max_bytes` but at least one.
-    pub fn find(&self, topic: &Topic, index: usize, offset: i64, max_bytes: usize) -> Option<Found> {
+    pub fn find(&self, topic: &Topic, index: usize, offset: i64, max_bytes: usize) -> Option<FetchResult> {
         let partition = lock(topic.partitions.get(index)?);
         let visible = match &self.synced {
             None => partition.batches.len(),
@@ -190,7 +190,7 @@ impl Store {
         let batches = &partition.batches[..visible];
         let high_watermark = batches.last().map_or(0, |batch| batch.next_offset);
         let first = batches.partition_point(|batch| batch.next_offset <= offset);
-        let mut found = Found { file: partition.file.clone(), ranges: Vec::new(), len: 0, high_watermark };
+        let mut found = FetchResult { file: partition.file.clone(), ranges: Vec::new(), len: 0, high_watermark };
         for batch in &batches[first..] {
             let len = batch.len as usize;
             if found.len > 0 && found.len + len > max_bytes {

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::sync::watch;
 
-/// Positions in the stream of all that was written; the file holds it modulo its length.
+/// The written and synced positions in the stream of appends. The file is used as a ring buffer.
 #[derive(Debug)]
 pub struct GroupCommit {
     written: Mutex<u64>,

@@ -65,17 +65,17 @@ impl<'a> Reader<'a> {
         Some(start..start + len)
     }
 
-    /// The items of an array; -1 for a null one.
+    /// Reads the length of an array, which is -1 for null.
     pub fn count(&mut self) -> Option<i32> {
         self.i32()
     }
 }
 
-/// An answer with its length and correlation id in front.
+/// A response with its length and correlation id in front.
 pub struct Writer(Vec<u8>);
 
 impl Writer {
-    pub fn answer(correlation_id: i32) -> Self {
+    pub fn response(correlation_id: i32) -> Self {
         let mut out = Self(Vec::with_capacity(128));
         out.i32(0);
         out.i32(correlation_id);
@@ -115,10 +115,11 @@ impl Writer {
     }
 }
 
-/// ApiVersions: flexible from version 3 on, and version 0 with an error for what is newer than the floor.
+/// Encodes the ApiVersions response, which is flexible from version 3. An unsupported version gets an error in version
+/// 0.
 pub fn api_versions(correlation_id: i32, version: i16) -> Vec<u8> {
     const UNSUPPORTED_VERSION: i16 = 35;
-    let mut out = Writer::answer(correlation_id);
+    let mut out = Writer::response(correlation_id);
     let known = version <= 3;
     out.i16(if known { 0 } else { UNSUPPORTED_VERSION });
     let flexible = version == 3;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use rdkafka::{
     ClientConfig,
     error::RDKafkaErrorCode,
@@ -75,7 +75,7 @@ pub fn produce(address: SocketAddr, thousands: usize) -> Result<f64, Failure> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", address.to_string()).set("acks", "all").set("queue.buffering.max.kbytes", "65536");
     let producer: BaseProducer = config.create()?;
-    let end = || producer.client().fetch_watermarks("t", 0, PATIENCE).map(|(_, end)| end as usize);
+    let end = || producer.client().fetch_watermarks("t", 0, TIMEOUT).map(|(_, end)| end as usize);
     let (value, before, started) = (record(), end()?, Instant::now());
     for _ in 0..thousands * 1000 {
         while let Err((error, _)) = producer.send(BaseRecord::<(), str>::to("t").partition(0).payload(&value)) {

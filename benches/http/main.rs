@@ -20,7 +20,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use harness::{Broker, BrokerOptions, http::Http, process::Process, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, http::Http, process::Process, wait::TIMEOUT};
 use rig::{Failure, Options, median};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
@@ -66,7 +66,7 @@ fn bare_server() -> Result<(Process, SocketAddr), Failure> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("bare");
     let process = Process::start(command);
-    let address = process.await_line(PATIENCE, |line| line.trim().parse().ok())?;
+    let address = process.await_line(TIMEOUT, |line| line.trim().parse().ok())?;
     Ok((process, address))
 }
 

@@ -1,4 +1,4 @@
 //! How a bench fails.
 
-/// Whatever goes wrong ends the bench with its message.
+/// Any error ends the benchmark with its message.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

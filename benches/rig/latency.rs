@@ -17,7 +17,7 @@ use rdkafka::{
 
 use super::{Failure, Server, load::reader};
 
-/// Times of one kind, in milliseconds.
+/// Latency samples in milliseconds.
 #[derive(Debug, Clone, Default)]
 pub struct Latency(Vec<f64>);
 
@@ -46,15 +46,15 @@ impl Latency {
     }
 }
 
-struct Answers {
+struct AckTimes {
     origin: Instant,
     times: Mutex<Latency>,
     failed: AtomicBool,
 }
 
-impl ClientContext for Answers {}
+impl ClientContext for AckTimes {}
 
-impl ProducerContext for Answers {
+impl ProducerContext for AckTimes {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
@@ -82,12 +82,12 @@ pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> 
     let skipped = Duration::from_secs(WARM_UP);
     let count = u64::from(per_s) * (seconds + WARM_UP);
     let consumer = reader(server, topic, 1, Offset::Beginning)?;
-    let producer: ThreadedProducer<Answers> = ClientConfig::new()
+    let producer: ThreadedProducer<AckTimes> = ClientConfig::new()
         .set("bootstrap.servers", server.address())
         .set("acks", "all")
         .set("linger.ms", "0")
         .set("socket.nagle.disable", "true")
-        .create_with_context(Answers { origin, times: Mutex::default(), failed: AtomicBool::new(false) })?;
+        .create_with_context(AckTimes { origin, times: Mutex::default(), failed: AtomicBool::new(false) })?;
     let end_to_end = thread::scope(|scope| {
         let reading = scope.spawn(|| -> Result<Latency, Failure> {
             let (mut times, mut seen) = (Latency::default(), 0);
@@ -119,11 +119,11 @@ pub fn at_fixed_rate(server: &Server, topic: &str, per_s: u32, seconds: u64) -> 
         producer.flush(Duration::from_secs(60))?;
         reading.join().map_err(|_| "the reader panicked")?
     })?;
-    let answers = producer.context();
-    if answers.failed.load(Ordering::Relaxed) {
+    let responses = producer.context();
+    if responses.failed.load(Ordering::Relaxed) {
         return Err(format!("{}: a record was not acknowledged", server.kind.name()).into());
     }
-    let mut acks = answers.times.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut acks = responses.times.lock().unwrap_or_else(PoisonError::into_inner).clone();
     acks.0.drain(..acks.0.len().min((u64::from(per_s) * WARM_UP) as usize));
     Ok((acks, end_to_end))
 }

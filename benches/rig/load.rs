@@ -35,7 +35,7 @@ pub fn fresh_name(what: &str) -> String {
     format!("{what}-{}", NUMBER.fetch_add(1, Ordering::Relaxed))
 }
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Counts deliveries.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl ProducerContext for Acks {
     }
 }
 
-/// Writes `shape.mb` megabytes with `acks=all` and waits for every answer. Returns the payload's bytes.
+/// Writes `shape.mb` megabytes with `acks=all` and waits for every response. Returns the payload's bytes.
 pub fn produce(server: &Server, topic: &str, shape: &Shape) -> Result<u64, Failure> {
     write(server, topic, shape, |_| None)
 }
@@ -95,7 +95,7 @@ fn write(server: &Server, topic: &str, shape: &Shape, key: impl Fn(u64) -> Optio
             producer.poll(Duration::ZERO);
         }
     }
-    producer.flush(PATIENCE)?;
+    producer.flush(TIMEOUT)?;
     let acks = producer.context();
     let (good, bad) = (acks.good.load(Ordering::Relaxed), acks.bad.load(Ordering::Relaxed));
     if good != count {
@@ -134,7 +134,7 @@ pub fn consume(server: &Server, topic: &str, partitions: i32, bytes: u64) -> Res
                 seen += message?.payload_len() as u64;
                 last = Instant::now();
             }
-            None if last.elapsed() > PATIENCE => {
+            None if last.elapsed() > TIMEOUT => {
                 return Err(format!("{}: {seen} of {bytes} bytes read", server.kind.name()).into());
             }
             None => {}

@@ -38,7 +38,7 @@ fn meminfo_kib(name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB")?.parse().ok())
 }
 
-/// Where benches keep their data: below the build's own folder, so that it is on the disk that the sources are on.
+/// Returns the data directory of the benchmarks. It is in the build directory, so it is on a real disk.
 pub fn data_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("bench-{}", std::process::id()))
 }
@@ -81,7 +81,7 @@ pub fn ticks_per_s() -> f64 {
     rustix::param::clock_ticks_per_second() as f64
 }
 
-/// Removes what the bench left. Called at its end, also after a failure.
+/// Removes the benchmark's data when it is dropped, even after a failure.
 #[derive(Debug)]
 pub struct Cleanup;
 

@@ -104,7 +104,7 @@ impl Member {
         }
     }
 
-    /// Commits an offset for each of the first partitions of a topic, as a member if it is one.
+    /// Commits an offset for each of the first partitions of a topic. It sends the member id if it has joined.
     pub fn commit(&mut self, topic: &str, partitions: i32, offset: i64) -> Result<(), Failure> {
         let partition =
             |index| OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);
@@ -116,9 +116,9 @@ impl Member {
             .with_generation_id_or_member_epoch(self.generation)
             .with_member_id(text(&self.member_id))
             .with_topics(vec![topic]);
-        let answer = self.connection.ask(&request, 8);
+        let response = self.connection.ask(&request, 8);
         let failed =
-            answer.topics.iter().flat_map(|topic| &topic.partitions).find(|partition| partition.error_code != 0);
+            response.topics.iter().flat_map(|topic| &topic.partitions).find(|partition| partition.error_code != 0);
         match failed {
             None => Ok(()),
             Some(partition) => Err(format!("OffsetCommit was answered with error {}", partition.error_code).into()),

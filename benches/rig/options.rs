@@ -20,7 +20,7 @@ pub struct Options {
     pub only: Option<String>,
     /// The server's program (`--bin PATH`).
     pub program: PathBuf,
-    /// Leaves memory as it is (`--no-touch`).
+    /// Skips touching memory before the run (`--no-touch`).
     pub no_touch: bool,
 }
 

@@ -60,20 +60,20 @@ pub struct Meter {
 
 /// The reading of a [`Meter`].
 #[derive(Debug, Clone, Copy)]
-pub struct Used {
+pub struct Usage {
     /// The elapsed time in seconds.
     pub wall_s: f64,
     /// CPU seconds of the server.
     pub server_s: f64,
     /// CPU seconds of the client, which is this process.
     pub own_s: f64,
-    /// CPU seconds of all others and of kernel threads: how quiet the machine was.
+    /// The CPU seconds of other processes and kernel threads, which show how quiet the machine was.
     pub others_s: f64,
     /// Wake-ups of the server's threads.
     pub wakeups: u64,
 }
 
-impl Used {
+impl Usage {
     /// CPU of the others in percent of the machine.
     pub fn others_share(&self) -> f64 {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -90,11 +90,11 @@ impl Meter {
     }
 
     /// The usage since the start.
-    pub fn used(&self) -> Result<Used, Failure> {
+    pub fn used(&self) -> Result<Usage, Failure> {
         let wall_s = self.since.elapsed().as_secs_f64();
         let server_s = cpu_s(&self.pids)? - self.server_s;
         let own_s = cpu_s_of(std::process::id())? - self.own_s;
         let others_s = (machine::busy_s() - self.all_s - server_s - own_s).max(0.0);
-        Ok(Used { wall_s, server_s, own_s, others_s, wakeups: wakeups(&self.pids)?.saturating_sub(self.wakeups) })
+        Ok(Usage { wall_s, server_s, own_s, others_s, wakeups: wakeups(&self.pids)?.saturating_sub(self.wakeups) })
     }
 }

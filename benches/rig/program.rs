@@ -41,7 +41,7 @@ impl Kind {
     }
 }
 
-/// The command for one node, with its place among all.
+/// Builds the command that starts the node at the given index.
 pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) -> Result<Command, Failure> {
     let node = &nodes[place];
     let mut command = if kind.is_floor() { Command::new(std::env::current_exe()?) } else { Command::new(program) };
@@ -95,7 +95,7 @@ fn kafka_settings(nodes: &[Node]) -> String {
     settings
 }
 
-/// `kafka.sh` numbers its nodes' ports from the first one on.
+/// Assigns consecutive ports, as `kafka.sh` does.
 pub(super) fn follow_on(nodes: &mut [Node]) {
     let first = nodes.first().map_or(0, |node| node.port);
     for (node, port) in nodes.iter_mut().zip(first..) {

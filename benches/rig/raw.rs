@@ -38,7 +38,7 @@ impl Raw {
         }
     }
 
-    /// Produces one record to partition 0 until it is acknowledged. The topic is made by asking for it.
+    /// Produces one record to partition 0 until it is acknowledged. The topic is created automatically.
     pub fn first_ack(&mut self, topic: &str) -> Result<(), Failure> {
         let since = Instant::now();
         let mut batch = BatchBuilder::new();
@@ -52,8 +52,8 @@ impl Raw {
             one_partition(&mut body, topic);
             body.extend_from_slice(&(batch.len() as i32).to_be_bytes());
             body.extend_from_slice(&batch);
-            let answer = self.call(PRODUCE, 7, &body)?;
-            match error_code(&answer, topic)? {
+            let response = self.call(PRODUCE, 7, &body)?;
+            match error_code(&response, topic)? {
                 0 => return Ok(()),
                 code if NOT_YET.contains(&code) && since.elapsed() < Duration::from_secs(60) => {
                     let mut body = 1_i32.to_be_bytes().to_vec();
@@ -65,7 +65,7 @@ impl Raw {
         }
     }
 
-    /// Makes a topic of one partition.
+    /// Creates a topic with one partition.
     pub fn create_topic(&mut self, topic: &str) -> Result<(), Failure> {
         let mut body = 1_i32.to_be_bytes().to_vec();
         string(&mut body, topic);
@@ -85,9 +85,9 @@ impl Raw {
         let mut body = (-1_i32).to_be_bytes().to_vec();
         one_partition(&mut body, topic);
         body.extend_from_slice(&LATEST.to_be_bytes());
-        let answer = self.call(LIST_OFFSETS, 1, &body)?;
-        let code = error_code(&answer, topic)?;
-        let offset = answer.last_chunk().copied().map(i64::from_be_bytes).ok_or("no offset")?;
+        let response = self.call(LIST_OFFSETS, 1, &body)?;
+        let code = error_code(&response, topic)?;
+        let offset = response.last_chunk().copied().map(i64::from_be_bytes).ok_or("no offset")?;
         if code == 0 { Ok(offset) } else { Err(format!("ListOffsets was answered with error {code}").into()) }
     }
 
@@ -103,9 +103,9 @@ impl Raw {
         self.0.write_all(&frame)?;
         let mut len = [0; 4];
         self.0.read_exact(&mut len)?;
-        let mut answer = vec![0; i32::from_be_bytes(len).clamp(0, 1 << 24) as usize];
-        self.0.read_exact(&mut answer)?;
-        Ok(answer)
+        let mut response = vec![0; i32::from_be_bytes(len).clamp(0, 1 << 24) as usize];
+        self.0.read_exact(&mut response)?;
+        Ok(response)
     }
 }
 
@@ -119,7 +119,7 @@ fn string(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// One topic with its partition 0, as requests name it.
+/// Encodes a topic array that holds only partition 0 of this topic.
 fn one_partition(out: &mut Vec<u8>, topic: &str) {
     out.extend_from_slice(&1_i32.to_be_bytes());
     string(out, topic);
@@ -128,8 +128,8 @@ fn one_partition(out: &mut Vec<u8>, topic: &str) {
 }
 
 /// Reads the error code that follows the correlation id, topic count, name, partition count and index.
-fn error_code(answer: &[u8], topic: &str) -> Result<i16, Failure> {
+fn error_code(response: &[u8], topic: &str) -> Result<i16, Failure> {
     let place = 4 + 4 + 2 + topic.len() + 4 + 4;
-    let code = answer.get(place..place + 2).ok_or("the response is too short")?;
+    let code = response.get(place..place + 2).ok_or("the response is too short")?;
     Ok(i16::from_be_bytes(code.try_into()?))
 }

@@ -1,4 +1,4 @@
-//! A series: all servers measured in turn, round by round; medians with min and max, ratios to the floor.
+//! Measures all servers in alternating rounds, and prints medians, ranges and ratios to the floor.
 
 use super::{Durability, Failure, Kind, machine};
 
@@ -80,7 +80,7 @@ impl Series {
         Ok(())
     }
 
-    /// One value of one round.
+    /// Records a measurement of the current round.
     pub fn add(&mut self, name: &str, durability: Option<Durability>, kind: Kind, unit: Unit, value: f64) {
         let same = |row: &Row| row.name == name && row.durability == durability && row.kind == kind;
         let place = self.0.iter().position(same).unwrap_or_else(|| {

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// How long a server may take to open its port.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One process of a server.
 #[derive(Debug)]
@@ -28,9 +28,9 @@ pub(super) struct Node {
     pub dir: PathBuf,
     /// The key and certificate of a TLS listener. Only a single node can have one; it uses `peer_port`.
     pub keystore: Option<PathBuf>,
-    /// Of Apache Kafka: how `kafka.sh` started it.
+    /// The command line with which `kafka.sh` started Apache Kafka.
     command: Vec<String>,
-    /// 0 if it does not run.
+    /// The process id, or 0 if the node is not running.
     pid: u32,
     child: Option<Child>,
 }
@@ -48,7 +48,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts one with no data and waits until its port is open.
+    /// Starts a server without data and waits until its port is open.
     pub fn start(kind: Kind, options: &Options) -> Result<Self, Failure> {
         Self::start_nodes(kind, 1, options)
     }
@@ -91,7 +91,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Starts it again over its data, after [`Self::stop`] or [`Self::kill`].
+    /// Restarts the server with its data, after [`Self::stop`] or [`Self::kill`].
     pub fn launch(&mut self) -> Result<(), Failure> {
         let since = Instant::now();
         self.spawn()?;
@@ -103,7 +103,7 @@ impl Server {
     fn await_port(&mut self, place: usize) -> Result<(), Failure> {
         let since = Instant::now();
         while TcpStream::connect((Ipv4Addr::LOCALHOST, self.nodes[place].port)).is_err() {
-            if since.elapsed() > PATIENCE || self.has_ended()? {
+            if since.elapsed() > TIMEOUT || self.has_ended()? {
                 return Err(format!("{} did not open its port; see its messages above", self.kind.name()).into());
             }
             std::thread::sleep(Duration::from_micros(200));
@@ -198,12 +198,12 @@ impl Server {
         Ok(())
     }
 
-    /// kill -9 of all its nodes.
+    /// Sends SIGKILL to all nodes.
     pub fn kill(&mut self) -> Result<(), Failure> {
         (0..self.nodes.len()).try_for_each(|place| self.kill_node(place))
     }
 
-    /// kill -9 of one node, if it runs.
+    /// Sends SIGKILL to one node, if it is running.
     pub fn kill_node(&mut self, place: usize) -> Result<(), Failure> {
         let node = &mut self.nodes[place];
         let (pid, child) = (std::mem::take(&mut node.pid), node.child.take());

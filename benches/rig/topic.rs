@@ -12,16 +12,16 @@ use rdkafka::{
 use super::{Failure, Kind, Server};
 
 /// The timeout for the nodes of a cluster to find each other.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What an acknowledged record survives.
+/// The failure that an acknowledged record survives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
-    /// kill -9: it is in the page cache.
+    /// The record is in the page cache and survives kill -9.
     PageCache,
-    /// A power cut: it was synced on the leader.
+    /// The record is synced on the leader and survives a power cut.
     Synced,
-    /// A power cut and the loss of a node: it was synced on two of three.
+    /// The record is synced on two of three nodes and also survives the loss of a node.
     Majority,
 }
 
@@ -44,7 +44,7 @@ impl Durability {
         }
     }
 
-    /// How many nodes it takes.
+    /// Returns the number of nodes that this level needs.
     pub fn nodes(self) -> usize {
         if self == Self::Majority { 3 } else { 1 }
     }
@@ -59,7 +59,7 @@ impl Durability {
     }
 }
 
-/// Makes and removes topics of one server.
+/// Creates and deletes topics on one server.
 pub struct Topics {
     admin: AdminClient<DefaultClientContext>,
     runtime: tokio::runtime::Runtime,
@@ -100,7 +100,7 @@ impl Topics {
                 )
             };
             // A node that opened its port may not be known to the others yet.
-            if !created.iter().any(too_few) || since.elapsed() > PATIENCE {
+            if !created.iter().any(too_few) || since.elapsed() > TIMEOUT {
                 return self.check(created);
             }
             std::thread::sleep(Duration::from_millis(50));

@@ -111,7 +111,8 @@ fn head(bytes: &[u8]) -> Result<Option<(usize, Option<u64>)>, &'static str> {
     }
 }
 
-/// Splits an array into its elements, or a map into keys and values. Returns `None` unless `item` is exactly one such item.
+/// Splits an array into its elements, or a map into keys and values. Returns `None` unless `item` is exactly one such
+/// item.
 pub(crate) fn children(item: &[u8], major_type: u8) -> Option<Vec<&[u8]>> {
     let mut scanner = Scanner::default();
     if item.first()? >> 5 != major_type || scanner.scan(item).ok()?? != item.len() {

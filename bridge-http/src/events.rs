@@ -22,7 +22,7 @@ use crate::{
     format,
     headers::X_ACCEL_BUFFERING,
     memory_budget::{FREE_BYTES, Reservation},
-    merged_reader::{MergedReader, Next},
+    merged_reader::{MergedReader, ReadOutcome},
     metrics::{GaugeGuard, add},
     read_params::ReadParams,
 };
@@ -104,7 +104,8 @@ impl Stream {
         None
     }
 
-    /// With a key filter the heartbeat moves the client's position, so that it does not resume before the skipped records.
+    /// With a key filter the heartbeat moves the client's position, so that it does not resume before the skipped
+    /// records.
     fn heartbeat(&self) -> Bytes {
         match self.params.key {
             Some(_) => format!("id: {}\n\n", self.reader.cursor()).into(),
@@ -115,7 +116,7 @@ impl Stream {
     fn known_events(&mut self) -> Bytes {
         let (mut piece, mut records) = (Vec::new(), 0);
         while piece.len() < PIECE_BYTES && records < self.left {
-            let Next::Record(partition, record) = self.reader.next(FREE_BYTES) else { break };
+            let ReadOutcome::Record(partition, record) = self.reader.next(FREE_BYTES) else { break };
             if self.params.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
                 continue;
             }

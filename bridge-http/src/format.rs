@@ -22,7 +22,7 @@ const RAW_HEADERS_BYTES_MAX: usize = 16 * 1024;
 /// How keys and values are represented in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Encoding {
-    /// JSON as JSON where the record's content type says so, other UTF-8 as text, the rest as Base64.
+    /// Records with a JSON content type appear as JSON, other UTF-8 as text, and the rest as Base64.
     Json,
     /// UTF-8 as text, the rest as Base64.
     Text,

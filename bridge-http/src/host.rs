@@ -28,7 +28,7 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
 /// An accepted connection.
-pub struct Accepted {
+pub struct AcceptedConnection {
     /// The stream, after decryption.
     pub stream: Box<dyn ByteStream>,
     /// The address of the client.
@@ -40,7 +40,7 @@ pub struct Accepted {
 /// Accepts TLS connections.
 pub trait Tls: Send + Sync {
     /// Performs the handshake. The bridge limits its duration.
-    fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<Accepted>>;
+    fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>>;
 }
 
 /// Connects the bridges of one cluster. The receiving bridge trusts the principal and the address.
@@ -55,7 +55,7 @@ pub trait Peers: Send + Sync {
         address: IpAddr,
     ) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>>;
     /// Waits for a connection from another node. The future must be safe to cancel.
-    fn accept(&self) -> BoxFuture<'_, Option<Accepted>>;
+    fn accept(&self) -> BoxFuture<'_, Option<AcceptedConnection>>;
 }
 
 /// Authenticates the callers of the bridge.

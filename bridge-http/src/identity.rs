@@ -12,11 +12,12 @@ use crate::{
     input::Input,
     route::Route,
     schema::{string, unsigned},
+    timestamp::now_ms,
 };
 
 const NAME_BYTES_MAX: usize = 256;
 /// The largest integer that JavaScript represents exactly.
-const NUMBER_MAX: i64 = (1 << 53) - 1;
+pub(crate) const NUMBER_MAX: i64 = (1 << 53) - 1;
 
 /// What the headers of a request say about retries.
 #[derive(Debug, Clone, Copy)]
@@ -81,7 +82,8 @@ pub(crate) enum Name<'a> {
 
 impl Name<'_> {
     /// The id includes the principal, so that users cannot see or block each other's keys, and the topic, so that a
-    /// stamp that an application copies to another topic has no effect there. Ids are stored in logs and must not change.
+    /// stamp that an application copies to another topic has no effect there. Ids are stored in logs and must not
+    /// change.
     pub(crate) fn id(self, bridge: &Bridge, topic: &str) -> u128 {
         let parts = match self {
             Self::Key(key) => ["key", key, ""],
@@ -100,19 +102,19 @@ impl Name<'_> {
 
 /// Stamps a record that is sent now.
 pub(crate) fn stamp(input: Input, id: u128, sequence: Option<Sequence>) -> StampedRecord {
-    let sent_ms = jiff::Timestamp::now().as_millisecond();
+    let sent_ms = now_ms();
     StampedRecord { stamp: Stamp { id, fingerprint: input.fingerprint(), sent_ms, sequence }, record: input.record }
 }
 
 /// A record that is in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredRecord {
     /// The offset of an old repeat is `None`, and its timestamp is -1.
     pub(crate) position: RecordPosition,
     pub(crate) is_repeat: bool,
 }
 
-impl Stored {
+impl StoredRecord {
     /// Interprets a verdict.
     ///
     /// # Errors

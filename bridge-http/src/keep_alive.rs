@@ -13,8 +13,8 @@ pub(crate) const GRACE: Duration = Duration::from_secs(2);
 
 /// Whether the client would send another request on this connection.
 pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
-    let says = |word| has(request.headers(), word);
-    !says("close") && (request.version() >= Version::HTTP_11 || says("keep-alive"))
+    let has_token = |word| has(request.headers(), word);
+    !has_token("close") && (request.version() >= Version::HTTP_11 || has_token("keep-alive"))
 }
 
 /// Announces `idle` in a response, unless that ends the connection.

@@ -1,5 +1,5 @@
-//! The HTTP bridge: translates HTTP requests into calls of the client library, for devices and scripts that have no Kafka
-//! client. It works with any Kafka-compatible cluster.
+//! The HTTP bridge: translates HTTP requests into calls of the client library, for devices and scripts that have no
+//! Kafka client. It works with any Kafka-compatible cluster.
 //!
 //! `docs/http.md` is the reference for the routes. [`serve`] accepts connections, `guard` validates their bytes before
 //! hyper parses them, and `router` lists the modules that have routes.
@@ -60,7 +60,7 @@ use std::sync::Arc;
 
 pub use access::PassthroughLogins;
 pub use config::BridgeConfig;
-pub use host::{Accepted, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls};
+pub use host::{AcceptedConnection, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls};
 pub use metrics_server::serve_metrics;
 pub use origin::AllowedOrigin;
 pub use proxy::TrustedProxy;

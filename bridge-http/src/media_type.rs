@@ -44,7 +44,7 @@ impl MediaType {
         let unsupported = |detail| Err(Problem::new(Kind::UnsupportedMediaType, detail));
         let mut values = headers.get_all(CONTENT_TYPE).iter();
         let Some(value) = values.next() else { return Ok(Self::Other) };
-        let parsed = value.to_str().ok().and_then(Parsed::parse);
+        let parsed = value.to_str().ok().and_then(ParsedType::parse);
         let Some(parsed) = parsed.filter(|_| values.next().is_none()) else {
             return unsupported("Content-Type must be a single media type, such as application/json");
         };
@@ -59,7 +59,7 @@ impl MediaType {
 
     /// Whether a stored record's content type is JSON.
     pub(crate) fn is_json(value: &[u8]) -> bool {
-        let parsed = str::from_utf8(value).ok().and_then(Parsed::parse);
+        let parsed = str::from_utf8(value).ok().and_then(ParsedType::parse);
         parsed.is_some_and(|parsed| parsed.is_json())
     }
 }
@@ -69,13 +69,13 @@ pub(crate) fn essence(headers: &HeaderMap) -> Option<String> {
     Some(headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim().to_ascii_lowercase())
 }
 
-struct Parsed<'a> {
+struct ParsedType<'a> {
     kind: String,
     subtype: String,
     charset: Option<&'a str>,
 }
 
-impl<'a> Parsed<'a> {
+impl<'a> ParsedType<'a> {
     fn parse(text: &'a str) -> Option<Self> {
         let mut parts = text.split(';').map(str::trim);
         let (kind, subtype) = parts.next()?.split_once('/')?;

@@ -43,7 +43,7 @@ struct PartitionBuffer {
 }
 
 /// The result of [`MergedReader::next`].
-pub(crate) enum Next {
+pub(crate) enum ReadOutcome {
     Record(i32, Record),
     /// A partition must be fetched before the next record is known.
     Unknown,
@@ -95,16 +95,18 @@ impl MergedReader {
     }
 
     /// Returns the oldest record. Once `bytes_max` are buffered, only buffered records are considered.
-    pub(crate) fn next(&mut self, bytes_max: usize) -> Next {
+    pub(crate) fn next(&mut self, bytes_max: usize) -> ReadOutcome {
         let unfetched = self.buffers.iter().any(PartitionBuffer::needs_fetch);
         if unfetched && self.held_bytes() < bytes_max {
-            return Next::Unknown;
+            return ReadOutcome::Unknown;
         }
         let heads = self.buffers.iter_mut().filter(|buffer| !buffer.records.is_empty());
         match heads.min_by_key(|buffer| buffer.records.front().map(|record| record.timestamp_ms)) {
-            Some(buffer) => buffer.take().map_or(Next::Nothing, |record| Next::Record(buffer.partition, record)),
-            None if unfetched => Next::Unknown,
-            None => Next::Nothing,
+            Some(buffer) => {
+                buffer.take().map_or(ReadOutcome::Nothing, |record| ReadOutcome::Record(buffer.partition, record))
+            }
+            None if unfetched => ReadOutcome::Unknown,
+            None => ReadOutcome::Nothing,
         }
     }
 
@@ -125,8 +127,8 @@ impl MergedReader {
         self.put(params, results)
     }
 
-    /// Waits up to `wait_max` until some partition has more, or a broker gives up waiting. Partitions that were added since are read
-    /// from their start. Dropping the future loses nothing.
+    /// Waits up to `wait_max` until some partition has more, or a broker gives up waiting. Partitions that were added
+    /// since are read from their start. Dropping the future loses nothing.
     ///
     /// # Errors
     /// Those of [`Self::fetch`].

@@ -80,7 +80,8 @@ impl Counters {
         let mut encoded = String::new();
         // Writing to a `String` cannot fail.
         let _: fmt::Result = text::encode_registry(&mut encoded, &self.registry);
-        // The library writes OpenMetrics, which omits `_total` in the HELP and TYPE lines and writes le="1.0" for le="1".
+        // The library writes OpenMetrics, which omits `_total` in the HELP and TYPE lines and writes le="1.0" for
+        // le="1".
         let counters = encoded.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
         let converted = encoded.replace(".0\"}", "\"}");
         page.push_str(

@@ -99,21 +99,21 @@ impl RequestOrigin {
         if *method != Method::OPTIONS || *self == Self::Own || !headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
             return None;
         }
-        let mut answer = HeaderMap::new();
-        answer.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE"));
-        answer.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from(PREFLIGHT_AGE_S));
+        let mut response = HeaderMap::new();
+        response.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE"));
+        response.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from(PREFLIGHT_AGE_S));
         if let Some(names) = headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
-            answer.insert(ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
+            response.insert(ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
         }
-        Some((StatusCode::NO_CONTENT, answer).into_response())
+        Some((StatusCode::NO_CONTENT, response).into_response())
     }
 
     /// Adds the CORS headers that let the page read the response.
-    pub(crate) fn permit(&self, answer: &mut HeaderMap) {
+    pub(crate) fn permit(&self, response: &mut HeaderMap) {
         if let Self::Allowed(origin) = self {
-            answer.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-            answer.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
-            answer.append(VARY, HeaderValue::from_static("origin"));
+            response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+            response.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
+            response.append(VARY, HeaderValue::from_static("origin"));
         }
     }
 }

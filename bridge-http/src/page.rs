@@ -97,7 +97,7 @@ impl<'a> Page<'a> {
     ///
     /// # Errors
     /// The memory budget for responses is used up.
-    pub(crate) async fn answer(
+    pub(crate) async fn response(
         mut self,
         bridge: &Bridge,
         reservation: Reservation,
@@ -158,8 +158,8 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Tags a closed range: a full page from a fixed offset, which later records cannot change. The tag is weak, because
-    /// it covers the records and not the high watermark.
+    /// Tags a closed range: a full page from a fixed offset, which later records cannot change. The tag is weak,
+    /// because it covers the records and not the high watermark.
     fn entity_tag(&self) -> Option<String> {
         if !matches!(self.params.start, Start::Offset(_)) || !self.is_full() {
             return None;

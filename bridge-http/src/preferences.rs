@@ -20,7 +20,7 @@ pub(crate) fn wait(headers: &HeaderMap) -> Option<Duration> {
     found.next().and_then(|(_, value)| value.parse().ok()).map(Duration::from_secs)
 }
 
-/// Names and values; parameters behind a semicolon are left out.
+/// Parses the `Prefer` headers into names and values. It ignores parameters after a semicolon.
 fn preferences(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
     let lines = headers.get_all(PREFER).iter().filter_map(|value| value.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(|part| {

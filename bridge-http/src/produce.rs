@@ -25,7 +25,7 @@ use crate::{
         IDEMPOTENCY_REPLAYED, PREFERENCE_APPLIED, RECORD_HEADER, RECORD_KEY, RECORD_KEY_BASE64, RECORD_POSITION,
         RECORD_TIMESTAMP, RECORD_TOMBSTONE, single,
     },
-    identity::{self, Identity, Name, Stored},
+    identity::{self, Identity, Name, StoredRecord},
     input::{self, Input, ItemFormat, Syntax, set_content_type},
     json_body,
     media_type::{self, MediaType},
@@ -96,7 +96,7 @@ async fn produce(
         Some((name, sequence)) => Box::pin(write_once(&bridge, &topic, input, name, sequence)).await?,
         None => {
             let position = bridge.producer.send(ProducerRecord { topic: topic.clone(), ..input.record }).await?;
-            Stored { position, is_repeat: false }
+            StoredRecord { position, is_repeat: false }
         }
     };
     if !stored.is_repeat {
@@ -160,7 +160,7 @@ async fn write_once(
     input: Input,
     name: Name<'_>,
     sequence: Option<Sequence>,
-) -> Result<Stored, Problem> {
+) -> Result<StoredRecord, Problem> {
     let writer = &bridge.idempotent;
     let mut partition_count = writer.partition_count(topic, false).await?;
     if check_partition(&input.record, partition_count).is_err() {
@@ -183,7 +183,7 @@ async fn write_once(
         }
         verdict = append(Gaps::Allow).await?;
     }
-    Stored::of(verdict, partition)
+    StoredRecord::of(verdict, partition)
 }
 
 /// The problem for an idempotent write that failed.
@@ -247,7 +247,7 @@ fn decoded(name: &HeaderName, text: &[u8]) -> Result<Bytes, Problem> {
 }
 
 /// The response for a record that is stored.
-fn written(base_url: Option<&Arc<BaseUrl>>, topic: &str, stored: &Stored, minimal: bool) -> Response {
+fn written(base_url: Option<&Arc<BaseUrl>>, topic: &str, stored: &StoredRecord, minimal: bool) -> Response {
     let mut headers = HeaderMap::new();
     let RecordPosition { partition, offset, timestamp_ms } = stored.position;
     if stored.is_repeat {
@@ -345,7 +345,7 @@ mod tests {
     #[test]
     fn the_response_says_where_the_record_is() {
         let position = RecordPosition { partition: 2, offset: Some(7), timestamp_ms: 9 };
-        let position = Stored { position, is_repeat: false };
+        let position = StoredRecord { position, is_repeat: false };
         let full = written(None, "t", &position, false);
         assert_eq!(full.status(), 201);
         assert_eq!(full.headers()["record-position"], "2:7");

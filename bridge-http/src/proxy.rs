@@ -82,8 +82,9 @@ impl BaseUrl {
     }
 }
 
-/// Returns the address of the client if `peer` is a trusted proxy that forwards a request for it. A client that the proxy
-/// does not name by address has the unspecified address, so that it does not get the permissions of the proxy's host.
+/// Returns the address of the client if `peer` is a trusted proxy that forwards a request for it. A client that the
+/// proxy does not name by address has the unspecified address, so that it does not get the permissions of the proxy's
+/// host.
 pub(crate) fn client_address(headers: &HeaderMap, peer: IpAddr, trusted: &[TrustedProxy]) -> Option<IpAddr> {
     let is_trusted = |address: IpAddr| trusted.iter().any(|proxy| proxy.contains(address));
     if !is_trusted(peer) {
@@ -162,8 +163,8 @@ mod tests {
         }
         let trusted = ["10.0.0.0/8", "2001:db8::/32"].map(|text| text.parse().unwrap());
         let base_url = BaseUrl::of(&headers, PEER.parse().unwrap(), &trusted);
-        let stranger = BaseUrl::of(&headers, "192.0.2.9".parse().unwrap(), &trusted);
-        assert_eq!(stranger, BaseUrl { host: Some("inner:8080".to_owned()), ..BaseUrl::default() });
+        let untrusted = BaseUrl::of(&headers, "192.0.2.9".parse().unwrap(), &trusted);
+        assert_eq!(untrusted, BaseUrl { host: Some("inner:8080".to_owned()), ..BaseUrl::default() });
         base_url
     }
 

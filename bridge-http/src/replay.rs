@@ -88,7 +88,7 @@ pub(crate) async fn replay(
         let fetched = reading.fetch(offset, params.bytes_max, Duration::ZERO).await?;
         let (page, next_offset) = reading.render(&fetched)?;
         if page.records > 0 {
-            return reading.answer(&fetched, page, next_offset, reservation).await;
+            return reading.response(&fetched, page, next_offset, reservation).await;
         }
         if fetched.next_offset > offset {
             // The fetch had only control records, and data may follow them.
@@ -97,7 +97,7 @@ pub(crate) async fn replay(
         }
         let left = deadline.left();
         if last || left.is_zero() {
-            return reading.answer(&fetched, page, next_offset, reservation).await;
+            return reading.response(&fetched, page, next_offset, reservation).await;
         }
         drop((page, reservation, fetched));
         let found = tokio::select! {
@@ -110,7 +110,7 @@ pub(crate) async fn replay(
         if let Some(all) = found {
             let (page, next_offset) = reading.render(&all)?;
             if page.records > 0 {
-                return reading.answer(&all, page, next_offset, Reservation::default()).await;
+                return reading.response(&all, page, next_offset, Reservation::default()).await;
             }
         }
     }
@@ -163,7 +163,7 @@ impl<'a> PartitionRead<'a> {
         Ok((page, fetched.next_offset))
     }
 
-    async fn answer(
+    async fn response(
         &self,
         fetched: &Fetched,
         page: Page<'a>,
@@ -177,6 +177,6 @@ impl<'a> PartitionRead<'a> {
         ];
         let members = rows.each_ref().map(|(_, name, value)| (*name, (*value).into()));
         let places: HeaderMap = rows.into_iter().map(|(name, _, value)| (name, HeaderValue::from(value))).collect();
-        page.answer(self.bridge, reservation, places, &members, next_offset >= self.params.end(fetched)).await
+        page.response(self.bridge, reservation, places, &members, next_offset >= self.params.end(fetched)).await
     }
 }

@@ -57,7 +57,8 @@ impl Route {
         }
     }
 
-    /// Serves the route without a login. Its handler gets the bridge's own client, and must not reveal topics or records.
+    /// Serves the route without a login. Its handler gets the bridge's own client, and must not reveal topics or
+    /// records.
     pub(crate) fn public(mut self) -> Self {
         self.is_public = true;
         self.operation["security"] = json!([]);

@@ -18,7 +18,7 @@ use tokio::{
 use tower::Service;
 
 use crate::{
-    Accepted, BridgeConfig, ByteStream, Host, MetricsPage,
+    AcceptedConnection, BridgeConfig, ByteStream, Host, MetricsPage,
     access::Source,
     bridge::Bridge,
     error::Problem,
@@ -75,7 +75,7 @@ pub async fn serve_in(
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             // The other node has counted the client's connection against its own limit.
-            Some(Accepted { stream, address, identity }) = accept_peer(&bridge) => {
+            Some(AcceptedConnection { stream, address, identity }) = accept_peer(&bridge) => {
                 let source = Source { address, identity, is_encrypted: false, is_peer: true };
                 connections.spawn(connection(bridge.clone(), routes.clone(), stream, source));
                 continue;
@@ -108,20 +108,20 @@ pub async fn serve_in(
     Ok(())
 }
 
-async fn accept_peer(bridge: &Bridge) -> Option<Accepted> {
+async fn accept_peer(bridge: &Bridge) -> Option<AcceptedConnection> {
     bridge.host.peers.as_ref()?.accept().await
 }
 
 /// Sends a 503 to a connection above the limit, if that is possible without blocking.
 fn refuse(bridge: &Bridge, stream: TcpStream) {
     add(&bridge.counters.connections_refused, 1);
-    const ANSWER: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
+    const RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
         content-type: application/problem+json\r\n\r\n\
         {\"type\":\"/problems/overloaded\",\"title\":\"the bridge is overloaded\",\"status\":503,\
         \"detail\":\"too many connections; tidemark.http.connections.max sets the limit\",\"retryable\":true,\"kafka_error\":null}";
     // A response over TLS would need a handshake.
     if let (None, Ok(mut stream)) = (&bridge.host.tls, stream.into_std()) {
-        let _ = stream.write(ANSWER);
+        let _ = stream.write(RESPONSE);
         let _ = stream.shutdown(std::net::Shutdown::Write);
     }
 }
@@ -132,8 +132,8 @@ async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, ad
         tracing::debug!(%error, "a connection closed before it was set up");
         return;
     }
-    let Accepted { stream, address, identity } = match &bridge.host.tls {
-        None => Accepted { stream: Box::new(stream), address, identity: None },
+    let AcceptedConnection { stream, address, identity } = match &bridge.host.tls {
+        None => AcceptedConnection { stream: Box::new(stream), address, identity: None },
         Some(tls) => match timeout(bridge.config.head_timeout, tls.accept(stream, address)).await {
             Ok(Ok(accepted)) => accepted,
             // The acceptor logs failed handshakes.
@@ -150,7 +150,7 @@ async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>,
     let source = Arc::new(source);
     let exchange = Arc::new(Exchange::default());
     let guarded = GuardedStream::new(stream, Arc::clone(&exchange), &bridge.config);
-    let service = service_fn(|request| answer(&bridge, &routes, &exchange, &source, request));
+    let service = service_fn(|request| response(&bridge, &routes, &exchange, &source, request));
     let mut serving = std::pin::pin!(
         http1::Builder::new()
             .max_headers(bridge.config.headers_max)
@@ -169,7 +169,7 @@ async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>,
     }
 }
 
-async fn answer(
+async fn response(
     bridge: &Bridge,
     routes: &Router,
     exchange: &Arc<Exchange>,

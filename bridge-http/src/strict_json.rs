@@ -15,23 +15,23 @@ const DEPTH_MAX: u8 = 64;
 pub(crate) fn check(bytes: &[u8]) -> Result<(), String> {
     let text = str::from_utf8(bytes).map_err(|_| "JSON must be UTF-8".to_owned())?;
     let mut parser = serde_json::Deserializer::from_str(text);
-    Checked { depth_left: DEPTH_MAX }.deserialize(&mut parser).map_err(|cause| cause.to_string())?;
+    JsonValidator { depth_left: DEPTH_MAX }.deserialize(&mut parser).map_err(|cause| cause.to_string())?;
     parser.end().map_err(|cause| cause.to_string())
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Checked {
+struct JsonValidator {
     depth_left: u8,
 }
 
-impl Checked {
+impl JsonValidator {
     fn inner<E: Error>(self) -> Result<Self, E> {
         let depth_left = self.depth_left.checked_sub(1);
         depth_left.map(|depth_left| Self { depth_left }).ok_or_else(|| E::custom("the JSON is nested too deeply"))
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Checked {
+impl<'de> DeserializeSeed<'de> for JsonValidator {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
@@ -39,7 +39,7 @@ impl<'de> DeserializeSeed<'de> for Checked {
     }
 }
 
-impl<'de> Visitor<'de> for Checked {
+impl<'de> Visitor<'de> for JsonValidator {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,10 +3,15 @@
 
 use tidemark_client::timestamp;
 
+/// Returns the wall clock time in milliseconds since 1970.
+pub(crate) fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}
+
 /// The timestamp of a record that is to be stored, in milliseconds since 1970.
 ///
 /// # Errors
-/// The text is no time, one before 1970, or a number of another unit.
+/// The text is not a time, is before 1970, or is a number in another unit.
 pub(crate) fn for_record(text: &str) -> Result<i64, String> {
     match number(text) {
         Some(number) => timestamp::for_record(number).map_err(|cause| cause.to_string()),

@@ -14,7 +14,7 @@ use crate::{
     events,
     headers::NEXT_CURSOR,
     memory_budget::FREE_BYTES,
-    merged_reader::{MergedReader, Next},
+    merged_reader::{MergedReader, ReadOutcome},
     metrics::GaugeGuard,
     page::Page,
     poll_deadline::PollDeadline,
@@ -48,7 +48,7 @@ pub(crate) async fn replay(
             let places = HeaderValue::try_from(&cursor).map(|cursor| HeaderMap::from_iter([(NEXT_CURSOR, cursor)]));
             let members = [("next_cursor", cursor.into())];
             return page
-                .answer(&bridge, reservation, places.unwrap_or_default(), &members, reader.is_up_to_date())
+                .response(&bridge, reservation, places.unwrap_or_default(), &members, reader.is_up_to_date())
                 .await;
         }
         drop((page, reservation));
@@ -69,14 +69,14 @@ async fn fill<'a>(
     let mut page = Page::open(params, None);
     while !page.is_full() {
         match reader.next(bytes_max) {
-            Next::Record(partition, record) => page.add(partition, &record)?,
-            Next::Unknown => match reader.fetch(&bridge.client, params, bytes_max).await {
+            ReadOutcome::Record(partition, record) => page.add(partition, &record)?,
+            ReadOutcome::Unknown => match reader.fetch(&bridge.client, params, bytes_max).await {
                 Ok(()) => {}
                 // The next read reports the error.
                 Err(_) if page.records > 0 => break,
                 Err(problem) => return Err(problem),
             },
-            Next::Nothing => break,
+            ReadOutcome::Nothing => break,
         }
     }
     Ok(page)

@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn an_invalid_address_is_rejected_with_an_example() {
-        for (text, said) in [
+        for (text, message) in [
             ("http://localhost:8080", "a URL"),
             (":9092", "write localhost:9092"),
             ("9092", "write localhost:9092"),
@@ -73,7 +73,7 @@ mod tests {
             ("localhost:kafka", "no port"),
         ] {
             let refused = with_port(text).expect_err(text);
-            assert!(refused.contains(said), "{text}: {refused}");
+            assert!(refused.contains(message), "{text}: {refused}");
         }
     }
 }

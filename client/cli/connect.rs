@@ -29,7 +29,7 @@ pub(crate) struct Bootstrap {
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// The timeout for each broker when a command queries all of them, since the slowest one delays the output.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
+pub(crate) const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a connection attempt may take before the user sees a message.
 const QUIET_MAX: Duration = Duration::from_secs(2);
 

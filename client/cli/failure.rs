@@ -190,10 +190,10 @@ mod tests {
     #[test]
     fn a_failure_names_what_to_do() {
         let refused = ClientError::Connect { address: "127.0.0.1:1".into(), cause: "connection refused".into() };
-        let said = Failure::from(refused).to_string();
+        let message = Failure::from(refused).to_string();
         assert!(
-            said.starts_with("tidemark: cannot connect to 127.0.0.1:1") && said.contains("`tidemark server`"),
-            "{said}"
+            message.starts_with("tidemark: cannot connect to 127.0.0.1:1") && message.contains("`tidemark server`"),
+            "{message}"
         );
     }
 

@@ -22,9 +22,9 @@ mod tests {
 
     #[test]
     fn a_tab_can_be_typed() {
-        for (typed, meant) in [("\\t", "\t"), ("\\0", "\0"), (":", ":"), ("\t", "\t"), ("\\", "\\"), ("a\\nb", "a\\nb")]
+        for (typed, hint) in [("\\t", "\t"), ("\\0", "\0"), (":", ":"), ("\t", "\t"), ("\\", "\\"), ("a\\nb", "a\\nb")]
         {
-            assert_eq!(to_cut(typed), Ok(Separator(meant.to_owned())));
+            assert_eq!(to_cut(typed), Ok(Separator(hint.to_owned())));
         }
         assert!(to_cut("").is_err());
     }

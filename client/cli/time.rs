@@ -164,8 +164,8 @@ mod tests {
             "1h30",
             "@-5",
         ] {
-            let said = Moment::parse(text).expect_err(text);
-            assert!(said.contains("write"), "{text}: {said}");
+            let message = Moment::parse(text).expect_err(text);
+            assert!(message.contains("write"), "{text}: {message}");
         }
     }
 

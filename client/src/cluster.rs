@@ -36,18 +36,18 @@ pub(crate) enum Creation {
 pub(crate) struct Cluster {
     pub(crate) config: ClientConfig,
     pool: Pool,
-    known: RwLock<Known>,
+    known: RwLock<MetadataCache>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct MetadataCache {
     brokers: BTreeMap<i32, Broker>,
     controller: Option<i32>,
-    topics: HashMap<String, Cached>,
+    topics: HashMap<String, CachedTopic>,
 }
 
 #[derive(Debug)]
-struct Cached {
+struct CachedTopic {
     topic: Arc<TopicMetadata>,
     /// `None` marks the entry as stale.
     fetched: Option<Instant>,
@@ -90,13 +90,15 @@ impl Cluster {
     ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
             let mut backoff = Backoff::new(&self.config.retry);
-            let believed = after(self.config.unknown_topic_wait);
+            let unknown_deadline = after(self.config.unknown_topic_wait);
             // An automatically created topic appears in the next response, so one retry is allowed after any delay.
-            let mut may_be_made = creation == Creation::Allowed;
+            let mut may_be_created = creation == Creation::Allowed;
             loop {
                 match self.fetch_topic(name, creation).await {
                     Err(error)
-                        if is_unknown(&error) && !std::mem::take(&mut may_be_made) && Instant::now() >= believed =>
+                        if is_unknown(&error)
+                            && !std::mem::take(&mut may_be_created)
+                            && Instant::now() >= unknown_deadline =>
                     {
                         return Err(error.into_permanent());
                     }
@@ -115,8 +117,8 @@ impl Cluster {
     ) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
             let connection = self.any().await?;
-            let answer = metadata::fetch(&connection, Some(&[name]), creation).await?;
-            let found = answer.topics.into_iter().find(|(topic, _)| topic == name);
+            let response = metadata::fetch(&connection, Some(&[name]), creation).await?;
+            let found = response.topics.into_iter().find(|(topic, _)| topic == name);
             let result = match found {
                 Some((_, Ok(topic))) => Ok(Arc::new(topic)),
                 Some((_, Err(error))) => Err(ClientError::kafka(Subject::Topic(name.to_owned()), error)),
@@ -126,10 +128,10 @@ impl Cluster {
                 )),
             };
             let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-            known.learn_brokers(answer.brokers, answer.controller);
+            known.learn_brokers(response.brokers, response.controller);
             match &result {
                 Ok(topic) => {
-                    let cached = Cached { topic: Arc::clone(topic), fetched: Some(Instant::now()) };
+                    let cached = CachedTopic { topic: Arc::clone(topic), fetched: Some(Instant::now()) };
                     known.topics.insert(name.to_owned(), cached);
                 }
                 Err(_) => drop(known.topics.remove(name)),
@@ -142,13 +144,13 @@ impl Cluster {
     pub(crate) fn describe<'a>(
         &'a self,
         topics: Option<&'a [&'a str]>,
-    ) -> BoxFuture<'a, Result<metadata::Answer, ClientError>> {
+    ) -> BoxFuture<'a, Result<metadata::ClusterMetadata, ClientError>> {
         Box::pin(async move {
             let connection = self.any().await?;
-            let answer = metadata::fetch(&connection, topics, Creation::Never).await?;
+            let response = metadata::fetch(&connection, topics, Creation::Never).await?;
             let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-            known.learn_brokers(answer.brokers.clone(), answer.controller);
-            Ok(answer)
+            known.learn_brokers(response.brokers.clone(), response.controller);
+            Ok(response)
         })
     }
 
@@ -250,7 +252,7 @@ impl Cluster {
     }
 }
 
-impl Known {
+impl MetadataCache {
     fn learn_brokers(&mut self, brokers: Vec<Broker>, controller: Option<i32>) {
         if !brokers.is_empty() {
             self.brokers = brokers.into_iter().map(|broker| (broker.id, broker)).collect();

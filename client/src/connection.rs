@@ -23,7 +23,7 @@ use kafka_protocol::{
     protocol::{Message, StrBytes},
 };
 use sasl::{Session, Transport};
-use task::{Caller, Closure, Outgoing, State};
+use task::{Caller, Closure, OutgoingRequest, State};
 pub(crate) use throttle::Throttle;
 pub use throttle::Traffic;
 use tokio::{
@@ -55,7 +55,7 @@ struct Shared {
     request_timeout: Duration,
     /// Limits the requests in flight.
     in_flight: Arc<Semaphore>,
-    requests: mpsc::Sender<Outgoing>,
+    requests: mpsc::Sender<OutgoingRequest>,
     /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
     state: Arc<State>,
@@ -87,7 +87,7 @@ impl<C: Call> PendingRequest<C> {
     ///
     /// # Errors
     /// As [`Connection::call`].
-    pub(crate) async fn answer(self, wait_max: Duration) -> Result<C::Response, ClientError> {
+    pub(crate) async fn response(self, wait_max: Duration) -> Result<C::Response, ClientError> {
         let Self { connection, version, replied, .. } = self;
         let body = connection.0.waited(C::NAME, replied, wait_max).await?;
         connection.0.decoded::<C>(version, body)
@@ -273,16 +273,16 @@ impl Shared {
             let body = self.transmit(version, &request, self.request_timeout)?.await?;
             // A broker that does not support the version responds in version 0 with this code.
             let refused = body.starts_with(&KafkaError::UNSUPPORTED_VERSION.to_be_bytes());
-            let answer: ApiVersionsResponse =
+            let response: ApiVersionsResponse =
                 self.decoded::<ApiVersionsRequest>(if refused { 0 } else { version }, body)?;
-            let known = answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
+            let known = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
             let known: HashMap<i16, (i16, i16)> = known.collect();
             if refused && version > 0 {
                 let theirs = known.get(&API_VERSIONS).map_or(0, |(_, max)| *max);
                 version = theirs.clamp(ApiVersionsRequest::VERSIONS.min, version - 1);
                 continue;
             }
-            return match KafkaError::from_code(answer.error_code) {
+            return match KafkaError::from_code(response.error_code) {
                 Some(error) => Err(ClientError::kafka(Subject::Named(format!("broker {}", self.address)), error)),
                 None => Ok(known),
             };
@@ -290,13 +290,13 @@ impl Shared {
     }
 
     fn decoded<C: Call>(&self, version: i16, body: Bytes) -> Result<C::Response, ClientError> {
-        let answer = decode_answer::<C>(version, body).map_err(|error| {
+        let response = decode_answer::<C>(version, body).map_err(|error| {
             let cause = error.to_string();
             self.state.close(Closure::Other(cause.clone()));
             ClientError::Malformed { address: self.address.to_string(), api: C::NAME, cause }
         })?;
-        self.state.throttle.extend(C::throttle_time_ms(version, &answer));
-        Ok(answer)
+        self.state.throttle.extend(C::throttle_time_ms(version, &response));
+        Ok(response)
     }
 
     fn transmit<C: Call>(
@@ -329,7 +329,7 @@ impl Shared {
     ) -> Result<oneshot::Receiver<Bytes>, ClientError> {
         let (response, replied) = oneshot::channel();
         let caller = Caller { response, _permit: Some(permit) };
-        self.requests.try_send(Outgoing { frame, reply, caller }).map_err(|_| self.lost())?;
+        self.requests.try_send(OutgoingRequest { frame, reply, caller }).map_err(|_| self.lost())?;
         Ok(replied)
     }
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The coordinator is not known.
-const NOBODY: i32 = -1;
+const UNKNOWN_NODE: i32 = -1;
 
 /// The key type of FindCoordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(crate) struct Coordinator {
 
 /// When a request is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Again {
+pub(crate) enum RetryPolicy {
     /// The request is idempotent.
     Always,
     /// Only after a retriable error code, because a request without a response may have been executed.
@@ -55,34 +55,34 @@ impl Coordinator {
     }
 
     pub(crate) fn new(cluster: &Arc<Cluster>, coordinated: CoordinatorType, key: &str) -> Self {
-        Self { cluster: Arc::clone(cluster), coordinated, key: key.to_owned(), known: AtomicI32::new(NOBODY) }
+        Self { cluster: Arc::clone(cluster), coordinated, key: key.to_owned(), known: AtomicI32::new(UNKNOWN_NODE) }
     }
 
     /// Sends a request. After a retriable error, it looks up the coordinator again and retries.
     pub(crate) async fn ask<C: Call, T>(
         &self,
-        again: Again,
+        retry: RetryPolicy,
         build: impl Fn(i16) -> C,
         read: impl Fn(i32, C::Response) -> Result<T, KafkaError>,
     ) -> Result<T, ClientError> {
         let mut backoff = Backoff::new(self.cluster.retry());
         loop {
-            let (searching, asked) = match self.connect().await {
+            let (searching, result) = match self.connect().await {
                 Err(error) => (true, Err(error)),
                 Ok((id, connection)) => {
                     let wait_max = self.cluster.config.request_timeout;
-                    (false, self.exchange(connection, wait_max, &build, |answer| read(id, answer)).await)
+                    (false, self.exchange(connection, wait_max, &build, |response| read(id, response)).await)
                 }
             };
-            match asked {
-                Err(error) if error.retryable() && (searching || again.allows(&error)) => backoff.pause(error).await?,
+            match result {
+                Err(error) if error.retryable() && (searching || retry.allows(&error)) => backoff.pause(error).await?,
                 done => return done,
             }
         }
     }
 
     /// Sends a request once. The coordinator may delay the response for `wait_max`.
-    pub(crate) async fn ask_once<C: Call, T>(
+    pub(crate) async fn call_once<C: Call, T>(
         &self,
         wait_max: Duration,
         build: impl Fn(i16) -> C,
@@ -99,29 +99,29 @@ impl Coordinator {
         build: impl Fn(i16) -> C,
         read: impl FnOnce(C::Response) -> Result<T, KafkaError>,
     ) -> Result<T, ClientError> {
-        let answered = connection.call_within(wait_max, build).await;
-        let answered = answered.and_then(|answer| {
+        let result = connection.call_within(wait_max, build).await;
+        let result = result.and_then(|response| {
             self.cluster.give_back(Purpose::Coordinator, connection);
-            read(answer).map_err(|error| ClientError::kafka(self.subject(), error))
+            read(response).map_err(|error| ClientError::kafka(self.subject(), error))
         });
-        if answered.as_ref().is_err_and(ClientError::retryable) {
-            self.known.store(NOBODY, Ordering::Relaxed);
+        if result.as_ref().is_err_and(ClientError::retryable) {
+            self.known.store(UNKNOWN_NODE, Ordering::Relaxed);
         }
-        answered
+        result
     }
 
     /// Returns the coordinator's id and an exclusive connection, so that a delayed response blocks no other request.
     fn connect(&self) -> BoxFuture<'_, Result<(i32, Connection), ClientError>> {
         Box::pin(async move {
             let id = match self.known.load(Ordering::Relaxed) {
-                NOBODY => self.find().await?,
+                UNKNOWN_NODE => self.find().await?,
                 id => id,
             };
             let connected = match self.cluster.lend(id, Purpose::Coordinator).await {
                 Ok(connection) => Ok(connection),
                 Err(_) => {
                     // The coordinator may be newer than the cached list of brokers.
-                    self.known.store(NOBODY, Ordering::Relaxed);
+                    self.known.store(UNKNOWN_NODE, Ordering::Relaxed);
                     self.cluster.describe(Some(&[])).await?;
                     self.cluster.lend(id, Purpose::Coordinator).await
                 }
@@ -138,10 +138,10 @@ impl Coordinator {
             let request = FindCoordinatorRequest::default().with_key_type(self.coordinated as i8);
             if version < 4 { request.with_key(key()) } else { request.with_coordinator_keys(vec![key()]) }
         };
-        let answer = self.cluster.any().await?.call(build).await?;
-        let (code, message, broker) = match answer.coordinators.into_iter().next() {
+        let response = self.cluster.any().await?.call(build).await?;
+        let (code, message, broker) = match response.coordinators.into_iter().next() {
             Some(found) => (found.error_code, found.error_message, found.node_id.0),
-            None => (answer.error_code, answer.error_message, answer.node_id.0),
+            None => (response.error_code, response.error_message, response.node_id.0),
         };
         match KafkaError::from_code(code) {
             None => Ok(broker),
@@ -152,7 +152,7 @@ impl Coordinator {
         }
     }
 
-    /// What an error is about.
+    /// Names the group or transactional id for error messages.
     fn subject(&self) -> Subject {
         match self.coordinated {
             CoordinatorType::Group => Subject::Named(format!("group {}", self.key)),
@@ -161,7 +161,7 @@ impl Coordinator {
     }
 }
 
-impl Again {
+impl RetryPolicy {
     fn allows(self, error: &ClientError) -> bool {
         self == Self::Always || error.kafka_error().is_some() || matches!(error, ClientError::Connect { .. })
     }

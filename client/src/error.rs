@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::kafka_error::KafkaError;
 
-/// What an error is about.
+/// The resource that an error refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     /// The cluster or the request as a whole.
@@ -65,7 +65,7 @@ pub enum ClientError {
         address: String,
         /// The request's name.
         api: &'static str,
-        /// What is wrong.
+        /// A description of the problem.
         cause: String,
     },
     /// The broker and the client have no common version of the request.
@@ -129,12 +129,12 @@ impl ClientError {
 /// Why a record was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
-    /// The broker refused it, and retries cannot help or have run out.
+    /// The broker rejected the record, and retries cannot help or have run out.
     #[error("partition {topic}-{partition}: {error}")]
     Refused {
         /// The record's topic.
         topic: String,
-        /// The partition it was sent to.
+        /// The record's partition.
         partition: i32,
         /// The broker's error.
         error: KafkaError,
@@ -146,7 +146,7 @@ pub enum ProduceError {
     Timeout {
         /// The record's topic.
         topic: String,
-        /// The partition it was meant for.
+        /// The record's partition.
         partition: i32,
         /// The delivery timeout.
         after: Duration,
@@ -170,7 +170,7 @@ pub enum ProduceError {
     NoSuchPartition {
         /// The record's topic.
         topic: String,
-        /// The partition asked for.
+        /// The requested partition.
         partition: i32,
         /// The topic's partition count.
         partitions: i32,
@@ -224,14 +224,14 @@ impl ProduceError {
 /// Why records could not be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// The offset asked for is not between the log's start and its end.
+    /// The requested offset is not between the log's start and its end.
     #[error("partition {topic}-{partition}: offset {offset} is outside {earliest}..={latest}")]
     OffsetOutOfRange {
         /// The topic.
         topic: String,
         /// The partition.
         partition: i32,
-        /// The offset asked for.
+        /// The requested offset.
         offset: i64,
         /// The log start offset.
         earliest: i64,
@@ -247,7 +247,7 @@ pub enum ReadError {
         partition: i32,
         /// The batch's base offset, or the fetch offset if the header is unreadable.
         offset: i64,
-        /// What is wrong.
+        /// A description of the damage.
         cause: String,
     },
     /// The request failed.

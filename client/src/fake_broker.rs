@@ -43,7 +43,7 @@ pub(crate) enum Fault {
     /// The broker returns this code and writes nothing.
     Refuse(i16),
     /// The broker returns this code although it wrote the records.
-    Disown(i16),
+    FailAfterWrite(i16),
     /// The other broker becomes the leader first.
     MoveLeader,
     /// The broker never responds.
@@ -147,9 +147,9 @@ async fn serve(cluster: FakeCluster, id: i32, mut stream: DuplexStream) {
         if !takes.is_zero() {
             tokio::time::sleep(takes).await;
         }
-        let reaction = cluster.state().answer(id, frame.into());
+        let reaction = cluster.state().response(id, frame.into());
         match reaction {
-            Reaction::Answer(answer) if stream.write_all(&answer).await.is_ok() => {}
+            Reaction::Answer(response) if stream.write_all(&response).await.is_ok() => {}
             Reaction::Silence => {}
             Reaction::Answer(_) | Reaction::Cut => return,
         }
@@ -163,15 +163,15 @@ enum Reaction {
 }
 
 impl State {
-    fn answer(&mut self, id: i32, mut frame: Bytes) -> Reaction {
+    fn response(&mut self, id: i32, mut frame: Bytes) -> Reaction {
         let key = ApiKey::try_from(i16::from_be_bytes([frame[0], frame[1]])).unwrap();
         let version = i16::from_be_bytes([frame[2], frame[3]]);
         let header = RequestHeader::decode(&mut frame, key.request_header_version(version)).unwrap();
         let correlation_id = header.correlation_id;
         match key {
             ApiKey::ApiVersions if version > self.api_versions_max => {
-                let answer = self.versions().with_error_code(35);
-                encoded::<ApiVersionsRequest>(correlation_id, 0, &answer)
+                let response = self.versions().with_error_code(35);
+                encoded::<ApiVersionsRequest>(correlation_id, 0, &response)
             }
             ApiKey::ApiVersions => encoded::<ApiVersionsRequest>(correlation_id, version, &self.versions()),
             ApiKey::Metadata => {
@@ -181,19 +181,19 @@ impl State {
             ApiKey::InitProducerId => {
                 self.next_producer_id += 1;
                 let id = ProducerId(self.next_producer_id);
-                let answer = InitProducerIdResponse::default().with_producer_id(id).with_producer_epoch(0);
-                encoded::<InitProducerIdRequest>(correlation_id, version, &answer)
+                let response = InitProducerIdResponse::default().with_producer_id(id).with_producer_epoch(0);
+                encoded::<InitProducerIdRequest>(correlation_id, version, &response)
             }
             ApiKey::FindCoordinator => {
-                let answer = FindCoordinatorResponse::default().with_node_id(BrokerId(1));
-                encoded::<FindCoordinatorRequest>(correlation_id, version, &answer)
+                let response = FindCoordinatorResponse::default().with_node_id(BrokerId(1));
+                encoded::<FindCoordinatorRequest>(correlation_id, version, &response)
             }
             ApiKey::AddPartitionsToTxn => {
                 encoded::<AddPartitionsToTxnRequest>(correlation_id, version, &self.add_partitions())
             }
             ApiKey::EndTxn => {
-                let answer = EndTxnResponse::default().with_error_code(self.ending.pop_front().unwrap_or_default());
-                encoded::<EndTxnRequest>(correlation_id, version, &answer)
+                let response = EndTxnResponse::default().with_error_code(self.ending.pop_front().unwrap_or_default());
+                encoded::<EndTxnRequest>(correlation_id, version, &response)
             }
             ApiKey::Produce => {
                 let request = ProduceRequest::decode(&mut frame, version).unwrap();
@@ -209,8 +209,8 @@ impl State {
                 }
                 if self.throttled_fetches > 0 {
                     self.throttled_fetches -= 1;
-                    let answer = FetchResponse::default().with_throttle_time_ms(1000);
-                    return encoded::<FetchRequest>(correlation_id, version, &answer);
+                    let response = FetchResponse::default().with_throttle_time_ms(1000);
+                    return encoded::<FetchRequest>(correlation_id, version, &response);
                 }
                 let request = FetchRequest::decode(&mut frame, version).unwrap();
                 encoded::<FetchRequest>(correlation_id, version, &self.fetch(id, &request))
@@ -236,20 +236,20 @@ impl State {
             MetadataResponseBroker::default().with_node_id(BrokerId(id)).with_host(host).with_port(id)
         });
         let topics = request.topics.iter().flatten().map(|topic| {
-            let answer = MetadataResponseTopic::default().with_name(topic.name.clone());
+            let response = MetadataResponseTopic::default().with_name(topic.name.clone());
             if self.unknown_topics || topic.name.as_ref().is_none_or(|name| &*name.0 != TOPIC) {
-                return answer.with_error_code(3);
+                return response.with_error_code(3);
             }
             let partition = MetadataResponsePartition::default().with_leader_id(BrokerId(self.leader));
             let partitions = (0..=self.added_partitions).map(|at| partition.clone().with_partition_index(at));
-            answer.with_topic_id(self.topic_id).with_partitions(partitions.collect())
+            response.with_topic_id(self.topic_id).with_partitions(partitions.collect())
         });
-        let answer = MetadataResponse::default()
+        let response = MetadataResponse::default()
             .with_brokers(brokers.to_vec())
             .with_controller_id(BrokerId(1))
             .with_topics(topics.collect());
         self.unknown_topics &= !makes_topics;
-        answer
+        response
     }
 
     /// Responds to a request for one partition.
@@ -273,7 +273,7 @@ impl State {
         let (error_code, base_offset) = match fault {
             Fault::Refuse(code) => (code, -1),
             _ if id != self.leader => (6, -1),
-            Fault::Disown(code) => {
+            Fault::FailAfterWrite(code) => {
                 self.append(&records);
                 (code, -1)
             }
@@ -288,8 +288,12 @@ impl State {
         let topic = TopicProduceResponse::default()
             .with_name(request.topic_data[0].name.clone())
             .with_partition_responses(vec![partition]);
-        let answer = ProduceResponse::default().with_responses(vec![topic]);
-        if request.acks == 0 { Reaction::Silence } else { encoded::<ProduceRequest>(correlation_id, version, &answer) }
+        let response = ProduceResponse::default().with_responses(vec![topic]);
+        if request.acks == 0 {
+            Reaction::Silence
+        } else {
+            encoded::<ProduceRequest>(correlation_id, version, &response)
+        }
     }
 
     /// Like a real broker, recognises a producer's last five batches and rejects a gap in the sequence.
@@ -362,12 +366,12 @@ impl State {
     }
 }
 
-fn encoded<R: Request>(correlation_id: i32, version: i16, answer: &R::Response) -> Reaction {
+fn encoded<R: Request>(correlation_id: i32, version: i16, response: &R::Response) -> Reaction {
     let mut body = BytesMut::new();
     if R::Response::header_version(version) >= 1 {
         body.put_u8(0);
     }
-    answer.encode(&mut body, version).unwrap();
+    response.encode(&mut body, version).unwrap();
     framed(correlation_id, &body)
 }
 

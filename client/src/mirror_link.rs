@@ -53,7 +53,7 @@ impl MirrorLink {
         let request = MirrorAppendRequest { partitions };
         let started = self.connection.start_at(Reply::Frame, self.version, &request)?;
         let wait_max = self.request_timeout;
-        Ok(async move { Ok(started.answer(wait_max).await?.partitions) })
+        Ok(async move { Ok(started.response(wait_max).await?.partitions) })
     }
 
     /// Whether the connection is closed, so that further appends fail.
@@ -72,12 +72,13 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
         let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
         if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
     };
-    let answer = match connection.call(ask).await {
+    let response = match connection.call(ask).await {
         // The broker is too old for DescribeCluster.
         Err(ClientError::UnsupportedVersion { .. }) => return Err(unsupported()),
-        answer => answer?,
+        response => response?,
     };
-    let served = answer.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default();
+    let served =
+        response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default();
     let known = served.into_iter().find(|(key, ..)| *key == C::KEY);
     let version = known.map(|(_, first, last)| (first, last.min(C::VERSION_MAX)));
     version.filter(|(first, last)| first <= last).map(|(_, last)| last).ok_or_else(unsupported)

@@ -32,7 +32,8 @@ impl Default for RetryConfig {
 }
 
 impl RetryConfig {
-    /// The pause after `failures` failures in a row, 1 or more, spread so that clients do not come back all at once.
+    /// Returns the backoff after `failures` consecutive failures, at least 1. Jitter keeps clients from retrying
+    /// together.
     pub(crate) fn pause(&self, failures: u32) -> Duration {
         let doubled = self.pause_min.saturating_mul(1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX));
         let spread = random() % 401;

@@ -23,8 +23,8 @@ pub struct NotMilliseconds {
     pub milliseconds: i64,
 }
 
-/// The timestamp of a record that is to be stored, in milliseconds since 1970. A number in another unit is refused and not
-/// converted: a record keeps its timestamp for good, and a device without a clock may really count from 1970.
+/// The timestamp of a record that is to be stored, in milliseconds since 1970. A number in another unit is refused and
+/// not converted: a record keeps its timestamp permanently, and a device without a clock may really count from 1970.
 ///
 /// # Errors
 /// The number is a time in seconds, microseconds or nanoseconds.
@@ -57,8 +57,8 @@ mod tests {
         {
             let refused = for_record(number).unwrap_err();
             assert_eq!((refused.unit, refused.milliseconds), (unit, NOW_S * 1000), "{number}");
-            let said = refused.to_string();
-            assert!(said.contains("milliseconds since 1970: write 1795428000000"), "{said}");
+            let message = refused.to_string();
+            assert!(message.contains("milliseconds since 1970: write 1795428000000"), "{message}");
         }
         // small numbers as tests use them, and every time from May 1970 to 5138
         for number in [-1, 0, 5, 99_999_999, 10_000_000_000, NOW_S * 1000, 99_999_999_999_999] {

@@ -30,19 +30,19 @@ pub struct History {
 /// A source whose log is not the one that was copied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Diverged(pub String);
+pub struct SourceDivergence(pub String);
 
 impl History {
     /// Records the epoch of the next batch to copy, and returns whether the epoch is new.
     ///
     /// # Errors
     /// The epoch is older than that of the previous batch, so the source's log was replaced.
-    pub fn note_epoch(&mut self, epoch: i32, offset: i64) -> Result<bool, Diverged> {
+    pub fn note_epoch(&mut self, epoch: i32, offset: i64) -> Result<bool, SourceDivergence> {
         match self.epochs.last() {
             // Brokers without leader epochs write -1.
             _ if epoch < 0 => Ok(false),
             Some((last, _)) if *last == epoch => Ok(false),
-            Some((last, _)) if *last > epoch => Err(Diverged(format!(
+            Some((last, _)) if *last > epoch => Err(SourceDivergence(format!(
                 "the source's batch at offset {offset} is of leader epoch {epoch}, and those copied before are of epoch {last}"
             ))),
             _ => {
@@ -70,18 +70,18 @@ impl History {
     ///
     /// # Errors
     /// The source has lost records that were copied, or its log was replaced.
-    pub fn check(&self, copied: i64, epoch_end: Option<(i32, i64)>) -> Result<(), Diverged> {
+    pub fn check(&self, copied: i64, epoch_end: Option<(i32, i64)>) -> Result<(), SourceDivergence> {
         let Some((epoch, _)) = self.last_epoch() else { return Ok(()) };
         let at = match epoch_end {
             Some((found, end)) if found == epoch && end >= copied => return Ok(()),
             Some((_, end)) => end.min(copied),
             None => {
-                return Err(Diverged(format!(
+                return Err(SourceDivergence(format!(
                     "the source does not know leader epoch {epoch} of the copied records, so its log was replaced"
                 )));
             }
         };
-        Err(Diverged(format!(
+        Err(SourceDivergence(format!(
             "the source has lost the end of its log: leader epoch {epoch} ends at offset {at}, and was copied up to \
              offset {copied}"
         )))

@@ -28,11 +28,11 @@ mod mm2;
 mod permission;
 mod relay;
 mod report;
-mod seams;
 mod selection;
 mod settings;
 mod status;
 mod store;
+mod system;
 mod verify;
 
 pub use bandwidth::Bandwidth;
@@ -59,7 +59,7 @@ pub use report::Report;
 pub use selection::{PatternError, Selection, TopicRule};
 pub use status::{CopyStatus, status};
 pub use store::StoreError;
-pub use verify::{Difference, Verified, VerifyError, verify};
+pub use verify::{Difference, VerifyError, VerifyReport, verify};
 
 /// Receives a line that describes what a long operation is doing at the moment.
 pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);

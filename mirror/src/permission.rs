@@ -28,12 +28,12 @@ pub(crate) fn denied(side: Side, operations: &str, resource: impl Display) -> St
 }
 
 /// Adds the required permission to the result of a request.
-pub(crate) trait Requires {
+pub(crate) trait PermissionContext {
     /// Replaces an authorization error with one that names these operations on the topic.
     fn requires(self, side: Side, operations: &str, topic: &str) -> Self;
 }
 
-impl<T> Requires for Result<T, ClientError> {
+impl<T> PermissionContext for Result<T, ClientError> {
     fn requires(self, side: Side, operations: &str, topic: &str) -> Self {
         self.map_err(|error| match error.kafka_error().is_some_and(is_denied) {
             true => ClientError::Invalid(denied(side, operations, format_args!("topic {topic}"))),

@@ -41,7 +41,7 @@ impl TopicRule for PrefixRule {
 pub struct PatternError {
     /// The pattern.
     pub pattern: String,
-    /// What is wrong with it.
+    /// The reason why the pattern is invalid.
     pub cause: String,
 }
 

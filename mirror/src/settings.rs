@@ -7,7 +7,7 @@ use tidemark_client::{
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource},
 };
 
-use crate::permission::{Requires, Side};
+use crate::permission::{PermissionContext, Side};
 
 /// Prefixes of the settings that stay the target's own. Retention goes by the records' timestamps, so the source's
 /// value would immediately delete what an outage had held back. The others decide how safely the target stores data.

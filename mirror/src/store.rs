@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use crate::{
     lookup::{find_topic, has_code},
-    permission::{Requires, Side, denied, is_denied},
+    permission::{PermissionContext, Side, denied, is_denied},
 };
 
 pub(crate) const TOPIC: &str = "__mirror_state";

@@ -17,14 +17,14 @@ const EXIT_PANIC: i32 = 70;
 pub enum TaskKind {
     /// Accepts connections of one listener; ends at shutdown.
     Listener,
-    /// Serves one connection; ends with it.
+    /// Serves one client connection until it closes.
     Connection,
-    /// Carries the calls of one connection between brokers, at either end; ends with it.
+    /// Runs either end of a connection between brokers until it closes.
     Peer,
     /// Completes one metadata change or one broker message to the controller, even if the caller has disconnected.
     Decision,
     /// Sends one controller command to a partition's leader and waits for the response.
-    Order,
+    LeaderRequest,
     /// Transfers the leadership of a partition that cannot be read here.
     Handover,
     /// Applies retention every `log.retention.check.interval.ms`.
@@ -81,7 +81,7 @@ where
 }
 
 /// The future is boxed so that tokio's task code is compiled once per output type instead of once per caller.
-#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+#[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
 fn spawn_boxed<T: Send + 'static>(kind: TaskKind, future: BoxFuture<'static, T>) -> JoinHandle<T> {
     tokio::spawn(async move {
         // Catch the panic itself. A drop guard would also fire for healthy tasks when a failing test drops its runtime.

@@ -44,7 +44,7 @@ fn the_repository_follows_the_layout_rules() {
 fn planted_bugs_are_in_builds_for_tests_only() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let asks = |line: &str| line.contains("os::planted") || line.contains("mod planted;");
-    let mut asked = 0;
+    let mut requested = 0;
     for (path, text) in sources(root) {
         if !path.starts_with("server/src/") || path.contains("/tests") {
             continue;
@@ -53,10 +53,10 @@ fn planted_bugs_are_in_builds_for_tests_only() {
         for (place, line) in lines.iter().enumerate().filter(|(_, line)| asks(line)) {
             let before = &lines[place.saturating_sub(4)..place];
             assert!(before.contains(&"#[cfg(test)]"), "{path}:{}: put `#[cfg(test)]` before {line}", place + 1);
-            asked += 1;
+            requested += 1;
         }
     }
-    assert!(asked > 15, "only {asked} places were found");
+    assert!(requested > 15, "only {requested} places were found");
     let binary = std::fs::read(env!("CARGO_BIN_EXE_tidemark")).expect("the binary");
     let variable = b"TIDEMARK_PLANTED";
     let mut beginnings = binary.iter().enumerate().filter(|(_, byte)| **byte == variable[0]);

@@ -57,7 +57,7 @@ fn module_of(path: &str) -> Option<Vec<&str>> {
     Some(module)
 }
 
-/// `crate::a::b`, `super::b`, `self::b` as `a::b`; `None` for what leads elsewhere.
+/// Resolves `crate::a::b`, `super::b` and `self::b` to `a::b`. Returns `None` for paths into other crates.
 fn resolve(path: &str, found: &NamedPath) -> Option<String> {
     let mut base = module_of(path)?;
     let segments: Vec<_> = found.segments.iter().map(String::as_str).collect();

@@ -6,19 +6,19 @@ use std::{
     time::SystemTime,
 };
 
-use harness::{Broker, http::Http, wait::PATIENCE};
+use harness::{Broker, http::Http, wait::TIMEOUT};
 
 use crate::broker;
 
 /// Sends bytes, closes the sending side at once, as `nc -N` does, and reads to the end.
 fn send_and_close(broker: &Broker, request: &str) -> String {
     let mut stream = TcpStream::connect(broker.http().unwrap()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[test]
@@ -26,10 +26,13 @@ fn a_client_that_closes_its_sending_side_is_answered() {
     let broker = broker().start();
     let post = "POST /v1/streams/t/records HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello";
     for at in 0..20 {
-        let answer = send_and_close(&broker, post);
-        assert!(answer.starts_with("HTTP/1.1 201 ") && answer.contains(&format!("\"offset\":{at},")), "{answer:?}");
+        let response = send_and_close(&broker, post);
+        assert!(
+            response.starts_with("HTTP/1.1 201 ") && response.contains(&format!("\"offset\":{at},")),
+            "{response:?}"
+        );
     }
-    // two requests at once, the newline of an `echo` behind the body, and an answer larger than the sockets' buffers
+    // two requests at once, the newline of an `echo` behind the body, and a response larger than the sockets' buffers
     let twice = send_and_close(&broker, &format!("{post}\n{post}\r\n"));
     assert_eq!(twice.matches("HTTP/1.1 201 ").count(), 2, "{twice:?}");
     assert_eq!(twice.matches("HTTP/1.1 ").count(), 2, "{twice:?}");
@@ -53,37 +56,40 @@ fn a_reader_that_may_be_gone_is_not_waited_for_long() {
     let broker = broker().start();
     assert_eq!(Http::open(&broker).post("t", &[], b"x").status, 201);
     let get = "GET /v1/streams/t/partitions/0/records?offset=1&max_wait=60000 HTTP/1.1\r\nHost: x\r\n\r\n";
-    let answer = send_and_close(&broker, get);
-    assert!(answer.starts_with("HTTP/1.1 204 ") && answer.contains("next-offset: 1\r\n"), "{answer:?}");
+    let response = send_and_close(&broker, get);
+    assert!(response.starts_with("HTTP/1.1 204 ") && response.contains("next-offset: 1\r\n"), "{response:?}");
 }
 
 #[test]
 fn a_body_without_a_length_is_refused() {
     let broker = broker().start();
     for host in ["1.1\r\nHost: x", "1.0"] {
-        let answer = send_and_close(&broker, &format!("POST /v1/streams/t/records HTTP/{host}\r\n\r\nhello"));
-        assert!(answer.contains(" 411 ") && answer.contains("content-length"), "{answer:?}");
+        let response = send_and_close(&broker, &format!("POST /v1/streams/t/records HTTP/{host}\r\n\r\nhello"));
+        assert!(response.contains(" 411 ") && response.contains("content-length"), "{response:?}");
     }
     let mut http = Http::open(&broker);
     assert_eq!(http.get("/v1/streams").json()["streams"].as_array().unwrap().len(), 0);
     // An empty record needs a length. A tombstone does not, because `curl -X POST` sends none.
     assert_eq!(http.post("t", &[], b"").status, 201);
     let tombstone = "POST /v1/streams/t/records HTTP/1.1\r\nHost: x\r\nRecord-Key: k\r\nRecord-Tombstone: true\r\n\r\n";
-    let answer = send_and_close(&broker, tombstone);
-    assert!(answer.starts_with("HTTP/1.1 201 "), "{answer:?}");
+    let response = send_and_close(&broker, tombstone);
+    assert!(response.starts_with("HTTP/1.1 201 "), "{response:?}");
 }
 
 #[test]
 fn a_kept_connection_says_how_long_it_stays() {
     let usual = broker().start();
     let mut http = Http::open(&usual);
-    let answer = http.get("/healthy");
-    assert_eq!((answer.header("keep-alive"), answer.header("connection")), (Some("timeout=75"), Some("keep-alive")));
+    let response = http.get("/healthy");
+    assert_eq!(
+        (response.header("keep-alive"), response.header("connection")),
+        (Some("timeout=75"), Some("keep-alive"))
+    );
     let last = http.get_with("/healthy", &[("Connection", "close")]);
     assert_eq!((last.header("keep-alive"), last.header("connection")), (None, Some("close")));
     let short = broker().set("tidemark.http.idle.timeout.ms", "1000").start();
     let mut stream = TcpStream::connect(short.http().unwrap()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut all = String::new();
     stream.read_to_string(&mut all).unwrap();
@@ -98,8 +104,8 @@ fn usual_names_of_charsets_and_codings_are_understood() {
     for charset in ["utf8", "UTF8", "\"utf-8\"", "utf_8", "UTF-8"] {
         let headers = [("Content-Type", format!("application/json; charset={charset}"))];
         let headers = headers.each_ref().map(|(name, value)| (*name, value.as_str()));
-        let answer = http.post("t", &headers, text.as_bytes());
-        assert_eq!(answer.status, 201, "{charset}: {answer:?}");
+        let response = http.post("t", &headers, text.as_bytes());
+        assert_eq!(response.status, 201, "{charset}: {response:?}");
     }
     // ASCII is the same in all of these
     for charset in ["us-ascii", "ISO-8859-1", "latin1", "windows-1252"] {
@@ -139,9 +145,9 @@ fn json_as_windows_saves_it_is_understood_or_named() {
     for (body, word) in
         [(utf16.as_slice(), "UTF-16"), (&utf16[2..], "UTF-16"), (b"", "empty"), (b"{]", "not valid JSON")]
     {
-        let answer = http.post("t", &json, body);
-        assert_eq!(answer.problem(), "invalid-body");
-        assert!(answer.json()["detail"].as_str().unwrap().contains(word), "{word}: {answer:?}");
+        let response = http.post("t", &json, body);
+        assert_eq!(response.problem(), "invalid-body");
+        assert!(response.json()["detail"].as_str().unwrap().contains(word), "{word}: {response:?}");
     }
 }
 
@@ -204,7 +210,7 @@ fn the_limits_of_bodies_can_be_set() {
         ("tidemark.http.allowed.origins", "app.example"),
         ("tidemark.http.trusted.proxies", "proxy"),
     ] {
-        let said = broker().set(key, value).try_start().err().unwrap_or_else(|| panic!("{key}={value} is taken"));
-        assert!(said.contains(key) && said.contains(value), "{key}={value}: {said}");
+        let output = broker().set(key, value).try_start().err().unwrap_or_else(|| panic!("{key}={value} is taken"));
+        assert!(output.contains(key) && output.contains(value), "{key}={value}: {output}");
     }
 }

@@ -1,7 +1,7 @@
 //! Durable Streams across restarts and beside Kafka clients. `tests/compat/durable-streams` runs the protocol's own
 //! conformance tests.
 
-use harness::http::{Answer, Http};
+use harness::http::{Http, HttpResponse};
 use serde_json::json;
 use tidemark_client::{FetchLimits, Producer, ProducerConfig, ProducerRecord};
 
@@ -9,7 +9,7 @@ use crate::{broker, client, with_topic};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
-fn call(http: &mut Http, method: &str, stream: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+fn call(http: &mut Http, method: &str, stream: &str, headers: &[(&str, &str)], body: &str) -> HttpResponse {
     http.send(method, &format!("/v1/ds/{stream}"), headers, body.as_bytes());
     http.receive()
 }

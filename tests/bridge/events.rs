@@ -5,7 +5,7 @@ use std::{
     net::TcpStream,
 };
 
-use harness::{Broker, http::Http, wait::PATIENCE};
+use harness::{Broker, http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
 use crate::{client, with_topic};
@@ -21,7 +21,7 @@ struct Events(BufReader<TcpStream>);
 impl Events {
     fn open(broker: &Broker, path: &str, headers: &str) -> Self {
         let mut stream = TcpStream::connect(broker.http().unwrap()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(stream, "GET {path} HTTP/1.0\r\nAccept: text/event-stream\r\n{headers}\r\n").unwrap();
         let mut events = Self(BufReader::new(stream));
         let head = events.block();
@@ -119,7 +119,7 @@ async fn one_partition_can_be_followed() {
     let mut events = Events::open(&broker, &format!("{path}?limit=2"), "");
     let (id, record) = events.next().unwrap();
     assert_eq!((id.as_str(), &record["partition"], &record["value"]), ("1:0", &1.into(), &"value 1".into()));
-    // the id is the record's position, so one that was posted can be named as well
+    // The id is the record's position, so one that was posted can be named as well.
     assert_eq!((events.values(1), events.next()), (vec!["value 3".to_owned()], None));
     let mut events = Events::open(&broker, path, "Last-Event-ID: 1:1\r\n");
     post(&mut http, 0, "other");
@@ -156,7 +156,7 @@ async fn streams_end_with_the_broker_and_with_their_clients() {
     let mut events = Events::open(&broker, RECORDS, "");
     assert_eq!(events.values(1), ["x"]);
     drop(Events::open(&broker, RECORDS, ""));
-    harness::eventually("the other stream is gone", PATIENCE, || {
+    harness::eventually("the other stream is gone", TIMEOUT, || {
         post(&mut http, 0, "y");
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
         page.contains("\ntidemark_http_event_streams 1\n").then_some(())

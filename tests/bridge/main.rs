@@ -32,7 +32,7 @@ fn broker() -> harness::BrokerOptions {
     harness::BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).http()
 }
 
-/// A Kafka client of it.
+/// Connects a Kafka client to the broker.
 async fn client(broker: &Broker) -> Client {
     Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
 }

@@ -35,12 +35,12 @@ fn every_metric_has_help_text_and_changes() {
     }
     assert_eq!(http.get("/v1/streams/counted/partitions/0/records").status, 200);
     drop(broker.connect());
-    // a frame that no broker answers
+    // A frame that no broker answers.
     let mut foreign = broker.connect();
     foreign.send(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     foreign.await_close().unwrap();
     let (mut after, mut types) = scrape(&mut http);
-    // the peer sees the end of a connection a moment before it is counted
+    // The peer sees the end of a connection a moment before it is counted.
     let since = std::time::Instant::now();
     while !after.contains_key("tidemark_connections_closed_total{reason=\"http\"}") && since.elapsed().as_secs() < 10 {
         (after, types) = scrape(&mut http);

@@ -21,11 +21,11 @@ async fn a_kafka_client_reads_what_was_posted() {
         ("Record-Header-trace", "a b"),
         ("Record-Header-trace", "%e2%82%ac"),
     ];
-    let answer = http.post("made", &headers, &bytes);
-    assert_eq!(answer.status, 201, "{answer:?}");
+    let response = http.post("made", &headers, &bytes);
+    assert_eq!(response.status, 201, "{response:?}");
     let expected = json!({"topic": "made", "partition": 0, "offset": 0, "timestamp": 1_795_428_000_000_i64});
-    assert_eq!(answer.json(), expected);
-    assert_eq!(answer.header("record-position"), Some("0:0"));
+    assert_eq!(response.json(), expected);
+    assert_eq!(response.header("record-position"), Some("0:0"));
     let minimal =
         http.post("made", &[("Prefer", "return=minimal"), ("Record-Tombstone", "true"), ("Record-Key", "k")], b"");
     assert_eq!((minimal.status, minimal.header("record-position")), (204, Some("0:1")));
@@ -35,7 +35,7 @@ async fn a_kafka_client_reads_what_was_posted() {
     let mut reader = Reader::open(client, "made", 0, Start::Earliest, ReaderConfig::default()).await.unwrap();
     let mut records = Vec::new();
     while records.len() < 3 {
-        records.extend(reader.fetch(harness::wait::PATIENCE).await.unwrap().into_records().unwrap());
+        records.extend(reader.fetch(harness::wait::TIMEOUT).await.unwrap().into_records().unwrap());
     }
     assert_eq!(records[0].key.as_deref(), Some(b"roof\0\xff".as_slice()));
     assert_eq!(records[0].value.as_deref(), Some(bytes.as_slice()));
@@ -48,8 +48,8 @@ async fn a_kafka_client_reads_what_was_posted() {
     assert_eq!(records[0].headers, expected);
     assert_eq!((records[1].key.as_deref(), &records[1].value), (Some(b"k".as_slice()), &None));
     assert_eq!((&records[2].key, records[2].value.as_deref()), (&None, Some(b"".as_slice())));
-    // the record's Location leads to it
-    let location = answer.header("location").unwrap().to_owned();
+    // The record's Location leads to it.
+    let location = response.header("location").unwrap().to_owned();
     let found = http.get_with(&location, &[("Accept", "application/octet-stream")]);
     assert_eq!(found.body, bytes);
 }
@@ -78,9 +78,9 @@ async fn a_rejection_by_the_broker_has_its_reason() {
     for (topic, headers, bytes, status, problem) in cases {
         let (topic, query) = topic.split_once('?').unwrap_or((topic, ""));
         http.send("POST", &format!("/v1/streams/{topic}/records?{query}"), headers, &vec![b'x'; bytes]);
-        let answer = http.receive();
-        assert_eq!((answer.status, answer.problem().as_str()), (status, problem), "{topic}: {answer:?}");
-        assert_eq!(answer.json()["retryable"], false);
+        let response = http.receive();
+        assert_eq!((response.status, response.problem().as_str()), (status, problem), "{topic}: {response:?}");
+        assert_eq!(response.json()["retryable"], false);
     }
     http.send("POST", "/v1/streams/plain/records?partition=1", &[("Record-Key", "k")], b"x");
     assert_eq!(http.receive().header("record-position"), Some("1:0"));

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use harness::{
-    http::{Answer, Http},
-    wait::PATIENCE,
+    http::{Http, HttpResponse},
+    wait::TIMEOUT,
 };
 use serde_json::Value;
 use tidemark_client::Compression;
@@ -28,8 +28,8 @@ fn fill(http: &mut Http) {
     }
 }
 
-fn offsets(answer: &Answer) -> Vec<i64> {
-    let object = answer.json();
+fn offsets(response: &HttpResponse) -> Vec<i64> {
+    let object = response.json();
     object["records"].as_array().unwrap().iter().map(|record| record["offset"].as_i64().unwrap()).collect()
 }
 
@@ -47,8 +47,8 @@ fn every_format_preserves_all_bytes() {
     let mut http = Http::open(&broker);
     fill(&mut http);
     for format in ["text", "base64"] {
-        let answer = http.get(&format!("{RECORDS}?format={format}"));
-        let object = answer.json();
+        let response = http.get(&format!("{RECORDS}?format={format}"));
+        let object = response.json();
         let values: Vec<_> = object["records"].as_array().unwrap().iter().map(value_of).collect();
         assert_eq!(values, VALUES.map(|(value, _)| value), "{format}");
         assert_eq!(object["next_offset"], 5);
@@ -94,16 +94,16 @@ async fn every_start_position_works() {
         ("isolation=read_committed&tail=1", &[4], "5"),
     ];
     for (query, expected, next) in cases {
-        let answer = http.get(&format!("{RECORDS}?{query}"));
-        assert_eq!(answer.status, 200, "{query}: {answer:?}");
-        assert_eq!((offsets(&answer).as_slice(), answer.header("next-offset")), (expected, Some(next)), "{query}");
+        let response = http.get(&format!("{RECORDS}?{query}"));
+        assert_eq!(response.status, 200, "{query}: {response:?}");
+        assert_eq!((offsets(&response).as_slice(), response.header("next-offset")), (expected, Some(next)), "{query}");
         let up_to_date = if next == "5" { "true" } else { "false" };
-        assert_eq!(answer.header("up-to-date"), Some(up_to_date), "{query}");
-        assert_eq!((answer.header("high-watermark"), answer.header("log-start-offset")), (Some("5"), Some("0")));
+        assert_eq!(response.header("up-to-date"), Some(up_to_date), "{query}");
+        assert_eq!((response.header("high-watermark"), response.header("log-start-offset")), (Some("5"), Some("0")));
     }
     for query in ["offset=5", "offset=latest", "timestamp=9999", "tail=0"] {
-        let answer = http.get(&format!("{RECORDS}?{query}"));
-        assert_eq!((answer.status, answer.header("next-offset")), (204, Some("5")), "{query}: {answer:?}");
+        let response = http.get(&format!("{RECORDS}?{query}"));
+        assert_eq!((response.status, response.header("next-offset")), (204, Some("5")), "{query}: {response:?}");
     }
     let beyond = http.get(&format!("{RECORDS}?offset=6"));
     assert_eq!((beyond.status, beyond.problem().as_str()), (416, "offset-beyond-tail"));
@@ -136,10 +136,10 @@ fn responses_are_compressed_if_the_client_accepts_it() {
         assert_eq!(plain.header("content-encoding"), None);
         for (accepted, codec) in [("gzip, deflate", Compression::Gzip), ("gzip, deflate, br, zstd", Compression::Zstd)]
         {
-            let answer = http.get_with(path, &[("Accept", accept), ("Accept-Encoding", accepted)]);
-            assert_eq!(answer.header("content-encoding"), Some(codec.name()));
-            assert!(answer.body.len() * 4 < plain.body.len(), "{} bytes", answer.body.len());
-            assert_eq!(codec.decompress(&answer.body, 1 << 20).unwrap(), plain.body, "{path} {accept}");
+            let response = http.get_with(path, &[("Accept", accept), ("Accept-Encoding", accepted)]);
+            assert_eq!(response.header("content-encoding"), Some(codec.name()));
+            assert!(response.body.len() * 4 < plain.body.len(), "{} bytes", response.body.len());
+            assert_eq!(codec.decompress(&response.body, 1 << 20).unwrap(), plain.body, "{path} {accept}");
         }
     }
 }
@@ -153,21 +153,21 @@ fn a_reader_waits_for_the_next_record() {
     let nothing = http.get(&format!("{RECORDS}?offset=5&max_wait=300"));
     assert_eq!(nothing.status, 204);
     assert!(started.elapsed() >= Duration::from_millis(290), "{:?}", started.elapsed());
-    // many wait, more than a connection of the bridge to its broker could carry one after another
+    // So many readers wait that one connection to the broker could not serve them in sequence.
     let mut waiting: Vec<_> = (0..32).map(|_| Http::open(&broker)).collect();
     for reader in &mut waiting {
         reader.send("GET", &format!("{RECORDS}?offset=5"), &[("Prefer", "wait=60")], b"");
     }
-    harness::eventually("readers wait", PATIENCE, || {
+    harness::eventually("readers wait", TIMEOUT, || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
         page.contains("\ntidemark_http_readers_waiting 32\n").then_some(())
     });
     let started = Instant::now();
     assert_eq!(http.post("t", &[], b"late").status, 201);
     for reader in &mut waiting {
-        let answer = reader.receive();
-        assert_eq!((answer.status, offsets(&answer)), (200, vec![5]));
-        assert_eq!(answer.header("preference-applied"), Some("wait=60"));
+        let response = reader.receive();
+        assert_eq!((response.status, offsets(&response)), (200, vec![5]));
+        assert_eq!(response.header("preference-applied"), Some("wait=60"));
     }
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 }

@@ -1,7 +1,7 @@
 //! Retries of single posts add no duplicates.
 
 use harness::{
-    http::{Answer, Http},
+    http::{Http, HttpResponse},
     http_retries::{PARTITIONS, consume, write_through_failure},
 };
 use serde_json::json;
@@ -63,7 +63,7 @@ async fn of_simultaneous_posts_with_one_key_exactly_one_is_written() {
     assert_eq!(consume(broker.kafka(), "t", 1).len(), 10);
 }
 
-fn numbered(http: &mut Http, partition: u8, epoch: &str, number: &str) -> Answer {
+fn numbered(http: &mut Http, partition: u8, epoch: &str, number: &str) -> HttpResponse {
     let headers = [("Producer-Id", "gw7"), ("Producer-Epoch", epoch), ("Producer-Seq", number)];
     http.send("POST", &format!("/v1/streams/t/records?partition={partition}"), &headers, b"x");
     http.receive()

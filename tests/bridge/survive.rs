@@ -1,6 +1,6 @@
 //! The bridge during a shutdown, after a kill, and under oversized or stalled requests.
 
-use harness::{http::Http, wait::PATIENCE};
+use harness::{http::Http, wait::TIMEOUT};
 
 use crate::broker;
 
@@ -14,14 +14,14 @@ fn a_waiting_reader_is_answered_when_the_broker_stops() {
     assert_eq!(http.post("t", &[], b"x").status, 201);
     let mut reader = Http::open(&broker);
     reader.send("GET", &format!("{RECORDS}?offset=1&max_wait=60000"), &[], b"");
-    harness::eventually("a reader waits", PATIENCE, || {
+    harness::eventually("a reader waits", TIMEOUT, || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
         page.contains("\ntidemark_http_readers_waiting 1\n").then_some(())
     });
     let ended = broker.terminate();
     assert!(ended.success(), "{ended}: {}", broker.printed());
-    let answer = reader.receive();
-    assert_eq!((answer.status, answer.header("next-offset")), (204, Some("1")));
+    let response = reader.receive();
+    assert_eq!((response.status, response.header("next-offset")), (204, Some("1")));
 }
 
 #[test]
@@ -33,8 +33,8 @@ fn acknowledged_records_survive_a_kill() {
     }
     broker.kill();
     let broker = broker.restart();
-    let answer = Http::open(&broker).get(RECORDS);
-    let object = answer.json();
+    let response = Http::open(&broker).get(RECORDS);
+    let object = response.json();
     let values: Vec<_> = object["records"].as_array().unwrap().iter().map(|record| record["value"].clone()).collect();
     assert_eq!(values, (0..50).map(|at| format!("value {at}")).collect::<Vec<_>>());
 }
@@ -70,12 +70,12 @@ fn oversized_bodies_are_rejected_without_buffering() {
         let mut http = Http::open(&broker);
         assert_eq!(http.get_with("/", &[("A", &"x".repeat(64 << 10))]).problem(), "headers-too-large");
     }
-    // bodies that come nearly whole and then stop
+    // These bodies stall just before their end.
     let mut stuck: Vec<_> = (0..100).map(|_| Http::open(&broker)).collect();
     for http in &mut stuck {
         http.send_part("/v1/streams/t/records", 1 << 20, &vec![0; (1 << 20) - 1]);
     }
-    harness::eventually("requests beyond the memory budget are refused", PATIENCE, || {
+    harness::eventually("requests beyond the memory budget are refused", TIMEOUT, || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         let line = page.lines().find_map(|line| line.strip_prefix(REFUSED)).unwrap_or("0");
         (line.trim().parse::<usize>().unwrap() >= 60).then_some(())
@@ -95,20 +95,20 @@ fn unread_responses_share_one_memory_limit() {
     }
     assert_eq!(bystander.post("small", &[], b"x").status, 201);
     let before = broker.resident_bytes();
-    let mut deaf: Vec<_> = (0..64).map(|_| Http::open(&broker)).collect();
+    let mut non_readers: Vec<_> = (0..64).map(|_| Http::open(&broker)).collect();
     // The responses must exceed the socket buffers, or they would leave the broker's memory without being read.
-    for http in &mut deaf {
+    for http in &mut non_readers {
         for _ in 0..4 {
             http.send("GET", &format!("{RECORDS}?max_bytes=4194304"), &[], b"");
         }
     }
     // Readers beyond the memory budget are rejected, and small ones get through.
-    harness::eventually("requests beyond the memory budget are refused", PATIENCE, || {
+    harness::eventually("requests beyond the memory budget are refused", TIMEOUT, || {
         let page = String::from_utf8(bystander.get("/metrics").body).unwrap();
         page.contains("{method=\"GET\",status=\"503\"}").then_some(())
     });
-    let answer = bystander.get("/v1/streams/small/partitions/0/records?max_bytes=1000");
-    assert_eq!((answer.status, answer.header("next-offset")), (200, Some("1")));
+    let response = bystander.get("/v1/streams/small/partitions/0/records?max_bytes=1000");
+    assert_eq!((response.status, response.header("next-offset")), (200, Some("1")));
     let grown = broker.resident_bytes_peak().saturating_sub(before);
     assert!(grown < 64 << 20, "{} MiB", grown >> 20);
 }

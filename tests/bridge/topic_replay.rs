@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{http::Http, wait::PATIENCE};
+use harness::{http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
 use crate::{client, with_topic};
@@ -39,20 +39,20 @@ async fn every_record_comes_once_and_the_oldest_first() {
     for accept in ["application/json", "application/x-ndjson"] {
         let (mut found, mut query) = (Vec::new(), "limit=7".to_owned());
         loop {
-            let answer = http.get_with(&format!("{RECORDS}?{query}"), &[("Accept", accept)]);
-            if answer.status == 204 {
+            let response = http.get_with(&format!("{RECORDS}?{query}"), &[("Accept", accept)]);
+            if response.status == 204 {
                 break;
             }
-            assert_eq!(answer.status, 200, "{answer:?}");
+            assert_eq!(response.status, 200, "{response:?}");
             if accept == "application/json" {
-                found.extend(values(&answer.json()));
+                found.extend(values(&response.json()));
             } else {
-                let lines = String::from_utf8(answer.body.clone()).unwrap();
+                let lines = String::from_utf8(response.body.clone()).unwrap();
                 let value =
                     |line: &str| serde_json::from_str::<Value>(line).unwrap()["value"].as_str().unwrap().to_owned();
                 found.extend(lines.lines().map(value));
             }
-            query = format!("limit=7&cursor={}", answer.header("next-cursor").unwrap());
+            query = format!("limit=7&cursor={}", response.header("next-cursor").unwrap());
         }
         assert_eq!(found, expected, "{accept}");
     }
@@ -72,14 +72,14 @@ async fn a_reader_waits_for_any_partition() {
     let cursor = empty.header("next-cursor").unwrap().to_owned();
     let mut reader = Http::open(&broker);
     reader.send("GET", &format!("{RECORDS}?cursor={cursor}&max_wait=60000"), &[], b"");
-    harness::eventually("a reader waits", PATIENCE, || {
+    harness::eventually("a reader waits", TIMEOUT, || {
         let page = String::from_utf8(http.get("/metrics").body).unwrap();
         page.contains("\ntidemark_http_readers_waiting 1\n").then_some(())
     });
     post(&mut http, 2, 1_000, "late");
-    let answer = reader.receive();
-    assert_eq!(values(&answer.json()), ["late"]);
-    assert_eq!(answer.header("next-cursor"), Some("2:0"));
+    let response = reader.receive();
+    assert_eq!(values(&response.json()), ["late"]);
+    assert_eq!(response.header("next-cursor"), Some("2:0"));
     let started = std::time::Instant::now();
     assert_eq!(http.get(&format!("{RECORDS}?cursor=2:0&max_wait=200")).status, 204);
     assert!(started.elapsed() >= Duration::from_millis(190), "{:?}", started.elapsed());
@@ -102,7 +102,7 @@ async fn invalid_positions_are_reported() {
     assert!(matches!(deleted[0].2, Ok(2)), "{deleted:?}");
     let gone = http.get(&format!("{RECORDS}?cursor=0:1,1:0"));
     assert_eq!((gone.status, gone.json()["partition"].as_i64()), (410, Some(1)));
-    // what is left can be read from there
+    // What is left can be read from there.
     let cursor = gone.json()["next_cursor"].as_str().unwrap().to_owned();
     let rest = http.get(&format!("{RECORDS}?cursor={cursor}")).json();
     assert_eq!(values(&rest).len(), 2);

@@ -9,7 +9,7 @@ pub enum Anomaly {
     InconsistentOffsets,
     /// One value at two offsets.
     Duplicate,
-    /// A committed value lies before one that was seen, and was not seen.
+    /// A committed value was not polled, although a later one was.
     LostWrite,
     /// An acknowledged value was not polled by the end of the final phase.
     Unseen,
@@ -21,13 +21,13 @@ pub enum Anomaly {
     PrecommittedRead,
     /// A consumer's next poll leaves a value out.
     PollSkip,
-    /// A consumer's next poll goes back.
+    /// A consumer's poll returns earlier offsets than its previous poll.
     NonmonotonicPoll,
     /// One poll leaves a value out.
     IntPollSkip,
-    /// One poll goes back.
+    /// Offsets decrease within one poll.
     IntNonmonotonicPoll,
-    /// A process's later send lies before its earlier one.
+    /// A process's later send has a lower offset than its earlier one.
     NonmonotonicSend,
     /// A later send precedes an earlier one within a transaction.
     IntNonmonotonicSend,
@@ -53,7 +53,7 @@ pub enum Anomaly {
     ConsumedNever,
     /// Replicas hold different batches in the committed prefix.
     ReplicaDivergence,
-    /// LATEST does not cover what the same process was told is stored.
+    /// The latest offset does not include a record that was acknowledged to the same process.
     StaleLeader,
     /// The final phase did not end in time.
     Liveness,

@@ -8,9 +8,9 @@ use super::{
     group_offsets::GroupOffsets,
     key_log::Keys,
     line::{Event, Function, Kind, Line, MicroOp, Operation, State},
-    process::{Marks, Open, Process},
+    process::{Marks, OpenOperation, Process},
     report::Report,
-    sends::{NO_TXN, NOWHERE, Sends, Sent},
+    sends::{NO_TXN, NOWHERE, Sends, SentValue},
     tally::Tally,
     timeline::Timeline,
     transactions::Txn,
@@ -116,7 +116,7 @@ impl Checker {
     fn on_invoke(&mut self, operation: &Operation, index: u64, time_ns: u64) -> Result<(), String> {
         let txn = if operation.function == Function::Txn { self.txns.len() as u32 } else { NO_TXN };
         let first = self.sends.all.len() as u32;
-        let mut open = Open {
+        let mut open = OpenOperation {
             invoke: index,
             function: operation.function,
             sends: (first, 0),
@@ -127,7 +127,7 @@ impl Checker {
         for op in &operation.ops {
             match op {
                 MicroOp::Send { key, value, .. } => {
-                    let sent = Sent {
+                    let sent = SentValue {
                         value: *value,
                         invoke: index,
                         offset: NOWHERE,
@@ -141,8 +141,8 @@ impl Checker {
                     self.timeline.on_send(sent.key, time_ns);
                     self.sends.add(sent).ok_or_else(|| format!("value {value} is sent a second time"))?;
                 }
-                MicroOp::Latest(asked) | MicroOp::LastStable(asked) => {
-                    for (key, _) in asked {
+                MicroOp::Latest(requested) | MicroOp::LastStable(requested) => {
+                    for (key, _) in requested {
                         self.remember(key, operation.process, &mut open);
                     }
                 }
@@ -166,7 +166,7 @@ impl Checker {
     }
 
     /// Records the offsets known for a key at the start of an offset query.
-    fn remember(&mut self, key: &str, process: u32, open: &mut Open) {
+    fn remember(&mut self, key: &str, process: u32, open: &mut OpenOperation) {
         let key = self.keys.id(key);
         let own = self.processes.entry(process).or_default().marks.get(&key).copied().unwrap_or_default();
         open.known.push((key, own, self.marks.get(&key).copied().unwrap_or_default()));

@@ -26,17 +26,17 @@ fn check(histories: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn exit_codes_say_valid_violated_void_and_no_history() {
-    let (code, said) = check(&[CLEAN]);
-    assert!(code == Some(0) && said.contains("VALID"), "{said}");
+    let (code, output) = check(&[CLEAN]);
+    assert!(code == Some(0) && output.contains("VALID"), "{output}");
     let lost = CLEAN.replace("[[0,17]]", "[]");
-    let (code, said) = check(&[&lost]);
-    assert!(code == Some(1) && said.contains("VIOLATED") && said.contains("unseen: 1"), "{said}");
+    let (code, output) = check(&[&lost]);
+    assert!(code == Some(1) && output.contains("VIOLATED") && output.contains("unseen: 1"), "{output}");
     let unfinished: String = CLEAN.lines().take(3).map(|line| format!("{line}\n")).collect();
-    let (code, said) = check(&[&unfinished]);
-    assert!(code == Some(3) && said.contains("VOID"), "{said}");
+    let (code, output) = check(&[&unfinished]);
+    assert!(code == Some(3) && output.contains("VOID"), "{output}");
     let broken = CLEAN.replace("\"f\":\"poll\"}", "\"f\":");
-    let (code, said) = check(&[&broken]);
-    assert!(code == Some(2) && said.contains("0.jsonl: line 5: "), "{said}");
+    let (code, output) = check(&[&broken]);
+    assert!(code == Some(2) && output.contains("0.jsonl: line 5: "), "{output}");
     let (code, _) = check(&[CLEAN, &unfinished, &lost]);
     assert_eq!(code, Some(1), "the worst verdict decides");
     assert_eq!(check(&[]).0, Some(2));

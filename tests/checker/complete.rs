@@ -5,17 +5,17 @@ use super::{
     checker::{Checker, FinalPhase, Gap},
     consumed::ConsumedRange,
     key_log::Observation,
-    line::{Kind, MicroOp, Operation, Polled},
-    process::{Marks, Open},
+    line::{Kind, MicroOp, Operation, PolledRecord},
+    process::{Marks, OpenOperation},
     sends::NO_TXN,
-    tally::Sighting,
+    tally::PendingCase,
 };
 
 /// The context of a completion.
 #[derive(Debug, Clone, Copy)]
-struct At<'a> {
+struct CompletionContext<'a> {
     operation: &'a Operation,
-    open: &'a Open,
+    open: &'a OpenOperation,
     index: u64,
     time_ns: u64,
 }
@@ -47,11 +47,11 @@ impl Checker {
     pub(super) fn on_completion(
         &mut self,
         operation: &Operation,
-        open: &Open,
+        open: &OpenOperation,
         index: u64,
         time_ns: u64,
     ) -> Result<(), String> {
-        let at = At { operation, open, index, time_ns };
+        let at = CompletionContext { operation, open, index, time_ns };
         let (first, count) = (open.sends.0 as usize, open.sends.1 as usize);
         for sent in &mut self.sends.all[first..first + count] {
             sent.outcome = operation.kind;
@@ -75,9 +75,9 @@ impl Checker {
                     }
                 }
                 MicroOp::HighWatermark(offsets) => self.on_high_watermarks(at, offsets),
-                MicroOp::Latest(answers) => self.on_answers(at, OffsetQuery::Latest, answers),
-                MicroOp::LastStable(answers) => self.on_answers(at, OffsetQuery::LastStable, answers),
-                MicroOp::Committed(group, answers) => self.on_committed(at, group, answers),
+                MicroOp::Latest(responses) => self.on_answers(at, OffsetQuery::Latest, responses),
+                MicroOp::LastStable(responses) => self.on_answers(at, OffsetQuery::LastStable, responses),
+                MicroOp::Committed(group, responses) => self.on_committed(at, group, responses),
                 MicroOp::LogStart(starts) => self.on_log_starts(at, starts),
                 MicroOp::Commit(group, offsets) => self.on_consumed(at, group, offsets),
             }
@@ -85,7 +85,7 @@ impl Checker {
         Ok(())
     }
 
-    fn on_sent(&mut self, at: At<'_>, key: &str, value: u64, offset: Option<i64>) -> Result<(), String> {
+    fn on_sent(&mut self, at: CompletionContext<'_>, key: &str, value: u64, offset: Option<i64>) -> Result<(), String> {
         let key = self.keys.id(key);
         let own = self.sends.get(value).filter(|sent| sent.invoke == at.open.invoke && sent.key == key);
         if own.is_none() {
@@ -126,7 +126,13 @@ impl Checker {
         }
     }
 
-    fn on_polled(&mut self, at: At<'_>, key: u32, records: &[Polled], inside: &mut Vec<(u32, i64)>) {
+    fn on_polled(
+        &mut self,
+        at: CompletionContext<'_>,
+        key: u32,
+        records: &[PolledRecord],
+        inside: &mut Vec<(u32, i64)>,
+    ) {
         let (Some(first), Some(last)) = (records.first(), records.last()) else { return };
         let ok = at.operation.kind == Kind::Ok;
         self.polled += records.len() as u64;
@@ -158,7 +164,7 @@ impl Checker {
         }
     }
 
-    fn on_value(&mut self, at: At<'_>, key: u32, record: &Polled, ok: bool) {
+    fn on_value(&mut self, at: CompletionContext<'_>, key: u32, record: &PolledRecord, ok: bool) {
         let Some(sent) = self.sends.find(record.value).filter(|sent| sent.key == key) else { return };
         sent.seen |= ok;
         sent.seen_at_end |= ok && self.final_phase != FinalPhase::Missing;
@@ -178,7 +184,13 @@ impl Checker {
     }
 
     /// Checks that polled records follow each other and the process's earlier ones. Gaps are evaluated at the end.
-    fn judge_positions(&mut self, at: At<'_>, key: u32, records: &[Polled], inside: &[(u32, i64)]) {
+    fn judge_positions(
+        &mut self,
+        at: CompletionContext<'_>,
+        key: u32,
+        records: &[PolledRecord],
+        inside: &[(u32, i64)],
+    ) {
         let same_op = inside.iter().find(|(of, _)| *of == key).map(|(_, offset)| *offset);
         let position = self.processes.entry(at.operation.process).or_default().positions.get(&key).copied();
         // A jump is allowed if the operation saw a rebalance.
@@ -193,7 +205,7 @@ impl Checker {
                 };
                 let process = at.operation.process;
                 if to <= from {
-                    self.tally.note(back, forbidden, || Sighting {
+                    self.tally.note(back, forbidden, || PendingCase {
                         index: Some(at.index),
                         text: format!("process {process} polled {to} behind {from}"),
                         place: Some((key, to)),
@@ -207,7 +219,7 @@ impl Checker {
     }
 
     /// Records the range that a transaction polled for each key whose offset it committed.
-    fn on_consumed(&mut self, at: At<'_>, group: &str, offsets: &[(String, i64)]) {
+    fn on_consumed(&mut self, at: CompletionContext<'_>, group: &str, offsets: &[(String, i64)]) {
         let Some(txn) = self.txns.get_mut(at.open.txn as usize) else { return };
         for (key, next) in offsets {
             let records = at.operation.ops.iter().filter_map(|op| match op {
@@ -221,7 +233,7 @@ impl Checker {
         }
     }
 
-    fn on_high_watermarks(&mut self, at: At<'_>, offsets: &[(String, i64)]) {
+    fn on_high_watermarks(&mut self, at: CompletionContext<'_>, offsets: &[(String, i64)]) {
         let polled = at.operation.ops.iter().filter_map(|op| match op {
             MicroOp::Poll(polled) => Some(polled),
             _ => None,
@@ -237,55 +249,55 @@ impl Checker {
         }
     }
 
-    fn on_answers(&mut self, at: At<'_>, asked: OffsetQuery, answers: &[(String, Option<i64>)]) {
+    fn on_answers(&mut self, at: CompletionContext<'_>, requested: OffsetQuery, responses: &[(String, Option<i64>)]) {
         if at.operation.kind != Kind::Ok {
             return;
         }
         let process = at.operation.process;
-        for (key, told) in answers {
-            let Some(told) = *told else { continue };
+        for (key, reported) in responses {
+            let Some(reported) = *reported else { continue };
             let key = self.keys.id(key);
             let known = at.open.known.iter().find(|(of, ..)| *of == key);
             let (mut own, mut anybody) = known.map_or_else(Default::default, |(_, own, anybody)| (*own, *anybody));
-            if let Some(acked) = own.acked.filter(|acked| asked == OffsetQuery::Latest && told <= *acked) {
+            if let Some(acked) = own.acked.filter(|acked| requested == OffsetQuery::Latest && reported <= *acked) {
                 self.tally.found(Anomaly::StaleLeader, Some(at.index), Some((key, acked)), || {
-                    format!("process {process} was told that {acked} is stored, then that LATEST is {told}")
+                    format!("process {process} was told that {acked} is stored, then that LATEST is {reported}")
                 });
             }
-            let name = asked.name();
-            if let Some(before) = asked.of(&mut own).filter(|before| told < *before) {
-                self.tally.found(Anomaly::OffsetRegression, Some(at.index), Some((key, told)), || {
-                    format!("{name} went from {before} to {told} before process {process}")
+            let name = requested.name();
+            if let Some(before) = requested.of(&mut own).filter(|before| reported < *before) {
+                self.tally.found(Anomaly::OffsetRegression, Some(at.index), Some((key, reported)), || {
+                    format!("{name} went from {before} to {reported} before process {process}")
                 });
-            } else if let Some(before) = asked.of(&mut anybody).filter(|before| told < *before) {
-                self.tally.found(Anomaly::StaleOffset, Some(at.index), Some((key, told)), || {
-                    format!("process {process} was told that {name} is {told}, another earlier that it is {before}")
+            } else if let Some(before) = requested.of(&mut anybody).filter(|before| reported < *before) {
+                self.tally.found(Anomaly::StaleOffset, Some(at.index), Some((key, reported)), || {
+                    format!("process {process} was told that {name} is {reported}, another earlier that it is {before}")
                 });
             }
             let own = self.processes.entry(process).or_default().marks.entry(key).or_default();
             for marks in [own, self.marks.entry(key).or_default()] {
-                let mark = asked.of(marks);
-                *mark = (*mark).max(Some(told));
+                let mark = requested.of(marks);
+                *mark = (*mark).max(Some(reported));
             }
         }
     }
 
-    fn on_committed(&mut self, at: At<'_>, group: &str, answers: &[(String, Option<i64>)]) {
+    fn on_committed(&mut self, at: CompletionContext<'_>, group: &str, responses: &[(String, Option<i64>)]) {
         if at.operation.kind != Kind::Ok {
             return;
         }
-        for (key, told) in answers {
+        for (key, reported) in responses {
             let id = self.keys.id(key);
-            if let Some((anomaly, promised)) = self.groups.fetched((group, id), *told, at.open.invoke, at.index) {
+            if let Some((anomaly, promised)) = self.groups.fetched((group, id), *reported, at.open.invoke, at.index) {
                 self.tally.found(anomaly, Some(at.index), None, || {
-                    format!("group {group} was at {promised} of {key}, and is at {told:?} with no later commit")
+                    format!("group {group} was at {promised} of {key}, and is at {reported:?} with no later commit")
                 });
             }
         }
     }
 
     /// Records new log start offsets. A deletion with an unknown outcome counts, because it may have happened.
-    fn on_log_starts(&mut self, at: At<'_>, starts: &[(String, i64)]) {
+    fn on_log_starts(&mut self, at: CompletionContext<'_>, starts: &[(String, i64)]) {
         if at.operation.kind == Kind::Fail {
             return;
         }

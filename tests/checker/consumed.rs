@@ -9,9 +9,9 @@ use super::{anomaly::Anomaly, key_log::Keys, sends::Sends, tally::Tally, transac
 pub(super) struct ConsumedRange {
     pub(super) group: String,
     pub(super) key: u32,
-    /// Offset of the first record that it polled.
+    /// The offset of the first record that the transaction polled.
     pub(super) first: i64,
-    /// The offset that it committed.
+    /// The offset that the transaction committed.
     pub(super) next: i64,
 }
 

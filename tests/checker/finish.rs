@@ -7,8 +7,8 @@ use super::{
     checker::{Checker, FinalPhase},
     line::Kind,
     report::{Report, Verdict},
-    sends::{NO_TXN, NOWHERE, Sent},
-    tally::{Case, Sighting},
+    sends::{NO_TXN, NOWHERE, SentValue},
+    tally::{Case, PendingCase},
     timeline::RATE_MIN,
     transactions::{self, place},
 };
@@ -25,7 +25,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
     let Checker { mut tally, keys, sends, txns, outcomes, timeline, final_phase, lag_ns_max, polled, .. } = checker;
     transactions::judge(&txns, &sends, &keys, ended, &mut tally);
     let settings = tally.settings;
-    let found = tally.into_found(|Sighting { index, text, place }| Case {
+    let found = tally.into_found(|PendingCase { index, text, place }| Case {
         index,
         text,
         around: place.map(|(key, offset)| keys.logs[key as usize].around(offset)).unwrap_or_default(),
@@ -45,7 +45,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
     } else {
         Verdict::Void
     };
-    let key_names = |fault: &super::report::FaultSeen| fault.key.map(|key| keys.name(key).to_owned());
+    let key_names = |fault: &super::report::FaultReport| fault.key.map(|key| keys.name(key).to_owned());
     Report {
         verdict,
         void,
@@ -65,7 +65,7 @@ pub(super) fn finish(mut checker: Checker) -> Report {
 }
 
 /// Whether a value may have been deleted by DeleteRecords or retention.
-fn is_deleted(checker: &Checker, sent: &Sent) -> bool {
+fn is_deleted(checker: &Checker, sent: &SentValue) -> bool {
     let start = checker.keys.logs[sent.key as usize].start;
     start > 0 && checker.sends.last_offset(sent) < start
 }
@@ -78,7 +78,7 @@ fn judge_loss(checker: &mut Checker) {
         if sent.seen && sent.outcome == Kind::Fail {
             // Outside a transaction, this is forbidden at every isolation level.
             let forbidden = sent.txn == NO_TXN || tally.settings.read_committed;
-            tally.note(Anomaly::AbortedRead, forbidden, || Sighting {
+            tally.note(Anomaly::AbortedRead, forbidden, || PendingCase {
                 index: Some(sent.invoke),
                 text: format!("value {} was polled, and its writer failed", sent.value),
                 place: place(sent),
@@ -115,7 +115,7 @@ fn bounds(checker: &Checker) -> HashMap<u32, (i64, u64)> {
 }
 
 /// Whether a value was acknowledged, or had an unknown outcome and was seen.
-fn is_committed(checker: &Checker, sent: &Sent) -> bool {
+fn is_committed(checker: &Checker, sent: &SentValue) -> bool {
     match checker.txns.get(sent.txn as usize) {
         Some(txn) => txn.is_committed(&checker.sends),
         None => sent.outcome == Kind::Ok || (sent.outcome != Kind::Fail && sent.seen),
@@ -124,7 +124,7 @@ fn is_committed(checker: &Checker, sent: &Sent) -> bool {
 
 /// Describes how a committed value is missing at the end. The final phase reads every key from the start, so it must
 /// see all earlier values again. If it polls nothing, earlier polls count instead.
-fn is_unseen(checker: &Checker, sent: &Sent) -> Option<&'static str> {
+fn is_unseen(checker: &Checker, sent: &SentValue) -> Option<&'static str> {
     match checker.final_phase {
         FinalPhase::Missing => None,
         _ if sent.outcome == Kind::Ok && !sent.seen => Some("the value was acknowledged but never polled"),
@@ -138,7 +138,7 @@ fn is_unseen(checker: &Checker, sent: &Sent) -> Option<&'static str> {
 /// A process's committed sends lie in the order in which they were begun.
 fn judge_order(checker: &mut Checker) {
     let mut tally = std::mem::take(&mut checker.tally);
-    let mut before: HashMap<(u32, u32), &Sent> = HashMap::new();
+    let mut before: HashMap<(u32, u32), &SentValue> = HashMap::new();
     for sent in checker.sends.all.iter().filter(|sent| sent.offset != NOWHERE) {
         if !is_committed(checker, sent) {
             continue;
@@ -158,7 +158,7 @@ fn judge_order(checker: &mut Checker) {
 fn judge_gaps(checker: &mut Checker) {
     for gap in std::mem::take(&mut checker.gaps) {
         let Some((offset, value)) = checker.keys.logs[gap.key as usize].between(gap.from, gap.to) else { continue };
-        checker.tally.note(gap.anomaly, gap.forbidden, || Sighting {
+        checker.tally.note(gap.anomaly, gap.forbidden, || PendingCase {
             index: Some(gap.index),
             text: format!("process {} polled {} and then {}, without {value}", gap.process, gap.from, gap.to),
             place: Some((gap.key, offset)),

@@ -69,15 +69,15 @@ impl GroupOffsets {
         invoke: u64,
         end: u64,
     ) -> Option<(Anomaly, i64)> {
-        let told = offset.unwrap_or(-1);
+        let reported = offset.unwrap_or(-1);
         let entries = self.entries.get(&(group.to_owned(), key));
         let broken = entries.into_iter().flatten().find(|promise| {
-            let before = promise.is_promise && promise.end.is_some_and(|end| end < invoke) && promise.offset > told;
+            let before = promise.is_promise && promise.end.is_some_and(|end| end < invoke) && promise.offset > reported;
             let replaced = || {
                 entries.into_iter().flatten().any(|commit| {
                     commit.is_commit
                         && commit.number != promise.number
-                        && commit.offset == told
+                        && commit.offset == reported
                         && commit.end.is_none_or(|end| end > promise.invoke)
                 })
             };
@@ -88,8 +88,9 @@ impl GroupOffsets {
             (anomaly, promise.offset)
         });
         if let Some(offset) = offset {
-            let answer = Entry { number: u64::MAX, offset, invoke, end: Some(end), is_commit: false, is_promise: true };
-            self.push(group, key, answer);
+            let response =
+                Entry { number: u64::MAX, offset, invoke, end: Some(end), is_commit: false, is_promise: true };
+            self.push(group, key, response);
         }
         broken
     }

@@ -7,13 +7,13 @@ use super::settings::Settings;
 pub struct Line {
     /// Grows from line to line.
     pub index: u64,
-    /// Monotonic clock, from the run's start; never goes back.
+    /// Monotonic nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// What happened.
+    /// The recorded event.
     pub event: Event,
 }
 
-/// What happened.
+/// An event in the history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The clients' settings, which precede the first operation.
@@ -35,7 +35,7 @@ pub enum Event {
     Divergence {
         /// The key.
         key: String,
-        /// Where, and what.
+        /// The target and the parameters of the fault.
         detail: String,
     },
 }
@@ -62,7 +62,7 @@ pub enum Kind {
     Info,
 }
 
-/// What an operation does.
+/// The type of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Function {
     /// Sends values.
@@ -121,13 +121,13 @@ pub enum MicroOp {
         /// The offset, if the client reported one.
         offset: Option<i64>,
     },
-    /// What was polled.
-    Poll(ByKey<Vec<Polled>>),
+    /// The records that a poll returned.
+    Poll(ByKey<Vec<PolledRecord>>),
     /// High watermarks that came with a poll.
     HighWatermark(ByKey<i64>),
-    /// The answer to LATEST at read_uncommitted; an invoke has None.
+    /// The response to LATEST at read_uncommitted; an invoke has None.
     Latest(ByKey<Option<i64>>),
-    /// The answer to LATEST at read_committed; an invoke has None.
+    /// The response to LATEST at read_committed; an invoke has None.
     LastStable(ByKey<Option<i64>>),
     /// Group offsets to commit.
     Commit(String, ByKey<i64>),
@@ -139,10 +139,10 @@ pub enum MicroOp {
 
 /// A record as it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Polled {
+pub struct PolledRecord {
     /// The offset.
     pub offset: i64,
-    /// The value that it carries.
+    /// The record's value.
     pub value: u64,
     /// How the key, headers or bytes differ from what was sent, if they do.
     pub flaw: Option<String>,

@@ -49,11 +49,11 @@ mod write;
 
 pub use anomaly::Anomaly;
 pub use checker::{Checker, Contradiction};
-pub use line::{ByKey, Event, Function, Kind, Line, MicroOp, Operation, Polled, State};
+pub use line::{ByKey, Event, Function, Kind, Line, MicroOp, Operation, PolledRecord, State};
 pub use outcome::refusal;
 pub use read::{BadLine, LINE_BYTES_MAX, check, parse};
 pub use replicas::{Divergence, ReplicaBatch, compare};
-pub use report::{FaultSeen, Report, Verdict};
+pub use report::{FaultReport, Report, Verdict};
 pub use segments::{Replica, compare_directories};
 pub use settings::Settings;
-pub use tally::{CASES_MAX, Case, Found};
+pub use tally::{CASES_MAX, Case, Occurrences};

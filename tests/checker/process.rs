@@ -17,11 +17,11 @@ pub(super) struct Marks {
 
 /// An operation under way.
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct OpenOperation {
     /// Index of its line.
     pub(super) invoke: u64,
     pub(super) function: Function,
-    /// Its values in `Sends`: the first, and how many.
+    /// The start and the length of the operation's values in `Sends`.
     pub(super) sends: (u32, u32),
     pub(super) txn: u32,
     /// For each queried key, the offsets known to this process and to any process.
@@ -33,19 +33,19 @@ pub(super) struct Open {
 /// One process.
 #[derive(Debug, Default)]
 pub(super) struct Process {
-    open: Vec<Open>,
+    open: Vec<OpenOperation>,
     /// The last polled offset per key, while the next poll must continue from it.
     pub(super) positions: HashMap<u32, i64>,
     pub(super) marks: HashMap<u32, Marks>,
 }
 
 impl Process {
-    pub(super) fn begin(&mut self, open: Open) {
+    pub(super) fn begin(&mut self, open: OpenOperation) {
         self.open.push(open);
     }
 
     /// Takes the operation that a line ends.
-    pub(super) fn end(&mut self, operation: &Operation) -> Result<Open, String> {
+    pub(super) fn end(&mut self, operation: &Operation) -> Result<OpenOperation, String> {
         let place = match operation.invoke {
             Some(invoke) => self.open.iter().position(|open| open.invoke == invoke),
             None if self.open.len() > 1 => {

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::{
     checker::Checker,
-    line::{ByKey, Event, Function, Kind, Line, MicroOp, Operation, Polled, State},
+    line::{ByKey, Event, Function, Kind, Line, MicroOp, Operation, PolledRecord, State},
     report::Report,
     settings::Settings,
 };
@@ -156,12 +156,12 @@ fn by_key<T>(value: &Value, of: impl Fn(&Value) -> Result<T, String>) -> Result<
     keys.iter().map(|(key, value)| Ok((key.clone(), of(value)?))).collect()
 }
 
-fn records(value: &Value) -> Result<Vec<Polled>, String> {
+fn records(value: &Value) -> Result<Vec<PolledRecord>, String> {
     let records = value.as_array().ok_or_else(|| "the polled records are not a list".to_owned())?;
     let record = |record: &Value| match record.as_array().map(Vec::as_slice) {
-        Some([offset, value]) => Ok(Polled { offset: offset_of(offset)?, value: value_of(value)?, flaw: None }),
+        Some([offset, value]) => Ok(PolledRecord { offset: offset_of(offset)?, value: value_of(value)?, flaw: None }),
         Some([offset, value, flaw]) => {
-            Ok(Polled { offset: offset_of(offset)?, value: value_of(value)?, flaw: Some(shown(flaw)) })
+            Ok(PolledRecord { offset: offset_of(offset)?, value: value_of(value)?, flaw: Some(shown(flaw)) })
         }
         _ => Err("a polled record is not [offset, value]".to_owned()),
     };

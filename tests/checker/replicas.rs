@@ -1,4 +1,4 @@
-//! Whether replicas hold the same batches in the committed prefix. Pure; where the batches come from is `segments`.
+//! Checks that replicas hold the same batches in the committed prefix. `segments` reads the batches.
 
 /// One Kafka batch as a replica holds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::{
     anomaly::Anomaly,
     line::Kind,
     settings::Settings,
-    tally::{CASES_MAX, Case, Found},
+    tally::{CASES_MAX, Case, Occurrences},
     timeline::RATE_MIN,
 };
 
@@ -37,14 +37,14 @@ impl Verdict {
 
 /// A fault and its effect on producers.
 #[derive(Debug, Clone, PartialEq)]
-pub struct FaultSeen {
+pub struct FaultReport {
     /// The kind of fault, such as `leader kill`.
     pub kind: String,
     /// The details of the fault.
     pub detail: String,
-    /// When it began.
+    /// The start of the fault.
     pub time_ns: u64,
-    /// Acknowledged sends per second in the 5 s before it.
+    /// Acknowledged sends per second in the 5 s before the fault.
     pub rate_before: f64,
     /// The number of transactions that were open when the fault began.
     pub transactions: usize,
@@ -55,7 +55,7 @@ pub struct FaultSeen {
     pub(super) key: Option<u32>,
 }
 
-impl FaultSeen {
+impl FaultReport {
     /// Whether the load was too low for the fault to prove anything.
     pub(super) fn is_void(&self) -> bool {
         self.rate_before < RATE_MIN && self.transactions == 0
@@ -71,8 +71,8 @@ pub struct Report {
     pub void: Vec<String>,
     /// The clients' settings.
     pub settings: Settings,
-    /// Per anomaly, what was found.
-    pub found: BTreeMap<Anomaly, Found>,
+    /// The occurrences of each anomaly.
+    pub found: BTreeMap<Anomaly, Occurrences>,
     /// Lines by function and kind.
     pub outcomes: Vec<(&'static str, Kind, u64)>,
     /// Keys that were used.
@@ -90,7 +90,7 @@ pub struct Report {
     /// The longest time from an acknowledgement to the poll that brought the record, outside the final phase.
     pub lag_ns_max: u64,
     /// The faults in order.
-    pub faults: Vec<FaultSeen>,
+    pub faults: Vec<FaultReport>,
     /// Per fault, the key that waited longest.
     pub fault_keys: Vec<Option<String>>,
 }

@@ -154,8 +154,8 @@ mod tests {
         let position = a.len();
         *b.last_mut().unwrap() ^= 1;
         let (_dir, damaged) = replica("1", &[(0, vec![a.clone(), b])]);
-        let said = compare_directories(&[damaged], "t", 0, 9).unwrap_err();
-        assert!(said.starts_with("1: ") && said.contains(&format!("position {position}")), "{said}");
+        let output = compare_directories(&[damaged], "t", 0, 9).unwrap_err();
+        assert!(output.starts_with("1: ") && output.contains(&format!("position {position}")), "{output}");
         let (_dir, cut) = replica("2", &[(0, vec![a.clone(), a[..65].to_vec()])]);
         assert!(compare_directories(&[cut], "t", 0, 9).unwrap_err().contains("position"));
         let (_dir, twice) = replica("3", &[(0, vec![a.clone(), a])]);

@@ -11,9 +11,9 @@ pub(super) const NOWHERE: i64 = -1;
 
 /// One value.
 #[derive(Debug)]
-pub(super) struct Sent {
+pub(super) struct SentValue {
     pub(super) value: u64,
-    /// Index of the line that began it.
+    /// The index of the line that started the send.
     pub(super) invoke: u64,
     /// The lowest reported offset, or [`NOWHERE`].
     pub(super) offset: i64,
@@ -31,15 +31,15 @@ pub(super) struct Sent {
 /// Values in the order of their sends.
 #[derive(Debug, Default)]
 pub(super) struct Sends {
-    pub(super) all: Vec<Sent>,
+    pub(super) all: Vec<SentValue>,
     by_value: HashMap<u64, u32>,
-    /// Highest offset of values that were found at more than one.
+    /// The highest offset of each duplicated value.
     again: HashMap<u64, i64>,
 }
 
 impl Sends {
-    /// The place of a new value; None if it was sent before.
-    pub(super) fn add(&mut self, sent: Sent) -> Option<u32> {
+    /// Adds a value and returns its index, or `None` if it was sent before.
+    pub(super) fn add(&mut self, sent: SentValue) -> Option<u32> {
         let place = self.all.len() as u32;
         if self.by_value.contains_key(&sent.value) {
             return None;
@@ -49,12 +49,12 @@ impl Sends {
         Some(place)
     }
 
-    pub(super) fn find(&mut self, value: u64) -> Option<&mut Sent> {
+    pub(super) fn find(&mut self, value: u64) -> Option<&mut SentValue> {
         let place = *self.by_value.get(&value)?;
         self.all.get_mut(place as usize)
     }
 
-    pub(super) fn get(&self, value: u64) -> Option<&Sent> {
+    pub(super) fn get(&self, value: u64) -> Option<&SentValue> {
         self.all.get(*self.by_value.get(&value)? as usize)
     }
 
@@ -73,7 +73,7 @@ impl Sends {
     }
 
     /// The highest reported offset of a value.
-    pub(super) fn last_offset(&self, sent: &Sent) -> i64 {
+    pub(super) fn last_offset(&self, sent: &SentValue) -> i64 {
         self.again.get(&sent.value).copied().unwrap_or(sent.offset)
     }
 }

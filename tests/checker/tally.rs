@@ -10,19 +10,19 @@ pub const CASES_MAX: usize = 8;
 /// The description of one case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Case {
-    /// Index of the history's line where it shows, if it shows at one.
+    /// The index of the history line that shows the anomaly, if there is one.
     pub index: Option<u64>,
-    /// What is wrong.
+    /// A description of the anomaly.
     pub text: String,
-    /// The key and offset that it is about, if it is about one.
+    /// The affected key and offset, if any.
     pub place: Option<(String, i64)>,
-    /// What the key's log holds around it.
+    /// The values at the neighbouring offsets.
     pub around: Vec<(i64, Vec<u64>)>,
 }
 
 /// All occurrences of one anomaly.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct Occurrences {
     /// The number of occurrences.
     pub count: u64,
     /// The number of occurrences that the run's settings forbid.
@@ -33,7 +33,7 @@ pub struct Found {
 
 /// A case before the log around it is known.
 #[derive(Debug)]
-pub(super) struct Sighting {
+pub(super) struct PendingCase {
     pub(super) index: Option<u64>,
     pub(super) text: String,
     pub(super) place: Option<(u32, i64)>,
@@ -43,7 +43,7 @@ pub(super) struct Sighting {
 struct Entry {
     count: u64,
     forbidden: u64,
-    sightings: Vec<Sighting>,
+    sightings: Vec<PendingCase>,
 }
 
 #[derive(Debug, Default)]
@@ -62,24 +62,24 @@ impl Tally {
         text: impl FnOnce() -> String,
     ) {
         let forbidden = anomaly.is_forbidden(self.settings);
-        self.note(anomaly, forbidden, || Sighting { index, text: text(), place });
+        self.note(anomaly, forbidden, || PendingCase { index, text: text(), place });
     }
 
     /// Records a case for which the caller decides whether it is forbidden.
-    pub(super) fn note(&mut self, anomaly: Anomaly, forbidden: bool, sighting: impl FnOnce() -> Sighting) {
+    pub(super) fn note(&mut self, anomaly: Anomaly, forbidden: bool, pending_case: impl FnOnce() -> PendingCase) {
         let entry = self.entries.entry(anomaly).or_default();
         entry.count += 1;
         entry.forbidden += u64::from(forbidden);
         if entry.sightings.len() < CASES_MAX {
-            entry.sightings.push(sighting());
+            entry.sightings.push(pending_case());
         }
     }
 
     /// All that was found; `describe` adds the log around a place.
-    pub(super) fn into_found(self, describe: impl Fn(Sighting) -> Case) -> BTreeMap<Anomaly, Found> {
+    pub(super) fn into_found(self, describe: impl Fn(PendingCase) -> Case) -> BTreeMap<Anomaly, Occurrences> {
         let found = |(anomaly, entry): (Anomaly, Entry)| {
             let cases = entry.sightings.into_iter().map(&describe).collect();
-            (anomaly, Found { count: entry.count, forbidden: entry.forbidden, cases })
+            (anomaly, Occurrences { count: entry.count, forbidden: entry.forbidden, cases })
         };
         self.entries.into_iter().map(found).collect()
     }

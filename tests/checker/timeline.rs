@@ -2,9 +2,9 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use super::report::FaultSeen;
+use super::report::FaultReport;
 
-/// Acknowledged sends per second without which a fault proves nothing, unless it finds transactions open.
+/// A fault counts only above this rate of acknowledged sends per second, or while transactions are open.
 pub(super) const RATE_MIN: f64 = 100.0;
 /// How far back the rate before a fault is taken.
 const RATE_WINDOW_NS: u64 = 5_000_000_000;
@@ -38,7 +38,7 @@ impl PendingSends {
 
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    pub(super) faults: Vec<FaultSeen>,
+    pub(super) faults: Vec<FaultReport>,
     /// The last fault is still active.
     under_way: bool,
     first_ns: Option<u64>,
@@ -105,8 +105,8 @@ impl Timeline {
         self.faults.len() - usize::from(self.under_way)
     }
 
-    /// The fault that a gap belongs to; the last where none began in it.
-    fn fault_of(&mut self, gap: Option<(u64, usize)>) -> Option<(&mut FaultSeen, u64)> {
+    /// Returns the fault that began during a gap, or else the latest fault.
+    fn fault_of(&mut self, gap: Option<(u64, usize)>) -> Option<(&mut FaultReport, u64)> {
         let (gap_ns, whose) = gap?;
         let place = whose.min(self.faults.len().checked_sub(1)?);
         Some((&mut self.faults[place], gap_ns))
@@ -124,6 +124,6 @@ impl Timeline {
         let rate_before = if seconds > 0.0 { acked as f64 / seconds } else { 0.0 };
         self.under_way = true;
         let (transactions, gap_ns, key_gap_ns, key) = (self.transactions, 0, 0, None);
-        self.faults.push(FaultSeen { kind, detail, time_ns, rate_before, transactions, gap_ns, key_gap_ns, key });
+        self.faults.push(FaultReport { kind, detail, time_ns, rate_before, transactions, gap_ns, key_gap_ns, key });
     }
 }

@@ -6,17 +6,17 @@ use super::{
     cycle::{self, Graph},
     key_log::Keys,
     line::Kind,
-    sends::{NO_TXN, NOWHERE, Sends, Sent},
+    sends::{NO_TXN, NOWHERE, Sends, SentValue},
     tally::Tally,
 };
 
 /// One transaction.
 #[derive(Debug)]
 pub(super) struct Txn {
-    /// Index of the line that began it.
+    /// The index of the line that started the transaction.
     pub(super) invoke: u64,
     pub(super) outcome: Kind,
-    /// Its values in `Sends`: the first, and how many.
+    /// The start and the length of the transaction's values in `Sends`.
     pub(super) sends: (u32, u32),
     /// Transactions whose values it polled.
     pub(super) read_from: Vec<u32>,
@@ -25,7 +25,7 @@ pub(super) struct Txn {
 }
 
 impl Txn {
-    fn sent<'a>(&self, sends: &'a Sends) -> &'a [Sent] {
+    fn sent<'a>(&self, sends: &'a Sends) -> &'a [SentValue] {
         let (first, count) = (self.sends.0 as usize, self.sends.1 as usize);
         sends.all.get(first..first + count).unwrap_or_default()
     }
@@ -60,7 +60,7 @@ fn torn(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
     for txn in txns {
         let sent = txn.sent(sends);
         let Some(seen) = sent.iter().find(|sent| sent.seen) else { continue };
-        let gone = |sent: &Sent| {
+        let gone = |sent: &SentValue| {
             let start = keys.logs[sent.key as usize].start;
             start > 0 && (sent.offset == NOWHERE || sends.last_offset(sent) < start)
         };
@@ -77,7 +77,7 @@ fn torn(txns: &[Txn], sends: &Sends, keys: &Keys, tally: &mut Tally) {
     }
 }
 
-pub(super) fn place(sent: &Sent) -> Option<(u32, i64)> {
+pub(super) fn place(sent: &SentValue) -> Option<(u32, i64)> {
     (sent.offset != NOWHERE).then_some((sent.key, sent.offset))
 }
 

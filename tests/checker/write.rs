@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use super::line::{Event, Function, Kind, Line, MicroOp, Operation, Polled, State};
+use super::line::{Event, Function, Kind, Line, MicroOp, Operation, PolledRecord, State};
 
 impl Kind {
     /// The name in a history.
@@ -147,7 +147,7 @@ fn by_key<T>(
     })
 }
 
-fn record(f: &mut Formatter<'_>, record: &Polled) -> fmt::Result {
+fn record(f: &mut Formatter<'_>, record: &PolledRecord) -> fmt::Result {
     write!(f, "[{},{}", record.offset, record.value)?;
     if let Some(flaw) = &record.flaw {
         write!(f, ",{}", Text(flaw))?;

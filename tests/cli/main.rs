@@ -7,10 +7,10 @@
     reason = "tests use real clocks, files and processes"
 )]
 
+mod addresses;
 mod consume;
 mod log_tools;
 mod produce;
-mod reach;
 mod results;
 mod server;
 mod topic;

@@ -19,10 +19,10 @@ fn check(broker: &Broker, words: usize, arguments: &[&str]) -> String {
 #[test]
 fn topics_groups_and_transactions() {
     let broker = broker().start();
-    let made = check(&broker, 2, &["topic", "create", "t", "u", "--config", "retention.ms=86400000"]);
-    assert!(made.starts_with(r#"{"topic":"t","created":true,"partitions":1,"replication_factor":1}"#), "{made}");
-    let there = check(&broker, 2, &["topic", "create", "t", "--if-not-exists"]);
-    assert!(there.contains("\"created\":false"), "{there}");
+    let created = check(&broker, 2, &["topic", "create", "t", "u", "--config", "retention.ms=86400000"]);
+    assert!(created.starts_with(r#"{"topic":"t","created":true,"partitions":1,"replication_factor":1}"#), "{created}");
+    let existing = check(&broker, 2, &["topic", "create", "t", "--if-not-exists"]);
+    assert!(existing.contains("\"created\":false"), "{existing}");
     assert!(check(&broker, 2, &["topic", "create", "v", "--dry-run"]).contains("\"created\":false"));
     check(&broker, 2, &["topic", "alter", "t", "-p", "2"]);
     check(&broker, 2, &["topic", "list", "--size"]);

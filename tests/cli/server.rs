@@ -44,8 +44,8 @@ fn unknown_settings_are_named_once_each_and_known_ones_act() {
     let path = file.path().to_string_lossy().into_owned();
     let broker = broker().argument("--config").argument(&path).start();
     assert_eq!(broker.printed().matches("made.up").count(), 1, "{}", broker.printed());
-    let made = crate::tidemark(&broker, &["topic", "create", "t"]).success();
-    assert!(made.contains("partitions 3"), "{made}");
+    let created = crate::tidemark(&broker, &["topic", "create", "t"]).success();
+    assert!(created.contains("partitions 3"), "{created}");
 }
 
 #[test]
@@ -77,8 +77,8 @@ fn a_file_of_settings_is_read_however_it_was_saved() {
     ];
     for (how, bytes) in files {
         let broker = started_with(&bytes);
-        let made = crate::tidemark(&broker, &["topic", "create", "t"]).success();
-        assert!(made.contains("partitions 3"), "{how}: {made}");
+        let created = crate::tidemark(&broker, &["topic", "create", "t"]).success();
+        assert!(created.contains("partitions 3"), "{how}: {created}");
         assert!(!broker.printed().contains("setting is known neither"), "{how}: {}", broker.printed());
     }
 }
@@ -112,7 +112,7 @@ fn the_levels_of_loggers_change_while_the_broker_runs() {
         incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
     };
     let broker = broker().start();
-    let told = |level: &'static str| {
+    let reported = |level: &'static str| {
         let config = AlterableConfig::default().with_name("tidemark_server.net".into()).with_value(Some(level.into()));
         let resource = AlterConfigsResource::default()
             .with_resource_type(8)
@@ -122,10 +122,10 @@ fn the_levels_of_loggers_change_while_the_broker_runs() {
         assert_eq!(broker.connect().ask(&request, 1).responses[0].error_code, 0);
     };
     drop(broker.connect());
-    told("DEBUG");
+    reported("DEBUG");
     harness::eventually("an event of that level", std::time::Duration::from_secs(10), || {
         drop(broker.connect());
         broker.printed().contains("connection closed").then_some(())
     });
-    told("WARN");
+    reported("WARN");
 }

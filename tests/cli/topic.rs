@@ -6,9 +6,9 @@ use crate::{broker, tidemark, tidemark_with, without_broker};
 fn a_topic_lives_from_create_to_delete() {
     let broker = broker().start();
     let run = |arguments: &[&str]| tidemark(&broker, arguments);
-    let made = run(&["topic", "create", "a", "b", "-p", "3", "--config", "retention.ms=5000"]).success();
+    let created = run(&["topic", "create", "a", "b", "-p", "3", "--config", "retention.ms=5000"]).success();
     assert_eq!(
-        made,
+        created,
         "topic a created: partitions 3, replication factor 1\ntopic b created: partitions 3, replication factor 1\n"
     );
     assert!(run(&["topic", "create", "a"]).failed().contains("TOPIC_ALREADY_EXISTS"));

@@ -1,6 +1,6 @@
 //! Compaction on a single broker.
 
-use harness::{BrokerOptions, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, eventually, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -27,13 +27,13 @@ fn the_last_value_of_each_key_stays_and_tombstones_go_in_time() {
         (0..16).for_each(|_| keyed.write(&[address], 100));
     }
     for keyed in [&kept, &gone] {
-        eventually("the sealed part shrinks", PATIENCE, || (keyed.bytes(broker.data()) < 1_300_000).then_some(()));
+        eventually("the sealed part shrinks", TIMEOUT, || (keyed.bytes(broker.data()) < 1_300_000).then_some(()));
     }
     assert!(plain.bytes(broker.data()) > 2_500_000);
     let (records, tombstones) = kept.check(address);
     assert!(records < 1400 && tombstones > 20, "{records} records, {tombstones} tombstones");
     // Tombstones in sealed segments expire even without further writes. Those in the active segment stay.
-    let of_active = eventually("tombstones go", PATIENCE, || {
+    let of_active = eventually("tombstones go", TIMEOUT, || {
         let (_, tombstones) = gone.check(address);
         let first = first_tombstone(&broker.kafka().to_string(), gone.topic)?;
         (first >= gone.written as i64 - 1100).then_some(tombstones)
@@ -64,11 +64,11 @@ fn first_tombstone(address: &str, topic: &str) -> Option<i64> {
     from.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
     consumer.assign(&from).unwrap();
     loop {
-        match consumer.poll(PATIENCE)? {
+        match consumer.poll(TIMEOUT)? {
             Ok(message) if message.payload().is_none() => return Some(message.offset()),
             Ok(_) => {}
             Err(rdkafka::error::KafkaError::PartitionEOF(_)) => {
-                let (_, end) = consumer.fetch_watermarks(topic, 0, PATIENCE).unwrap();
+                let (_, end) = consumer.fetch_watermarks(topic, 0, TIMEOUT).unwrap();
                 return Some(end);
             }
             Err(error) => panic!("{error}"),

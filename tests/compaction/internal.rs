@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use harness::{BrokerOptions, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, eventually, wait::TIMEOUT};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, CommitMode, Consumer},
@@ -32,7 +32,7 @@ impl TxnCounter {
         let mut reading = config.clone();
         reading.set("group.id", name).set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
         let producer: BaseProducer = config.set("transactional.id", name).set("linger.ms", "0").create().unwrap();
-        producer.init_transactions(PATIENCE).unwrap();
+        producer.init_transactions(TIMEOUT).unwrap();
         Self { topic, producer, group: reading.create().unwrap(), count: 0 }
     }
 
@@ -48,25 +48,25 @@ impl TxnCounter {
             let value = self.count.to_string();
             self.producer.begin_transaction().unwrap();
             self.producer.send(BaseRecord::<(), str>::to(self.topic).partition(0).payload(&value)).unwrap();
-            self.producer.commit_transaction(PATIENCE).unwrap();
+            self.producer.commit_transaction(TIMEOUT).unwrap();
             let place = self.partition(Offset::Offset(self.count));
             // A transaction writes its state three times.
             for _ in 0..3 {
                 // The commit fails while the client is looking for the coordinator.
-                eventually("a commit", PATIENCE, || self.group.commit(&place, CommitMode::Sync).ok());
+                eventually("a commit", TIMEOUT, || self.group.commit(&place, CommitMode::Sync).ok());
             }
         }
     }
 
     /// The group's offset is what was committed last, and the topic holds each record once.
     fn check(&self) {
-        let asked = || self.group.committed_offsets(self.partition(Offset::Invalid), PATIENCE).ok();
-        let committed = eventually("the committed offset", PATIENCE, asked);
+        let query = || self.group.committed_offsets(self.partition(Offset::Invalid), TIMEOUT).ok();
+        let committed = eventually("the committed offset", TIMEOUT, query);
         assert_eq!(committed.elements()[0].offset(), Offset::Offset(self.count), "{}", self.topic);
         self.group.assign(&self.partition(Offset::Beginning)).unwrap();
         for number in 1..=self.count {
-            let read = || Some(self.group.poll(PATIENCE)?.ok()?.payload()?.to_vec());
-            assert_eq!(eventually("a record", PATIENCE, read), number.to_string().as_bytes(), "{}", self.topic);
+            let read = || Some(self.group.poll(TIMEOUT)?.ok()?.payload()?.to_vec());
+            assert_eq!(eventually("a record", TIMEOUT, read), number.to_string().as_bytes(), "{}", self.topic);
         }
         self.group.unassign().unwrap();
     }
@@ -103,7 +103,7 @@ fn topics_of_coordinators_are_kept_small_and_hold_what_a_start_needs() {
     let mut broker = options().listen(address).start();
     for (place, topic) in INTERNAL.iter().enumerate() {
         // The active segment stays as it is.
-        eventually(&format!("{topic} shrinks"), PATIENCE, || (bytes(&data)[place] < 1_200_000).then_some(()));
+        eventually(&format!("{topic} shrinks"), TIMEOUT, || (bytes(&data)[place] < 1_200_000).then_some(()));
     }
     broker.kill();
     let _broker = options().listen(address).start();

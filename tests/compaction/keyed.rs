@@ -54,7 +54,7 @@ impl KeyedTopic {
         Self { topic, state: BTreeMap::new(), written: 0 }
     }
 
-    /// Writes records under `keys` keys, a fifth of them tombstones, all acknowledged by all.
+    /// Writes records for `keys` keys with `acks=all`. A fifth of them are tombstones.
     pub fn write(&mut self, addresses: &[SocketAddr], keys: usize) {
         block_on(async {
             let codec = Compression::ALL[self.written / ROUND % Compression::ALL.len()];

@@ -2,34 +2,32 @@
 
 use std::net::SocketAddr;
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 
 use crate::{
-    brokers::Three,
+    brokers::ThreeBrokers,
     keyed::{KeyedTopic, create},
 };
 
-fn addresses(three: &Three) -> Vec<SocketAddr> {
+fn addresses(three: &ThreeBrokers) -> Vec<SocketAddr> {
     three.all_running().map(harness::Broker::kafka).collect()
 }
 
-fn await_compacted(three: &Three, keyed: &KeyedTopic, brokers: &[usize]) {
+fn await_compacted(three: &ThreeBrokers, keyed: &KeyedTopic, brokers: &[usize]) {
     for id in brokers {
-        eventually("every replica is compacted", PATIENCE, || {
-            (keyed.bytes(&three.data(*id)) < 1_700_000).then_some(())
-        });
+        eventually("every replica is compacted", TIMEOUT, || (keyed.bytes(&three.data(*id)) < 1_700_000).then_some(()));
     }
 }
 
-fn in_sync(three: &Three, topic: &str, count: usize) {
-    eventually("all are in sync", PATIENCE, || {
+fn in_sync(three: &ThreeBrokers, topic: &str, count: usize) {
+    eventually("all are in sync", TIMEOUT, || {
         (three.partitions(topic)[0]["isr"].as_array().unwrap().len() == count).then_some(())
     });
 }
 
 #[test]
 fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
-    let mut three = Three::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
+    let mut three = ThreeBrokers::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
     let mut keyed = KeyedTopic::new("state");
     create(three.broker(1).kafka(), keyed.topic, 3, &[("delete.retention.ms", "0")]);
     (0..12).for_each(|_| keyed.write(&addresses(&three), 60));
@@ -62,13 +60,13 @@ fn replicas_compact_alone_and_a_late_one_gets_the_compacted_log() {
 
 #[test]
 fn a_replica_that_is_added_gets_the_compacted_log() {
-    let three = Three::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
+    let three = ThreeBrokers::start_with(|_, options| options.set("log.cleaner.backoff.ms", "50"));
     let mut keyed = KeyedTopic::new("grown");
     create(three.broker(1).kafka(), keyed.topic, 1, &[("delete.retention.ms", "0")]);
     (0..12).for_each(|_| keyed.write(&addresses(&three), 60));
     let home = three.partitions(keyed.topic)[0]["leader"].as_u64().unwrap() as usize;
     await_compacted(&three, &keyed, &[home]);
-    let moved = three.run(&["partition", "move", keyed.topic, "--to", "1,2,3"]).fine();
+    let moved = three.run(&["partition", "move", keyed.topic, "--to", "1,2,3"]).success();
     assert!(moved.contains(": done, on "), "{moved}");
     in_sync(&three, keyed.topic, 3);
     await_compacted(&three, &keyed, &[1, 2, 3]);

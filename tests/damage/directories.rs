@@ -7,7 +7,7 @@ use tidemark_client::{Producer, ProducerConfig, ProducerRecord, Start, admin::Ne
 
 use crate::{
     broker,
-    records::{TOPIC, block_on, check_whole, client, read, write},
+    records::{TOPIC, block_on, check_all, client, read, write},
 };
 
 fn create(broker: &Broker, topic: &str) {
@@ -82,7 +82,7 @@ fn a_partition_that_is_mounted_late_has_all_its_records() {
     }
     fs::rename(&elsewhere, &place).unwrap();
     let last = broker().data(first.data()).start();
-    check_whole(&last, 20);
+    check_all(&last, 20);
     write(&last, 20, 25);
-    check_whole(&last, 25);
+    check_all(&last, 25);
 }

@@ -9,7 +9,7 @@
 )]
 
 mod directories;
-mod endings;
+mod exits;
 mod records;
 mod refused;
 mod served;

@@ -15,7 +15,7 @@ use tidemark_client::{
     RetryConfig, Start,
 };
 
-/// The topic of these stories; one partition, made by its first record.
+/// The topic of these tests. It is created automatically with one partition.
 pub const TOPIC: &str = "readings";
 
 /// Runs to the end on a runtime of its own.
@@ -86,8 +86,8 @@ pub fn fetch_error(broker: &Broker, offset: i64, version: i16) -> i16 {
     broker.connect().ask(&request, version).responses[0].partitions[0].error_code
 }
 
-/// All of `0..count` is there, by offset and by time.
-pub fn check_whole(broker: &Broker, count: i64) {
+/// Checks that the records `0..count` can be read by offset and by time.
+pub fn check_all(broker: &Broker, count: i64) {
     assert_eq!(read(broker, Start::Earliest).unwrap(), (0..count).collect::<Vec<_>>());
     let middle = count / 2;
     assert_eq!(read(broker, Start::Timestamp(middle * 1000)).unwrap(), (middle..count).collect::<Vec<_>>());

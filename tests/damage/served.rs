@@ -7,7 +7,7 @@ use tidemark_client::Start;
 
 use crate::{
     broker,
-    records::{TOPIC, check_whole, fetch_error, files, flip, read, write, write_once},
+    records::{TOPIC, check_all, fetch_error, files, flip, read, write, write_once},
 };
 
 /// KAFKA_STORAGE_ERROR.
@@ -30,14 +30,14 @@ fn derived_files_that_are_corrupt_or_missing_are_rebuilt() {
         }
     }
     let mut second = broker().data(first.data()).start();
-    check_whole(&second, 60);
+    check_all(&second, 60);
     write(&second, 60, 70);
     second.kill();
     for suffix in [".index", ".snapshot", "leader-epoch-checkpoint"] {
         files(&log, suffix).iter().for_each(|path| fs::remove_file(path).unwrap());
     }
     let third = broker().data(first.data()).start();
-    check_whole(&third, 70);
+    check_all(&third, 70);
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_journal_corrupted_after_kill_is_repaired_from_the_segments() {
     // Corrupt a record that a later one proves to be synced.
     flip(&journal, 9000);
     let second = broker().data(first.data()).start();
-    check_whole(&second, 40);
+    check_all(&second, 40);
     assert!(second.printed().contains("journal is damaged"), "{}", second.printed());
 }
 
@@ -129,15 +129,15 @@ fn a_disk_without_space_refuses_writes_and_serves_reads() {
     let full = broker().data(first.data()).set("tidemark.disk.reserve.bytes", "9000000000000000000").start();
     let refused = write_once(&full).expect_err("no room");
     assert!(refused.to_string().contains("KAFKA_STORAGE_ERROR"), "{refused}");
-    check_whole(&full, 10);
+    check_all(&full, 10);
     drop(full);
-    let room = broker().data(first.data()).start();
-    write(&room, 10, 12);
-    check_whole(&room, 12);
+    let with_space = broker().data(first.data()).start();
+    write(&with_space, 10, 12);
+    check_all(&with_space, 12);
 }
 
 /// Flips bits of a file that others have open.
-fn rot(path: &Path, place: u64) {
+fn corrupt_byte(path: &Path, place: u64) {
     let file = fs::OpenOptions::new().read(true).write(true).open(path).unwrap();
     let mut byte = [0];
     file.read_exact_at(&mut byte, place).unwrap();
@@ -153,7 +153,7 @@ fn corruption_in_a_closed_segment_is_found_by_the_running_broker() {
     let base = |place: usize| segments[place].file_stem().unwrap().to_str().unwrap().parse::<i64>().unwrap();
     assert!(first.metrics().contains("\ntidemark_log_damages 0\n"));
     // In the middle of some record's value.
-    rot(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
+    corrupt_byte(&segments[2], fs::metadata(&segments[2]).unwrap().len() / 2);
     eventually("the scrubber finds the corruption", Duration::from_secs(30), || {
         first.printed().contains("corruption in a sealed segment").then_some(())
     });

@@ -1,57 +1,57 @@
 //! The intended differences from Apache Kafka 4.3, each with its reason. There may be at most 15, and none in an error
 //! code.
 
-use crate::compare::Allowed;
+use crate::compare::AllowedDifference;
 
 /// The allowed differences.
-pub const ALLOWED: &[Allowed] = &[
-    Allowed {
+pub const ALLOWED: &[AllowedDifference] = &[
+    AllowedDifference {
         case: "ApiVersions*",
         path: "api_keys*",
         reason: "only the served APIs are listed, up to the versions of Kafka 4.1 that kafka-protocol knows",
     },
-    Allowed {
+    AllowedDifference {
         case: "ApiVersions*",
         path: "*features*",
         reason: "unsupported features (KRaft, share groups, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
     },
-    Allowed {
+    AllowedDifference {
         case: "*",
         path: "*configs[name=tidemark.*",
         reason: "topic configs of our own: volatile topics, and checks of compressed records",
     },
-    Allowed {
+    AllowedDifference {
         case: "*",
         path: "*configs[name=write.caching]*",
         reason: "a topic config of our own: when acks=all waits for the disk",
     },
-    Allowed { case: "*", path: "*configs.len", reason: "the three topic configs of our own are listed too" },
-    Allowed {
+    AllowedDifference { case: "*", path: "*configs.len", reason: "the three topic configs of our own are listed too" },
+    AllowedDifference {
         case: "*",
         path: "*error_message",
         reason: "error messages are Tidemark's own, and a success has none; Kafka sometimes sends the name of NONE",
     },
-    Allowed {
+    AllowedDifference {
         case: "*",
         path: "*configs[name=min.insync.replicas].config_source",
         reason: "Kafka writes it as a setting of the whole cluster when it formats one; here it is a default",
     },
-    Allowed {
+    AllowedDifference {
         case: "DescribeLogDirs*",
         path: "*partition_size",
         reason: "a segment opens with a header frame, and holds internal frames",
     },
-    Allowed {
+    AllowedDifference {
         case: "Produce, packed, *",
         path: "*record_errors*",
         reason: "compressed records are validated by their batch header, so one entry covers all of them",
     },
-    Allowed {
+    AllowedDifference {
         case: "ListOffsets after all are gone, -3",
         path: "topics[*].partitions[*].*",
         reason: "Kafka returns an unreadable record below the log start offset; Tidemark returns none",
     },
-    Allowed {
+    AllowedDifference {
         case: "Fetch, records with offset deltas 1, 1, 2",
         path: "*records*",
         reason: "each record gets its own offset, as in Kafka when it compresses; otherwise Kafka assigns 1 twice, and consumers skip the second record",

@@ -16,7 +16,7 @@ use crate::{
         scenario::{self, allow, any_acl},
     },
     compare, lines,
-    peer::{PATIENCE, Peer},
+    peer::{Peer, TIMEOUT},
 };
 
 /// The host of the ACLs that are only stored and listed.
@@ -29,7 +29,7 @@ fn permissions_are_checked_as_in_kafka() {
     let broker = scenario::SETTINGS.iter().fold(options, |options, (key, value)| options.set(key, value)).start();
     let ((ours, _), (theirs, unexpected)) = (record(broker.kafka()), record(kafka.kafka()));
     let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
-    println!("{} cases", theirs.answers.len());
+    println!("{} cases", theirs.responses.len());
     assert!(
         left.is_empty() && unexpected.is_empty(),
         "{}\nKafka contradicts these cases: {unexpected:#?}",
@@ -64,7 +64,7 @@ fn acls(peer: &mut Peer) {
     ];
     peer.ask("CreateAcls, valid and invalid", &CreateAclsRequest::default().with_creations(creations), 3);
     let all = any_acl().with_host_filter(Some(text(&HOST.to_string())));
-    eventually("the ACLs are listed", PATIENCE, || (peer.prepare(&all, 3).resources.len() == 4).then_some(()));
+    eventually("the ACLs are listed", TIMEOUT, || (peer.prepare(&all, 3).resources.len() == 4).then_some(()));
     for pattern in 1..=4 {
         for name in [None, Some("foo"), Some("f"), Some("*"), Some("fooa")] {
             let filter = all.clone().with_pattern_type_filter(pattern).with_resource_name_filter(name.map(text));
@@ -109,7 +109,7 @@ fn credentials(peer: &mut Peer) {
         0,
     );
     let all = DescribeUserScramCredentialsRequest::default().with_users(None);
-    eventually("the user is listed", PATIENCE, || {
+    eventually("the user is listed", TIMEOUT, || {
         peer.prepare(&all, 0).results.into_iter().find(|user| &*user.user == "carol")
     });
     peer.ask("DescribeUserScramCredentials, after changes", &all, 0);

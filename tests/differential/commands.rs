@@ -25,8 +25,8 @@ fn limit(kafka: &Apache, quotas: &[(&str, f64)]) {
     let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text("tidemark-cli")));
     let ops = quotas.iter().map(|(key, value)| OpData::default().with_key(text(key)).with_value(*value));
     let entry = EntryData::default().with_entity(vec![entity]).with_ops(ops.collect());
-    let answer = kafka.connect().ask(&AlterClientQuotasRequest::default().with_entries(vec![entry]), 1);
-    assert_eq!(answer.entries[0].error_code, 0, "{answer:?}");
+    let response = kafka.connect().ask(&AlterClientQuotasRequest::default().with_entries(vec![entry]), 1);
+    assert_eq!(response.entries[0].error_code, 0, "{response:?}");
 }
 
 #[test]
@@ -37,8 +37,8 @@ fn work_above_a_quota_takes_longer_and_is_done() {
     limit(&kafka, &quotas);
     // Each takes more than a window's worth.
     for topic in ["t", "u", "v"] {
-        let made = tidemark(&kafka, &["topic", "create", topic, "--partitions", "10"]).0;
-        assert_eq!(made, format!("topic {topic} created: partitions 10, replication factor 1\n"));
+        let created = tidemark(&kafka, &["topic", "create", topic, "--partitions", "10"]).0;
+        assert_eq!(created, format!("topic {topic} created: partitions 10, replication factor 1\n"));
     }
     let dir = tempfile::tempdir().unwrap();
     let lines: String = (0..500).map(|line| format!("{line:>1000}\n")).collect();
@@ -63,12 +63,12 @@ fn a_share_group_is_described_like_any_other() {
             .with_member_epoch(epoch)
             .with_subscribed_topic_names(Some(vec![TopicName(text("t"))]))
     };
-    harness::eventually("the member has joined", harness::wait::PATIENCE, || {
+    harness::eventually("the member has joined", harness::wait::TIMEOUT, || {
         (connection.ask(&joins(0), 1).error_code == 0).then_some(())
     });
     assert!(tidemark(&kafka, &["group", "list"]).0.contains("sharers"));
-    let said = tidemark(&kafka, &["group", "describe", "sharers"]).0;
-    assert!(said.starts_with("share group sharers: Stable, ") && said.contains("members 1"), "{said}");
-    let said = tidemark(&kafka, &["group", "describe", "sharers", "--json"]).0;
-    assert!(said.contains("\"protocol_type\":\"share\"") && said.contains("7y5Oug7oTRCCPU1uvrHEXA"), "{said}");
+    let output = tidemark(&kafka, &["group", "describe", "sharers"]).0;
+    assert!(output.starts_with("share group sharers: Stable, ") && output.contains("members 1"), "{output}");
+    let output = tidemark(&kafka, &["group", "describe", "sharers", "--json"]).0;
+    assert!(output.contains("\"protocol_type\":\"share\"") && output.contains("7y5Oug7oTRCCPU1uvrHEXA"), "{output}");
 }

@@ -1,10 +1,10 @@
-//! Two peers' answers side by side: what differs, and which differences are allowed and why.
+//! Compares the responses of two brokers and filters out the allowed differences.
 
 use crate::peer::Peer;
 
 /// An allowed difference: the cases and paths that it covers (`*` is a wildcard), and the reason.
 #[derive(Debug, Clone, Copy)]
-pub struct Allowed {
+pub struct AllowedDifference {
     pub case: &'static str,
     pub path: &'static str,
     pub reason: &'static str,
@@ -29,8 +29,9 @@ impl std::fmt::Display for Difference {
 pub fn differences(ours: &Peer, theirs: &Peer) -> Vec<Difference> {
     let mut out = Vec::new();
     let absent = || "absent".to_owned();
-    for case in ours.answers.keys().chain(theirs.answers.keys().filter(|case| !ours.answers.contains_key(*case))) {
-        let (Some(left), Some(right)) = (ours.answers.get(case), theirs.answers.get(case)) else {
+    for case in ours.responses.keys().chain(theirs.responses.keys().filter(|case| !ours.responses.contains_key(*case)))
+    {
+        let (Some(left), Some(right)) = (ours.responses.get(case), theirs.responses.get(case)) else {
             out.push(Difference { case: case.clone(), path: "case".to_owned(), ours: absent(), theirs: absent() });
             continue;
         };
@@ -51,7 +52,10 @@ pub fn differences(ours: &Peer, theirs: &Peer) -> Vec<Difference> {
 }
 
 /// The differences that no row allows, and the rows that allowed nothing.
-pub fn judge<'a>(found: &[Difference], allowed: &'a [Allowed]) -> (Vec<Difference>, Vec<&'a Allowed>) {
+pub fn judge<'a>(
+    found: &[Difference],
+    allowed: &'a [AllowedDifference],
+) -> (Vec<Difference>, Vec<&'a AllowedDifference>) {
     let mut used = vec![false; allowed.len()];
     let mut left = Vec::new();
     for difference in found {
@@ -91,7 +95,10 @@ mod tests {
                 && !like("a*c", "abd")
                 && !like("a", "ab")
         );
-        let rows = [Allowed { case: "x *", path: "*", reason: "" }, Allowed { case: "y", path: "size", reason: "" }];
+        let rows = [
+            AllowedDifference { case: "x *", path: "*", reason: "" },
+            AllowedDifference { case: "y", path: "size", reason: "" },
+        ];
         let found = [
             difference("x 1", "a.b"),
             difference("x 2", "topics[0].error_code"),

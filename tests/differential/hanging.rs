@@ -16,9 +16,9 @@ pub fn tidemark(kafka: &Apache, arguments: &[&str]) -> (String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidemark"));
     command.args(arguments).env("TIDEMARK_BOOTSTRAP", kafka.kafka().to_string()).env_remove("TIDEMARK_LOG");
     let output = command.stdin(Stdio::null()).output().expect("the binary");
-    let said = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
-    assert!(output.status.success(), "{arguments:?}: {said:?}");
-    said
+    let printed = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+    assert!(output.status.success(), "{arguments:?}: {printed:?}");
+    printed
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The same requests, byte for byte, to Tidemark and to Apache Kafka; the decoded answers compared field by field.
 //!
 //! Needs Java and `shared/kafka`, so it is no part of a plain `cargo test`: `.ci/run` and `just differential` run it
-//! with `--features differential`. Stories hold the requests, `allowed` the differences that may be, `apart` the
+//! with `--features differential`. Stories hold the requests, `allowed` the differences that may be, `deviations` the
 //! requests that are answered otherwise on purpose.
 #![allow(
     clippy::disallowed_methods,
@@ -12,12 +12,12 @@
 )]
 
 mod allowed;
-mod apart;
 #[path = "../security/api_cases/mod.rs"]
 mod api_cases;
 mod authorization;
 mod commands;
 mod compare;
+mod deviations;
 mod hanging;
 mod peer;
 mod stories;
@@ -44,17 +44,16 @@ fn kafka() -> Apache {
     Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), KAFKA_SETTINGS)
 }
 
-/// Two peers at one Kafka, told apart by their topics: the comparer must find nothing, and a planted difference at
-/// once.
+/// Two peers use different topics on one Kafka. The comparison must find only a planted difference.
 #[test]
 fn kafka_agrees_with_itself_and_a_planted_difference_is_found() {
     let kafka = kafka();
     let (mut one, mut two) = (Peer::new(kafka.kafka(), &unique("a-")), Peer::new(kafka.kafka(), &unique("b-")));
     let mut cases = 0;
     for story in stories::ALL.iter().filter(|story| story.repeatable) {
-        (story.tell)(&mut one);
-        (story.tell)(&mut two);
-        cases = one.answers.len();
+        (story.run)(&mut one);
+        (story.run)(&mut two);
+        cases = one.responses.len();
     }
     let found = compare::differences(&one, &two);
     assert!(found.is_empty(), "{} differences between Kafka and itself:\n{}", found.len(), lines(&found));
@@ -78,14 +77,14 @@ fn tidemark_answers_as_kafka_does() {
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
     let only = std::env::var("STORY").unwrap_or_default();
     for story in stories::ALL.iter().filter(|story| story.name.contains(&only)) {
-        (story.tell)(&mut theirs);
-        (story.tell)(&mut ours);
+        (story.run)(&mut theirs);
+        (story.run)(&mut ours);
     }
     let found = compare::differences(&ours, &theirs);
     let (left, unused) = compare::judge(&found, allowed::ALLOWED);
     println!(
         "{} cases, {} differences, {} of them allowed",
-        theirs.answers.len(),
+        theirs.responses.len(),
         found.len(),
         found.len() - left.len()
     );
@@ -94,8 +93,8 @@ fn tidemark_answers_as_kafka_does() {
     if "apart".contains(&only) {
         let prefix = unique("e-");
         let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-        let found = apart::differences(&mut ours, &mut theirs);
-        println!("{} cases apart", apart::APART.len());
+        let found = deviations::differences(&mut ours, &mut theirs);
+        println!("{} cases apart", deviations::DEVIATIONS.len());
         assert!(found.is_empty(), "{}", found.join("\n"));
     }
 }
@@ -108,10 +107,10 @@ fn transactions_are_as_in_kafka() {
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(key, value).start();
     let prefix = unique("f-");
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-    stories::transactions::tell(&mut theirs);
-    stories::transactions::tell(&mut ours);
+    stories::transactions::run(&mut theirs);
+    stories::transactions::run(&mut ours);
     let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
-    println!("{} cases", theirs.answers.len());
+    println!("{} cases", theirs.responses.len());
     assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
 }
 
@@ -140,10 +139,10 @@ fn transactions_are_coordinated_as_in_kafka() {
         .start();
     let prefix = unique("g-");
     let (mut ours, mut theirs) = (Peer::new(broker.kafka(), &prefix), Peer::new(kafka.kafka(), &prefix));
-    stories::coordinated::tell(&mut theirs);
-    stories::coordinated::tell(&mut ours);
+    stories::coordinated::run(&mut theirs);
+    stories::coordinated::run(&mut ours);
     let (left, _) = compare::judge(&compare::differences(&ours, &theirs), allowed::ALLOWED);
-    println!("{} cases", theirs.answers.len());
+    println!("{} cases", theirs.responses.len());
     assert!(left.is_empty(), "{} differences that no row allows:\n{}", left.len(), lines(&left));
 }
 
@@ -154,7 +153,7 @@ fn retention_leaves_what_kafka_leaves() {
     let kafka = Apache::start(Path::new(env!("CARGO_MANIFEST_DIR")), &[often, ("log.initial.task.delay.ms", "0")]);
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark")).set(often.0, often.1).start();
     for address in [kafka.kafka(), broker.kafka()] {
-        stories::retention::tell(&mut Peer::new(address, &unique("r-")));
+        stories::retention::run(&mut Peer::new(address, &unique("r-")));
     }
 }
 
@@ -165,8 +164,8 @@ fn the_list_of_differences_stays_short() {
         assert!(!row.path.contains("error_code"), "an error code may never differ: {row:?}");
         assert!(row.reason.len() > 20, "the row needs a reason: {row:?}");
     }
-    assert!(apart::APART.len() <= 20);
-    for row in apart::APART {
+    assert!(deviations::DEVIATIONS.len() <= 20);
+    for row in deviations::DEVIATIONS {
         assert!(
             row.kafka != row.ours && !row.rule.is_empty(),
             "the outcomes are equal, or the rule is missing: {}",

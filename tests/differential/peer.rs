@@ -26,10 +26,10 @@ use crate::tree::{self, Leaves};
 
 /// A number within this many milliseconds of the current time is treated as a timestamp.
 const NOW_MS: i64 = 6 * 60 * 60 * 1000;
-/// How long a broker may take for an answer.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a broker may take for a response.
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A broker and what it has answered.
+/// A connection to a broker and its recorded responses.
 pub struct Peer {
     address: SocketAddr,
     connection: Connection,
@@ -38,11 +38,11 @@ pub struct Peer {
     producer_ids: BTreeMap<String, usize>,
     member_ids: BTreeMap<String, usize>,
     base_epoch: i32,
-    /// Case → its answer's leaves.
-    pub answers: BTreeMap<String, Leaves>,
+    /// Case → its response's leaves.
+    pub responses: BTreeMap<String, Leaves>,
 }
 
-/// A field that every answer has, for what happened instead of or besides a message.
+/// An extra field in each recorded response for outcomes such as a closed connection.
 const OUTCOME: &str = "outcome";
 
 impl Peer {
@@ -56,7 +56,7 @@ impl Peer {
             producer_ids: BTreeMap::new(),
             member_ids: BTreeMap::new(),
             base_epoch: 0,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
         }
     }
 
@@ -76,8 +76,8 @@ impl Peer {
     }
 
     /// How long to wait for answers from now on.
-    pub fn be_patient(&mut self, limit: Duration) {
-        self.connection.set_patience(limit);
+    pub fn set_timeout(&mut self, limit: Duration) {
+        self.connection.set_timeout(limit);
     }
 
     /// Waits for a transaction's coordinator, which Kafka creates on first use. Returns at once if the broker does not
@@ -89,7 +89,7 @@ impl Peer {
         }
         let keys = vec![StrBytes::from_string(transactional_id.to_owned())];
         let request = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(keys);
-        harness::eventually("a coordinator", PATIENCE, || {
+        harness::eventually("a coordinator", TIMEOUT, || {
             let response = self.prepare(&request, 4);
             response.coordinators.iter().all(|found| found.error_code == 0).then_some(())
         });
@@ -100,7 +100,7 @@ impl Peer {
         let (name, id) = (self.text(group), GroupId(self.text(group)));
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![name]);
         let describe = DescribeGroupsRequest::default().with_groups(vec![id]);
-        harness::eventually("a group's coordinator", PATIENCE, || {
+        harness::eventually("a group's coordinator", TIMEOUT, || {
             let found = self.prepare(&find, 4);
             (found.coordinators[0].error_code == 0 && self.prepare(&describe, 5).groups[0].error_code == 0)
                 .then_some(())
@@ -114,7 +114,7 @@ impl Peer {
         PendingRequest { connection, version, request: std::marker::PhantomData }
     }
 
-    /// Waits for that answer, and keeps it.
+    /// Waits for the pending response and records it.
     pub fn finish<R: Request<Response: std::fmt::Debug>>(
         &mut self,
         case: &str,
@@ -122,7 +122,7 @@ impl Peer {
     ) -> R::Response {
         let bytes = begun.connection.read_frame().unwrap_or_else(|error| panic!("{case}: {} {error}", self.address));
         let bytes = bytes.unwrap_or_else(|| panic!("{case}: {} closed", self.address));
-        self.keep_answer::<R>(case, &bytes, begun.version)
+        self.record_response::<R>(case, &bytes, begun.version)
     }
 
     /// Sends a request, and stores and returns the response. Returns `None` if the broker closed the connection.
@@ -152,10 +152,10 @@ impl Peer {
             }
         };
         assert_eq!(bytes.get(..4), request.get(4..8), "{case}: correlation id");
-        Some(self.keep_answer::<R>(case, &bytes, version))
+        Some(self.record_response::<R>(case, &bytes, version))
     }
 
-    fn keep_answer<R: Request<Response: std::fmt::Debug>>(
+    fn record_response<R: Request<Response: std::fmt::Debug>>(
         &mut self,
         case: &str,
         bytes: &Bytes,
@@ -181,11 +181,11 @@ impl Peer {
     }
 
     /// Sends a request that must not be answered, and keeps whether the connection still serves afterwards.
-    pub fn tell<R: Request>(&mut self, case: &str, request: &R, version: i16) {
+    pub fn send_without_response<R: Request>(&mut self, case: &str, request: &R, version: i16) {
         let sent = self.connection.send(&harness::frame(&encode_request(request, version, 7)));
         let probe = encode_request(&MetadataRequest::default().with_topics(Some(Vec::new())), 4, 8);
-        let answer = sent.and_then(|()| self.connection.exchange(&probe));
-        let outcome = match answer {
+        let response = sent.and_then(|()| self.connection.exchange(&probe));
+        let outcome = match response {
             Ok(Some(bytes)) => format!("next answer has correlation id {:02x?}", &bytes[..4]),
             Ok(None) => {
                 self.connection = connect(self.address);
@@ -199,8 +199,8 @@ impl Peer {
     /// Sends raw bytes as they are, no length in front, and keeps whether the broker closed.
     pub fn send_raw(&mut self, case: &str, bytes: &[u8]) {
         let mut connection = connect(self.address);
-        let answer = connection.send(bytes).map(|()| connection.read_frame());
-        let outcome = match answer {
+        let response = connection.send(bytes).map(|()| connection.read_frame());
+        let outcome = match response {
             Ok(Ok(Some(bytes))) => format!("answered {:02x?}", &bytes[..]),
             Ok(Ok(None)) | Err(_) => "closed".to_owned(),
             Ok(Err(error)) => format!("neither answer nor close: {error}"),
@@ -217,7 +217,7 @@ impl Peer {
     pub fn await_topic(&mut self, name: &str, partitions: usize) -> Uuid {
         let topic = MetadataRequestTopic::default().with_name(Some(self.topic(name)));
         let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-        let (id, epoch) = harness::eventually("the topic has leaders", PATIENCE, || {
+        let (id, epoch) = harness::eventually("the topic has leaders", TIMEOUT, || {
             let response: MetadataResponse = self.connection.ask(&request, 12);
             let topic = response.topics.first()?;
             let led = topic
@@ -228,12 +228,12 @@ impl Peer {
             (topic.error_code == 0 && led == partitions).then(|| (topic.topic_id, topic.partitions[0].leader_epoch))
         });
         // Kafka shows a leader before that broker knows that it is one.
-        let asked = (0..partitions)
+        let requested = (0..partitions)
             .map(|index| ListOffsetsPartition::default().with_partition_index(index as i32).with_timestamp(-2));
-        let asked = ListOffsetsTopic::default().with_name(self.topic(name)).with_partitions(asked.collect());
-        let asked = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![asked]);
-        harness::eventually("the leader is ready", PATIENCE, || {
-            let response = self.connection.ask(&asked, 3);
+        let requested = ListOffsetsTopic::default().with_name(self.topic(name)).with_partitions(requested.collect());
+        let requested = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![requested]);
+        harness::eventually("the leader is ready", TIMEOUT, || {
+            let response = self.connection.ask(&requested, 3);
             response.topics[0].partitions.iter().all(|partition| partition.error_code == 0).then_some(())
         });
         self.base_epoch = epoch;
@@ -242,7 +242,7 @@ impl Peer {
     }
 
     fn keep(&mut self, case: &str, leaves: Leaves) {
-        let before = self.answers.insert(case.to_owned(), leaves);
+        let before = self.responses.insert(case.to_owned(), leaves);
         assert!(before.is_none(), "two cases are named {case}");
     }
 
@@ -289,7 +289,7 @@ fn is_kafkas_uuid(value: &str) -> bool {
     value.len() == 22 && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
-/// Whether a broker has made up this member id.
+/// Whether a broker generated this member id.
 fn is_given_out(member_id: &str) -> bool {
     let at = member_id.len().saturating_sub(UUID_LEN);
     member_id.get(at..).is_some_and(|id| id.len() == UUID_LEN && Uuid::parse_str(id).is_ok())
@@ -310,6 +310,6 @@ pub fn now_ms() -> i64 {
 
 fn connect(address: SocketAddr) -> Connection {
     let connection = Connection::open(address);
-    connection.set_patience(PATIENCE);
+    connection.set_timeout(TIMEOUT);
     connection
 }

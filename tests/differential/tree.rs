@@ -1,4 +1,4 @@
-//! An answer as a map from path to value, read from its `Debug` text: every field of every message, none named here.
+//! A response as a map from path to value, read from its `Debug` text: every field of every message, none named here.
 //!
 //! Elements of an array are named by what identifies them (`topics[name=a].partitions[partition_index=0]`), so that
 //! order does not count. Record batches are taken apart, header field by header field.

@@ -49,7 +49,7 @@ fn internal_frames_are_read_alike() {
     assert!(segments > 3, "{segments} segments");
 }
 
-/// The index of aborted transactions has Kafka's bytes, and the markers are what Kafka takes for markers.
+/// Kafka's tool reads the index of aborted transactions and recognises the markers.
 #[test]
 fn transactions_are_read_alike() {
     let dir = tempfile::tempdir().unwrap();
@@ -71,9 +71,9 @@ fn transactions_are_read_alike() {
     let dumped = |file: &str| {
         let path = dir.join(file);
         let dumped = tool(repository, &["kafka-dump-log", "--deep-iteration", "--files", path.to_str().unwrap()]);
-        let said = String::from_utf8(dumped.stdout).unwrap();
-        assert!(dumped.status.success(), "{said}");
-        said
+        let output = String::from_utf8(dumped.stdout).unwrap();
+        assert!(dumped.status.success(), "{output}");
+        output
     };
     let aborted = dumped("00000000000000000000.txnindex");
     let entries: Vec<_> = aborted.lines().filter(|line| line.starts_with("version:")).collect();

@@ -59,7 +59,7 @@ fn commit(joined: Option<&JoinResponse>, offset: i64, retention_time_ms: Option<
     CommitOffsets {
         group_id: GROUP.to_owned(),
         generation_id: joined.map_or(-1, |joined| joined.generation_id),
-        speaks_member_epochs: true,
+        supports_member_epochs: true,
         member_id: joined.map(|joined| joined.member_id.clone()).unwrap_or_default(),
         group_instance_id: None,
         retention_time_ms,
@@ -128,7 +128,7 @@ fn kafkas_tool_reads_what_the_coordinator_writes() {
         storage.close().unwrap();
         member_id
     });
-    let said = dumped(&data);
+    let output = dumped(&data);
     let (group, offset) = (
         r#""type":"2","data":{"group":"readers"}} payload: "#,
         r#""type":"1","data":{"group":"readers","topic":"t","partition":3}} payload: "#,
@@ -152,7 +152,7 @@ fn kafkas_tool_reads_what_the_coordinator_writes() {
         format!("{offset}<DELETE>"),
         format!("{group}<DELETE>"),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(output, expected);
 }
 
 /// The keys and values as Kafka's tool prints them, without each key's opening brace.
@@ -210,14 +210,14 @@ fn kafkas_tool_reads_groups_under_the_consumer_protocol() {
         stop.send_replace(true);
         storage.close().unwrap();
     });
-    let said = dumped(&data);
+    let output = dumped(&data);
     let member = r#""type":"5","data":{"groupId":"readers","memberId":"m"}} payload: {"version":"0","data":{"instanceId":"one","rackId":null,"clientId":"client","clientHost":"/127.0.0.1","subscribedTopicNames":["t"],"subscribedTopicRegex":"u.*","rebalanceTimeoutMs":300000,"serverAssignor":"range","classicMemberMetadata":null}}"#;
-    assert!(said.iter().any(|line| line == member), "{said:#?}");
+    assert!(output.iter().any(|line| line == member), "{output:#?}");
     let current = r#""memberEpoch":2,"previousMemberEpoch":0,"state":0,"assignedPartitions":[{"topicId":"AAAAAAAAAAAAAAAAAAAACA","partitions":[0],"assignmentEpochs":[2]}],"partitionsPendingRevocation":[]"#;
-    assert!(said.iter().any(|line| line.contains(r#""type":"8""#) && line.contains(current)), "{said:#?}");
+    assert!(output.iter().any(|line| line.contains(r#""type":"8""#) && line.contains(current)), "{output:#?}");
     // Each kind of record (group, member, target epoch, target, current assignment) is written, decoded and deleted.
     for kind in [3, 5, 6, 7, 8] {
-        let of_kind: Vec<_> = said.iter().filter(|line| line.starts_with(&format!(r#""type":"{kind}""#))).collect();
+        let of_kind: Vec<_> = output.iter().filter(|line| line.starts_with(&format!(r#""type":"{kind}""#))).collect();
         assert!(of_kind.first().is_some_and(|line| line.contains(r#""version":"0""#)), "{kind}: {of_kind:?}");
         assert!(of_kind.last().is_some_and(|line| line.ends_with("<DELETE>")), "{kind}: {of_kind:?}");
     }

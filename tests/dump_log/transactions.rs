@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use harness::{BrokerOptions, Connection, apache, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, Connection, apache, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         AddPartitionsToTxnRequest, CreateTopicsRequest, DescribeTransactionsRequest, EndTxnRequest,
@@ -24,13 +24,13 @@ fn id() -> TransactionalId {
 
 fn await_state(connection: &mut Connection, state: &str) {
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]);
-    eventually(state, PATIENCE, || {
+    eventually(state, TIMEOUT, || {
         let found = connection.ask(&request, 0).transaction_states.remove(0);
         (&*found.transaction_state == state).then_some(())
     });
 }
 
-/// A transaction that is committed, and one that nothing was written in.
+/// Runs one committed transaction and one without records.
 fn live(connection: &mut Connection) {
     let topic =
         CreatableTopic::default().with_name(TopicName(text("t"))).with_num_partitions(2).with_replication_factor(1);
@@ -42,9 +42,9 @@ fn live(connection: &mut Connection) {
         .with_transaction_timeout_ms(60_000)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
-    let producer = eventually("the id is taken", PATIENCE, || {
-        let answer = connection.ask(&init, 4);
-        (answer.error_code == 0).then_some(answer)
+    let producer = eventually("the id is taken", TIMEOUT, || {
+        let response = connection.ask(&init, 4);
+        (response.error_code == 0).then_some(response)
     });
     let topic = AddPartitionsToTxnTopic::default().with_name(TopicName(text("t"))).with_partitions(vec![0, 1]);
     let added = AddPartitionsToTxnTransaction::default()

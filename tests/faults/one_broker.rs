@@ -9,7 +9,7 @@ use harness::{
     rig::{Fault, Fleet, Network, Volume},
 };
 
-use crate::run::{IMPATIENT, PATIENT, Run, alone};
+use crate::run::{LONG_TIMEOUT, Run, SHORT_TIMEOUT, alone};
 
 /// The size of a fillable disk, enough for the journal and a short run.
 const VOLUME_BYTES: u64 = 320 << 20;
@@ -18,7 +18,7 @@ fn prepare(name: &'static str) -> Run {
     let alone = alone();
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
     // The id that a broker has if none is set.
-    Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], PATIENT, alone)
+    Run::prepare(name, Fleet::start(vec![broker]), None, vec![1], LONG_TIMEOUT, alone)
 }
 
 /// No acknowledged record is lost, duplicated or reordered, and no phantom record is read.
@@ -39,14 +39,14 @@ fn slow_and_full_disks_show_no_anomaly() {
     let Some(volume) = Volume::mount(VOLUME_BYTES) else { return };
     let broker = BrokerOptions::new(env!("CARGO_BIN_EXE_tidemark"));
     let fleet = Fleet::start_over(vec![broker], vec![volume.path().join("data")]);
-    let mut run = Run::prepare("disks", fleet, None, vec![1], PATIENT, alone);
+    let mut run = Run::prepare("disks", fleet, None, vec![1], LONG_TIMEOUT, alone);
     run.cluster.volumes = vec![Some(volume)];
     let faults = run.faults(&[(Fault::FullDisk, 2), (Fault::SlowDisk, 1), (Fault::AllKill, 1)], 7, 1_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
     assert!(faults >= 2 && report.faults.len() == faults, "{report}");
 }
 
-/// Clients that are cut off give up, and do not know what became of their records.
+/// Disconnected clients time out without knowing whether their records were written.
 #[test]
 fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     let alone = alone();
@@ -57,7 +57,7 @@ fn cuts_between_clients_and_the_broker_show_no_anomaly() {
     let mut fleet = Fleet::start(vec![broker]);
     front.set_target(fleet.address(0));
     fleet.reach_at(0, front.address());
-    let mut run = Run::prepare("cut-off", fleet, Some(network), vec![1], IMPATIENT, alone);
+    let mut run = Run::prepare("cut-off", fleet, Some(network), vec![1], SHORT_TIMEOUT, alone);
     let faults = run.faults(&[(Fault::Cut, 1), (Fault::CutOneWay, 2)], 9, 2_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
     assert!(faults >= 2 && report.faults.len() == faults, "{report}");
@@ -90,7 +90,7 @@ fn a_broker_that_goes_back_in_time_is_found() {
 fn power_cuts_of_one_broker_show_no_anomaly() {
     let alone = alone();
     let fleet = Fleet::start(vec![without_power()]);
-    let mut run = Run::prepare("one-power", fleet, None, vec![1], PATIENT, alone);
+    let mut run = Run::prepare("one-power", fleet, None, vec![1], LONG_TIMEOUT, alone);
     run.cluster.loses_power = true;
     let faults = run.faults(&[(Fault::PowerCutAll, 1)], 8, 1_000);
     let report = run.judge(Duration::from_secs(120), Verdict::Valid);
@@ -108,7 +108,7 @@ fn lied_to(name: &'static str, lie: &str, acks: u64) {
     let home = tempfile::tempdir().unwrap();
     let lies = home.path().join("lies");
     let fleet = Fleet::start(vec![without_power().environment("TIDEMARK_TEST_LIES", &lies)]);
-    let mut run = Run::prepare(name, fleet, None, vec![1], PATIENT, alone);
+    let mut run = Run::prepare(name, fleet, None, vec![1], LONG_TIMEOUT, alone);
     let workload = run.load();
     std::fs::write(&lies, lie).unwrap();
     run.await_acks(acks);
@@ -132,7 +132,7 @@ fn skipped_directory_syncs_are_detected() {
     lied_to("lies-names", "names", 8_000);
 }
 
-/// The comparer reads what a broker really leaves: two copies of its data agree, and one record more or less shows.
+/// The comparison reads real segments: two copies agree, and an extra or missing record is found.
 #[test]
 fn replicas_are_compared_as_they_lie_on_disk() {
     let mut run = prepare("replicas");

@@ -9,17 +9,17 @@ use std::{
 use harness::{
     checker::{self, Report, Settings, Verdict},
     rig::{
-        Cluster, Factory, Fault, Fleet, Librdkafka, LiveKeys, Load, Network, Own, Pace, Recorder, Schedule,
+        Cluster, Factory, Fault, Fleet, Librdkafka, LiveKeys, Load, Network, OwnClient, Pace, Recorder, Schedule,
         Transactions, WHOLE_WITHIN, Workload, compare_replicas, final_phase, last_records, run,
     },
 };
 use tidemark_client::{Client, ClientConfig, admin::NewTopic};
 
 /// How long clients try to deliver a record, above any outage: most outcomes are known.
-pub const PATIENT: Duration = Duration::from_secs(60);
+pub const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// A delivery timeout shorter than many outages, which produces unknown outcomes. It is not for librdkafka (see
 /// `rig::librdkafka`).
-pub const IMPATIENT: Duration = Duration::from_millis(1_200);
+pub const SHORT_TIMEOUT: Duration = Duration::from_millis(1_200);
 /// Processes of transactions at a time.
 const TRANSACTIONAL: u64 = 6;
 const TOPICS: usize = 5;
@@ -53,7 +53,7 @@ pub struct Run {
 }
 
 impl Drop for Run {
-    /// History and what brokers printed are kept where a test failed, or where that was asked for.
+    /// Keeps the history and the brokers' output if the test failed or the user asked for them.
     fn drop(&mut self) {
         if std::thread::panicking() || std::env::var_os("FAULTS_DIR").is_some() {
             return;
@@ -71,13 +71,13 @@ fn place(name: &str, seed: u64) -> PathBuf {
 
 /// Waits until all brokers have registered, which happens shortly after their ports open.
 async fn await_brokers(client: &Client, count: usize) {
-    let end = std::time::Instant::now() + harness::wait::PATIENCE;
+    let end = std::time::Instant::now() + harness::wait::TIMEOUT;
     loop {
-        let there = client.admin().describe_cluster().await.map(|described| described.brokers.len());
-        if there.as_ref().is_ok_and(|there| *there == count) {
+        let existing = client.admin().describe_cluster().await.map(|described| described.brokers.len());
+        if existing.as_ref().is_ok_and(|existing| *existing == count) {
             return;
         }
-        assert!(std::time::Instant::now() < end, "of {count} brokers there are {there:?}");
+        assert!(std::time::Instant::now() < end, "of {count} brokers there are {existing:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -118,13 +118,15 @@ impl Run {
         fleet.keep_output(&history.with_extension("broker"));
         let recorder = Recorder::create(&history, Settings::default()).expect("a file for the history");
         let keys = Arc::new(LiveKeys::new(topics, PARTITIONS));
-        let factories: Vec<Arc<dyn Factory>> =
-            vec![Arc::new(Own::new(&bootstrap, delivery_timeout)), Arc::new(Librdkafka::new(&bootstrap, PATIENT))];
+        let factories: Vec<Arc<dyn Factory>> = vec![
+            Arc::new(OwnClient::new(&bootstrap, delivery_timeout)),
+            Arc::new(Librdkafka::new(&bootstrap, LONG_TIMEOUT)),
+        ];
         let cluster = Cluster::new(fleet, network, node_ids, Arc::clone(&keys));
         Self { cluster, recorder: Arc::new(recorder), name, seed, keys, factories, home: None, _alone: alone }
     }
 
-    /// Load of both kinds of client, until the workload is stopped. Returns when it is under way.
+    /// Starts load from both kinds of client, and returns once it is running.
     pub fn load(&self) -> Workload {
         let load = Load {
             processes: 2,
@@ -143,7 +145,7 @@ impl Run {
     pub fn await_acks(&self, count: u64) {
         let enough = self.recorder.acked() + count;
         let is_enough = || (self.recorder.acked() >= enough).then_some(());
-        harness::eventually("records are acknowledged", harness::wait::PATIENCE, is_enough);
+        harness::eventually("records are acknowledged", harness::wait::TIMEOUT, is_enough);
     }
 
     /// Injects faults under load for `seconds`, unless the environment overrides that, with about `calm_ms` before
@@ -175,7 +177,7 @@ impl Run {
     ) -> usize {
         let seconds = number_from("FAULTS_SECONDS", seconds);
         let pace = Pace { total_ms: seconds * 1000, calm_ms: (calm_ms / 2, calm_ms * 3 / 2), lasts_ms_max: 3_000 };
-        let client = Librdkafka::new(&self.cluster.fleet.bootstrap(), PATIENT);
+        let client = Librdkafka::new(&self.cluster.fleet.bootstrap(), LONG_TIMEOUT);
         let transactions = Transactions::start(&self.recorder, &self.keys, client, TRANSACTIONAL, self.seed);
         self.await_acks(50);
         let mut done = 0;
@@ -189,7 +191,7 @@ impl Run {
             }
         }
         transactions.stop();
-        last_records(&self.recorder, &*self.factories[0], &self.keys.all(), PATIENT);
+        last_records(&self.recorder, &*self.factories[0], &self.keys.all(), LONG_TIMEOUT);
         done
     }
 
@@ -197,7 +199,7 @@ impl Run {
     pub fn judge(&mut self, limit: Duration, expected: Verdict) -> Report {
         let keys = self.keys.all();
         if final_phase(&self.recorder, &self.factories, &keys, limit) {
-            self.cluster.await_whole(WHOLE_WITHIN);
+            self.cluster.await_recovery(WHOLE_WITHIN);
             println!("the metadata lists replicas as out of sync: {:?}", self.cluster.out_of_sync());
             let logs = compare_replicas(&mut self.cluster.fleet, &keys, &self.recorder);
             println!("{logs} logs compared");

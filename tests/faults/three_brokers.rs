@@ -9,11 +9,11 @@ use harness::{
     rig::{Fault, Fleet, Network, Volume, WALL_CLOCK, WHOLE_WITHIN, WallClock},
 };
 
-use crate::run::{PATIENT, Run, alone, number_from};
+use crate::run::{LONG_TIMEOUT, Run, alone, number_from};
 
 const BROKERS: i32 = 3;
 
-/// A loopback address that nobody else uses: a broker that comes back finds its ports free.
+/// Returns a private loopback address, so that a restarted broker finds its ports free.
 fn own_address(broker: i32) -> Ipv4Addr {
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, high.wrapping_mul(4).wrapping_add(broker as u8), middle, low)
@@ -22,18 +22,18 @@ fn own_address(broker: i32) -> Ipv4Addr {
 /// The size of a fillable disk, enough for the journal and a long run. All of it is allocated only during the fault.
 const VOLUME_BYTES: u64 = 768 << 20;
 /// The broker that is added and removed.
-const NEWCOMER: i32 = BROKERS + 1;
+const EXTRA_BROKER: i32 = BROKERS + 1;
 
 /// Whether `kill -9` loses unsynced data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Power {
     Stays,
-    Goes,
+    Leaves,
 }
 
 /// Reads `FAULTS_DISK`.
 fn power() -> Power {
-    if std::env::var_os("FAULTS_DISK").is_some_and(|disk| disk == "cut") { Power::Goes } else { Power::Stays }
+    if std::env::var_os("FAULTS_DISK").is_some_and(|disk| disk == "cut") { Power::Leaves } else { Power::Stays }
 }
 
 /// Starts brokers that connect through proxies, each with its own disk and clock.
@@ -60,9 +60,9 @@ fn prepare(name: &'static str, power: Power) -> Run {
             .argument(&voters.join(","))
             .set("group.initial.rebalance.delay.ms", "0")
             .environment(WALL_CLOCK, clock_of(id));
-        if power == Power::Goes { broker.environment("TIDEMARK_TEST_DISK", "cut") } else { broker }
+        if power == Power::Leaves { broker.environment("TIDEMARK_TEST_DISK", "cut") } else { broker }
     };
-    let ids = 1..=NEWCOMER;
+    let ids = 1..=EXTRA_BROKER;
     let volumes: Vec<_> = ids.clone().map(|_| Volume::mount(VOLUME_BYTES)).collect();
     let data = |(id, volume): (i32, &Option<Volume>)| match volume {
         Some(volume) => volume.path().join("data"),
@@ -70,12 +70,12 @@ fn prepare(name: &'static str, power: Power) -> Run {
     };
     let mut data: Vec<_> = ids.clone().zip(&volumes).map(data).collect();
     let clocks = ids.map(|id| WallClock::right(&clock_of(id))).collect();
-    let newcomer = data.pop().map(|data| (NEWCOMER, broker(NEWCOMER), data));
+    let extra_broker = data.pop().map(|data| (EXTRA_BROKER, broker(EXTRA_BROKER), data));
     let fleet = Fleet::start_over((1..=BROKERS).map(broker).collect(), data);
-    let mut run = Run::prepare(name, fleet, Some(network), (1..=BROKERS).collect(), PATIENT, alone);
-    run.cluster.await_whole(WHOLE_WITHIN);
+    let mut run = Run::prepare(name, fleet, Some(network), (1..=BROKERS).collect(), LONG_TIMEOUT, alone);
+    run.cluster.await_recovery(WHOLE_WITHIN);
     (run.cluster.volumes, run.cluster.clocks) = (volumes, clocks);
-    (run.cluster.newcomer, run.cluster.loses_power) = (newcomer, power == Power::Goes);
+    (run.cluster.extra_broker, run.cluster.loses_power) = (extra_broker, power == Power::Leaves);
     run.home = Some(home);
     run
 }
@@ -93,7 +93,7 @@ fn judged(mut run: Run, mix: &[(Fault, u64)], seconds: u64, (calm_ms, lasts_ms_m
     report
 }
 
-/// Writers go on while the leader is dead.
+/// Writers continue while the leader is dead.
 #[test]
 #[ignore = "each is a minute, and all are in the mix: `just faults 20 1 /tmp three_brokers`"]
 fn kills_of_leaders_show_no_anomaly() {
@@ -153,7 +153,7 @@ fn transactions_show_no_anomaly() {
 #[test]
 fn power_cuts_show_no_anomaly() {
     let mix = [(Fault::PowerCut, 2), (Fault::PowerCutAll, 2), (Fault::BadOrder, 1)];
-    judged(prepare("power", Power::Goes), &mix, 20, (3_000, 2_000));
+    judged(prepare("power", Power::Leaves), &mix, 20, (3_000, 2_000));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_mix_shows_no_anomaly() {
         (Fault::Newcomer, 2),
         (Fault::Drain, 1),
     ];
-    if power() == Power::Goes {
+    if power() == Power::Leaves {
         mix.extend([(Fault::PowerCut, 4), (Fault::PowerCutAll, 3)]);
     }
     // A broker that stops for longer than its session comes back fenced: only a run of minutes has time for that.

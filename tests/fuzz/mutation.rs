@@ -1,6 +1,6 @@
 //! How good inputs are damaged. Seeded: the same seed damages in the same way.
 
-/// Values that break arithmetic, as bytes of one to eight.
+/// Boundary values of one to eight bytes that tend to break arithmetic.
 const EDGES: &[&[u8]] = &[
     &[0],
     &[0xff],
@@ -44,13 +44,13 @@ impl Random {
     pub fn damaged(&mut self, good: &[Vec<u8>]) -> Vec<u8> {
         let mut out = good[self.below(good.len())].clone();
         for _ in 0..=self.below(8) {
-            self.wound(&mut out, good);
+            self.mutate_once(&mut out, good);
         }
         out.truncate(LEN_MAX);
         out
     }
 
-    fn wound(&mut self, out: &mut Vec<u8>, good: &[Vec<u8>]) {
+    fn mutate_once(&mut self, out: &mut Vec<u8>, good: &[Vec<u8>]) {
         let at = self.below(out.len() + 1);
         match self.below(7) {
             0 if at < out.len() => out[at] ^= 1 << self.below(8),

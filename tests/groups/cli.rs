@@ -4,7 +4,7 @@ use std::process::{Command, Output, Stdio};
 
 use harness::{
     Broker,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 
 use crate::{
@@ -19,7 +19,7 @@ pub fn tidemark(broker: &Broker, arguments: &[&str]) -> (Option<i32>, String, St
     (status.code(), String::from_utf8(stdout).expect("UTF-8"), String::from_utf8(stderr).expect("UTF-8"))
 }
 
-pub fn fine(broker: &Broker, arguments: &[&str]) -> String {
+pub fn success(broker: &Broker, arguments: &[&str]) -> String {
     let (code, out, err) = tidemark(broker, arguments);
     assert_eq!(code, Some(0), "{arguments:?}: {out}{err}");
     out
@@ -39,8 +39,8 @@ fn a_group_is_seen_reset_and_deleted() {
     write(&bootstrap, "t", (0..20).map(|n| n % 2));
     let member = Member::join(&bootstrap, "readers", "t", true, &[("client.id", "someone")]);
     await_shares(&[&member], &[2]);
-    let described = eventually("all records are read", PATIENCE, || {
-        let described = fine(&broker, &["group", "describe", "readers", "--json"]);
+    let described = eventually("all records are read", TIMEOUT, || {
+        let described = success(&broker, &["group", "describe", "readers", "--json"]);
         let described: serde_json::Value = serde_json::from_str(&described).unwrap();
         let partitions = described["partitions"].as_array().unwrap();
         let all_read = |one: &serde_json::Value| one["offset"] == 10 && one["lag"] == 0 && one["end"] == 10;
@@ -51,11 +51,11 @@ fn a_group_is_seen_reset_and_deleted() {
     assert_eq!((&reader["client_id"], &reader["host"]), (&"someone".into(), &"127.0.0.1".into()));
     assert_eq!(reader["partitions"].as_array().unwrap().len(), 2);
     assert_eq!(described["partitions"][1]["member"], reader["id"]);
-    let table = fine(&broker, &["group", "describe", "readers"]);
+    let table = success(&broker, &["group", "describe", "readers"]);
     assert!(table.starts_with("group readers: Stable, range, members 1, coordinator "), "{table}");
     assert!(table.contains("  t      1          10      10   0    someone-"), "{table}");
-    assert!(fine(&broker, &["group", "list"]).contains("readers  Stable  consumer"));
-    let listed: serde_json::Value = serde_json::from_str(&fine(&broker, &["group", "list", "--json"])).unwrap();
+    assert!(success(&broker, &["group", "list"]).contains("readers  Stable  consumer"));
+    let listed: serde_json::Value = serde_json::from_str(&success(&broker, &["group", "list", "--json"])).unwrap();
     assert_eq!((&listed["group"], &listed["state"]), (&"readers".into(), &"Stable".into()), "{listed}");
     let refused = failed(&broker, &["group", "reset", "readers", "--to", "earliest", "--yes"]);
     assert!(refused.contains("group readers has a member") && refused.contains("stop its consumer"), "{refused}");
@@ -67,25 +67,25 @@ fn a_group_is_seen_reset_and_deleted() {
     assert!(hint.contains("add --yes"), "{hint}");
     let (_, _, hint) = tidemark(&broker, &["group", "reset", "readers", "--to", "1790000000"]);
     assert!(hint.contains("a time is written @1790000000"), "{hint}");
-    let plan = fine(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]);
+    let plan = success(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--json"]);
     assert_eq!(plan, "{\"topic\":\"t\",\"partition\":1,\"from\":10,\"to\":4,\"done\":false}\n", "nothing was changed");
-    fine(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--yes"]);
-    let table = fine(&broker, &["group", "describe", "readers"]);
+    success(&broker, &["group", "reset", "readers", "--to", "4", "-t", "t", "-p", "1", "--yes"]);
+    let table = success(&broker, &["group", "describe", "readers"]);
     assert!(
         table.starts_with("group readers: Empty, members 0") && table.contains("t      1          4       10   6    -"),
         "{table}"
     );
-    fine(&broker, &["group", "reset", "readers", "--to", "-1h", "--yes"]);
-    fine(&broker, &["group", "reset", "fresh", "--to", "99", "--topic", "t", "--yes"]);
-    let both = fine(&broker, &["group", "describe", "readers", "fresh", "--json"]);
+    success(&broker, &["group", "reset", "readers", "--to", "-1h", "--yes"]);
+    success(&broker, &["group", "reset", "fresh", "--to", "99", "--topic", "t", "--yes"]);
+    let both = success(&broker, &["group", "describe", "readers", "fresh", "--json"]);
     let offsets: Vec<_> = both
         .lines()
         .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["partitions"][0]["offset"].clone())
         .collect();
     assert_eq!(offsets, [0, 10], "an hour ago is before the first record, and 99 is behind the last");
 
-    assert_eq!(fine(&broker, &["group", "delete", "readers"]), "group readers deleted\n");
-    let deleted = fine(&broker, &["group", "delete", "fresh", "--json"]);
+    assert_eq!(success(&broker, &["group", "delete", "readers"]), "group readers deleted\n");
+    let deleted = success(&broker, &["group", "delete", "fresh", "--json"]);
     assert_eq!(deleted, "{\"group\":\"fresh\",\"deleted\":true}\n");
     let gone = failed(&broker, &["group", "describe", "readers"]);
     assert!(gone.contains("GROUP_ID_NOT_FOUND") && gone.contains("`tidemark group list`"), "{gone}");

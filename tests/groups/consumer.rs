@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use harness::wait::{PATIENCE, eventually};
+use harness::wait::{TIMEOUT, eventually};
 use rdkafka::{
     ClientConfig, ClientContext, Message, TopicPartitionList,
     consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
@@ -104,17 +104,17 @@ impl Member {
         Self { watch, stop, thread: Some(thread) }
     }
 
-    /// What has happened so far.
+    /// Returns the events so far.
     pub fn events(&self) -> Vec<Event> {
         self.watch.0.lock().unwrap().events.clone()
     }
 
-    /// Partitions that it reads now.
+    /// Returns the assigned partitions.
     pub fn holds(&self) -> BTreeSet<i32> {
         self.watch.0.lock().unwrap().holds.clone()
     }
 
-    /// Offsets that it has read, by partition.
+    /// Returns the consumed partitions and offsets.
     pub fn read(&self) -> BTreeSet<(i32, i64)> {
         let events = self.events().into_iter();
         events
@@ -124,7 +124,7 @@ impl Member {
             .collect()
     }
 
-    /// Leaves the group, and waits until it has.
+    /// Leaves the group and waits for the member's thread.
     pub fn leave(mut self) {
         self.end();
     }
@@ -166,7 +166,7 @@ fn run(consumer: &BaseConsumer<Watch>, watch: &Watch, stop: &AtomicBool, commits
 /// Waits until the members hold disjoint sets of partitions of the given sizes.
 pub fn await_shares(members: &[&Member], shares: &[usize]) {
     let total: usize = shares.iter().sum();
-    eventually("the partitions are assigned", PATIENCE, || {
+    eventually("the partitions are assigned", TIMEOUT, || {
         let held: Vec<_> = members.iter().map(|member| member.holds()).collect();
         let all: BTreeSet<i32> = held.iter().flatten().copied().collect();
         let mut counts: Vec<usize> = held.iter().map(BTreeSet::len).collect();
@@ -175,7 +175,7 @@ pub fn await_shares(members: &[&Member], shares: &[usize]) {
     });
 }
 
-/// What [`write`] writes.
+/// The value that [`write`] produces.
 pub const WRITTEN: &str = "record";
 
 /// Writes one record to each of these partitions, in order.
@@ -188,5 +188,5 @@ pub fn write(bootstrap: &str, topic: &str, partitions: impl Iterator<Item = i32>
         producer.send(record).map_err(|(error, _)| error).expect("the queue has space");
         producer.poll(Duration::ZERO);
     }
-    producer.flush(2 * PATIENCE).expect("all delivered in the end");
+    producer.flush(2 * TIMEOUT).expect("all delivered in the end");
 }

@@ -3,7 +3,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer as _, ConsumerGroupMetadata},
@@ -39,7 +39,7 @@ pub type Start = fn(SocketAddr, &str, Duration) -> Box<dyn Copier>;
 /// Both implementations.
 pub const ALL: [Start; 2] = [
     |broker, id, idle_max| Box::new(Librdkafka::start(broker, id, idle_max)),
-    |broker, id, idle_max| Box::new(Own::start(broker, id, idle_max)),
+    |broker, id, idle_max| Box::new(OwnClient::start(broker, id, idle_max)),
 ];
 
 struct Librdkafka {
@@ -59,7 +59,7 @@ impl Librdkafka {
         let consumer: BaseConsumer = reading.create().expect("a consumer");
         consumer.subscribe(&[FROM]).expect("a subscription");
         let producer: ThreadedProducer<_> = config.set("transactional.id", id).set("linger.ms", "0").create().unwrap();
-        producer.init_transactions(PATIENCE).expect("the transactional id");
+        producer.init_transactions(TIMEOUT).expect("the transactional id");
         Self { consumer, producer, read: None }
     }
 }
@@ -84,36 +84,36 @@ impl Copier for Librdkafka {
 
     fn send_offsets(&mut self) -> Result<(), String> {
         let (next, group) = self.read.as_ref().expect("records were read");
-        self.producer.send_offsets_to_transaction(next, group, PATIENCE).map_err(|error| error.to_string())
+        self.producer.send_offsets_to_transaction(next, group, TIMEOUT).map_err(|error| error.to_string())
     }
 
     fn commit(&mut self) -> Result<(), String> {
-        self.producer.commit_transaction(PATIENCE).map_err(|error| error.to_string())
+        self.producer.commit_transaction(TIMEOUT).map_err(|error| error.to_string())
     }
 
     fn abort(&mut self) {
-        self.producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+        self.producer.abort_transaction(TIMEOUT).expect("the transaction is aborted");
         let mut partition = TopicPartitionList::new();
         partition.add_partition(FROM, 0);
-        let committed = self.consumer.committed_offsets(partition, PATIENCE).expect("the committed offsets");
+        let committed = self.consumer.committed_offsets(partition, TIMEOUT).expect("the committed offsets");
         let next = match committed.elements()[0].offset() {
             Offset::Invalid => Offset::Beginning,
             next => next,
         };
         // If the partition was lost, the consumer restarts from this offset anyway.
-        let _ = self.consumer.seek(FROM, 0, next, PATIENCE);
+        let _ = self.consumer.seek(FROM, 0, next, TIMEOUT);
     }
 
     fn leave(self: Box<Self>) {}
 }
 
-struct Own {
+struct OwnClient {
     consumer: Consumer,
     producer: Producer,
     runtime: Runtime,
 }
 
-impl Own {
+impl OwnClient {
     fn start(broker: SocketAddr, id: &str, idle_max: Duration) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let config = tidemark_client::ClientConfig::new([broker.to_string()]);
@@ -136,14 +136,14 @@ impl Own {
     }
 }
 
-impl Copier for Own {
+impl Copier for OwnClient {
     fn copy(&mut self, mark: &str, records: usize) {
         let Self { consumer, producer, runtime } = self;
         runtime.block_on(async {
             producer.begin().await.expect("a transaction");
             let mut copied = 0;
             while copied < records {
-                let fetched = consumer.poll(PATIENCE).await.unwrap().expect("records within a minute");
+                let fetched = consumer.poll(TIMEOUT).await.unwrap().expect("records within a minute");
                 for record in fetched.records() {
                     let value = format!("{mark}{}", String::from_utf8_lossy(&record.unwrap().value.unwrap()));
                     producer

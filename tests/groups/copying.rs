@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use harness::{Broker, BrokerOptions, eventually, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList, consumer::BaseConsumer, consumer::Consumer};
 
 use crate::{
@@ -37,7 +37,7 @@ fn marks(broker: &Broker) -> String {
     from.add_partition_offset(TO, 0, Offset::Beginning).unwrap();
     consumer.assign(&from).unwrap();
     let mut marks = String::new();
-    eventually("all copies are read", PATIENCE, || {
+    eventually("all copies are read", TIMEOUT, || {
         let message = consumer.poll(Duration::from_millis(100))?.expect("a record");
         let value = String::from_utf8_lossy(message.payload().unwrap()).into_owned();
         let mark = value.strip_suffix(WRITTEN).expect("a copy");
@@ -51,7 +51,7 @@ fn marks(broker: &Broker) -> String {
 fn committed(broker: &Broker) -> i64 {
     let mut group = Group::of(broker, GROUP);
     // The offset is unstable while its transaction completes.
-    eventually("no transaction is open", PATIENCE, || group.stable(FROM).ok())
+    eventually("no transaction is open", TIMEOUT, || group.stable(FROM).ok())
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_member_that_was_too_slow_cannot_commit_offsets() {
         let broker = start(options(), 3);
         let mut slow = copier(broker.kafka(), "slow", SHORTLY);
         slow.copy("a", 3);
-        eventually("the consumer is no longer a member", PATIENCE, || {
+        eventually("the consumer is no longer a member", TIMEOUT, || {
             (Group::of(&broker, GROUP).state() == "Empty").then_some(())
         });
         let mut other = copier(broker.kafka(), "other", FOR_LONG);

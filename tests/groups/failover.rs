@@ -1,4 +1,4 @@
-//! Three brokers: the one that coordinates a group is killed, and the group goes on.
+//! Three brokers: the one that coordinates a group is killed, and the group continues.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,7 @@ use std::{
 
 use harness::{
     Broker, BrokerOptions, free_ports,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
@@ -22,13 +22,13 @@ use crate::{
 };
 
 /// Brokers 1, 2 and 3.
-pub struct Three {
+pub struct ThreeBrokers {
     brokers: Vec<Option<Broker>>,
     options: Vec<BrokerOptions>,
     _home: TempDir,
 }
 
-impl Three {
+impl ThreeBrokers {
     pub fn start() -> Self {
         let (home, ports) = (tempfile::tempdir().unwrap(), free_ports(6));
         let voters: Vec<_> =
@@ -56,7 +56,7 @@ impl Three {
 
     /// The id of a group's coordinator according to the running brokers.
     pub fn coordinator(&self, group: &str) -> usize {
-        eventually("the group has a coordinator", PATIENCE, || {
+        eventually("the group has a coordinator", TIMEOUT, || {
             let request = FindCoordinatorRequest::default().with_key(text(group));
             let found = self.running().next()?.connect().ask(&request, 3);
             let id = usize::try_from(found.node_id.0).ok()?;
@@ -77,14 +77,14 @@ impl Three {
     }
 }
 
-pub fn create(three: &Three, topic: &str, partitions: i32) {
+pub fn create(three: &ThreeBrokers, topic: &str, partitions: i32) {
     use kafka_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
     let name = TopicName(text(topic));
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(3);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    eventually("the topic is created", PATIENCE, || {
-        let made = three.running().next()?.connect().ask(&request, 7);
-        matches!(made.topics[0].error_code, 0 | 36).then_some(())
+    eventually("the topic is created", TIMEOUT, || {
+        let created = three.running().next()?.connect().ask(&request, 7);
+        matches!(created.topics[0].error_code, 0 | 36).then_some(())
     });
 }
 
@@ -104,16 +104,16 @@ fn acknowledged(members: &[&Member]) -> BTreeMap<i32, i64> {
 
 #[test]
 fn a_group_continues_when_its_coordinator_is_killed_and_no_offset_goes_back() {
-    goes_on(&[]);
+    continues(&[]);
 }
 
 #[test]
 fn a_consumer_group_continues_when_its_coordinator_is_killed_and_no_offset_goes_back() {
-    goes_on(&[CONSUMER_PROTOCOL]);
+    continues(&[CONSUMER_PROTOCOL]);
 }
 
-fn goes_on(settings: &[(&str, &str)]) {
-    let mut three = Three::start();
+fn continues(settings: &[(&str, &str)]) {
+    let mut three = ThreeBrokers::start();
     create(&three, "t", 4);
     let bootstrap = three.bootstrap();
     let each = 30;
@@ -122,7 +122,7 @@ fn goes_on(settings: &[(&str, &str)]) {
     let both: Vec<_> = members.iter().collect();
     await_shares(&both, &[2, 2]);
     for round in 1..=2_i64 {
-        eventually("something is committed", PATIENCE, || {
+        eventually("something is committed", TIMEOUT, || {
             (acknowledged(&both).values().sum::<i64>() > (round - 1) * 4 * each).then_some(())
         });
         let coordinator = three.coordinator("group");
@@ -131,11 +131,11 @@ fn goes_on(settings: &[(&str, &str)]) {
         write(&bootstrap, "t", (0..4 * each).map(|n| (n % 4) as i32));
         let end = (round + 1) * each;
         let all: BTreeSet<_> = (0..4).flat_map(|partition| (0..end).map(move |offset| (partition, offset))).collect();
-        eventually("all records are read", 2 * PATIENCE, || {
+        eventually("all records are read", 2 * TIMEOUT, || {
             let read: BTreeSet<_> = both.iter().flat_map(|member| member.read()).collect();
             all.is_subset(&read).then_some(())
         });
-        eventually("all offsets are committed again", 2 * PATIENCE, || {
+        eventually("all offsets are committed again", 2 * TIMEOUT, || {
             let last = acknowledged(&both);
             (0..4).all(|partition| last.get(&partition) == Some(&end)).then_some(())
         });
@@ -152,13 +152,13 @@ fn goes_on(settings: &[(&str, &str)]) {
 
 #[test]
 fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     let named = MetadataRequestTopic::default().with_name(Some(TopicName(text("__consumer_offsets"))));
     let request = MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false);
     let mut connection = three.running().next().unwrap().connect();
     assert_eq!(connection.ask(&request, 9).topics[0].error_code, 3, "the topic was not needed yet");
     three.coordinator("group");
-    let topic = eventually("the topic exists", PATIENCE, || {
+    let topic = eventually("the topic exists", TIMEOUT, || {
         let topic = connection.ask(&request, 9).topics.remove(0);
         (topic.error_code == 0 && topic.partitions.iter().all(|one| one.leader_id.0 > 0)).then_some(topic)
     });
@@ -167,10 +167,11 @@ fn the_offsets_topic_is_created_on_demand_with_three_replicas() {
     // All brokers must name the same coordinator, once leaders have stopped moving.
     let keys: Vec<_> = (0..40).map(|n| text(&format!("group-{n}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
-    eventually("all brokers agree on the coordinators", PATIENCE, || {
-        let told = three.running().map(|broker| broker.connect().ask(&request, 4).coordinators);
-        let told: Vec<_> = told.map(|all| all.iter().map(|one| (one.error_code, one.node_id.0)).collect()).collect();
+    eventually("all brokers agree on the coordinators", TIMEOUT, || {
+        let reported = three.running().map(|broker| broker.connect().ask(&request, 4).coordinators);
+        let reported: Vec<_> =
+            reported.map(|all| all.iter().map(|one| (one.error_code, one.node_id.0)).collect()).collect();
         let all_led = |one: &Vec<(i16, i32)>| one.iter().all(|(code, id)| *code == 0 && *id > 0);
-        (told.iter().all(all_led) && told.windows(2).all(|two| two[0] == two[1])).then_some(())
+        (reported.iter().all(all_led) && reported.windows(2).all(|two| two[0] == two[1])).then_some(())
     });
 }

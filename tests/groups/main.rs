@@ -49,6 +49,6 @@ fn create(broker: &Broker, topic: &str, partitions: i32) {
     let name = TopicName(StrBytes::from_string(topic.to_owned()));
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions).with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    let made = broker.connect().ask(&request, 7);
-    assert_eq!(made.topics[0].error_code, 0, "{made:?}");
+    let created = broker.connect().ask(&request, 7);
+    assert_eq!(created.topics[0].error_code, 0, "{created:?}");
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness::wait::{PATIENCE, eventually};
+use harness::wait::{TIMEOUT, eventually};
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
 use crate::{
@@ -31,18 +31,18 @@ fn a_group_resumes_at_its_offsets_after_kill_9() {
     let bootstrap = broker.kafka().to_string();
     write(&bootstrap, "t", (0..40).map(|n| n % 2));
     let member = Member::join(&bootstrap, "group", "t", true, &[]);
-    eventually("all offsets are committed", PATIENCE, || (acknowledged(&[&member], 2) == [20, 20]).then_some(()));
+    eventually("all offsets are committed", TIMEOUT, || (acknowledged(&[&member], 2) == [20, 20]).then_some(()));
     let broker = broker.restart_in_place();
     let mut group = Group::of(&broker, "group");
     assert_eq!(group.committed("t", 2), [20, 20]);
     write(&bootstrap, "t", (0..10).map(|n| n % 2));
     let new: BTreeSet<_> = (0..2).flat_map(|partition| (20..25).map(move |offset| (partition, offset))).collect();
-    eventually("the member resumes by itself", PATIENCE, || new.is_subset(&member.read()).then_some(()));
+    eventually("the member resumes by itself", TIMEOUT, || new.is_subset(&member.read()).then_some(()));
     drop(member);
     let another = Member::join(&bootstrap, "group", "t", false, &[]);
     await_shares(&[&another], &[2]);
     write(&bootstrap, "t", 0..2);
-    eventually("another member reads the new records", PATIENCE, || {
+    eventually("another member reads the new records", TIMEOUT, || {
         let read = another.read();
         (read.contains(&(0, 25)) && read.contains(&(1, 25))).then_some(())
     });
@@ -58,8 +58,8 @@ fn a_new_group_follows_auto_offset_reset() {
     let late = Member::join(&bootstrap, "late", "t", false, &[("auto.offset.reset", "latest")]);
     await_shares(&[&early], &[1]);
     await_shares(&[&late], &[1]);
-    eventually("one member reads all records", PATIENCE, || (early.read().len() == 5).then_some(()));
-    eventually("the other member reads the new records", PATIENCE, || {
+    eventually("one member reads all records", TIMEOUT, || (early.read().len() == 5).then_some(()));
+    eventually("the other member reads the new records", TIMEOUT, || {
         write(&bootstrap, "t", 0..1);
         (!late.read().is_empty()).then_some(())
     });
@@ -93,7 +93,7 @@ fn offsets_are_deleted_with_their_topic() {
     assert_eq!((group.commit("t", &[(0, 7, None)]), group.commit("kept", &[(0, 8, None)])), (vec![0], vec![0]));
     let request = DeleteTopicsRequest::default().with_topic_names(vec![TopicName("t".into())]).with_timeout_ms(30_000);
     assert_eq!(broker.connect().ask(&request, 4).responses[0].error_code, 0);
-    eventually("the offsets are deleted", PATIENCE, || {
+    eventually("the offsets are deleted", TIMEOUT, || {
         (group.all_committed() == [("kept".to_owned(), 0, 8)]).then_some(())
     });
     create(&broker, "t", 1);

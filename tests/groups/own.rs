@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::{
     Broker,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 use tidemark_client::{
     Client, ClientConfig, ConsumeError, Consumer, ConsumerConfig, KafkaError, OffsetReset, Producer, ProducerConfig,
@@ -37,7 +37,7 @@ async fn join(broker: &Broker, config: ConsumerConfig) -> Consumer {
 async fn read(consumer: &mut Consumer, records: usize) -> Vec<(i32, i64)> {
     let mut read = Vec::new();
     while read.len() < records {
-        let fetched = consumer.poll(PATIENCE).await.unwrap().expect("records within a minute");
+        let fetched = consumer.poll(TIMEOUT).await.unwrap().expect("records within a minute");
         read.extend(fetched.records().map(|record| (fetched.partition, record.unwrap().offset)));
     }
     read.sort_unstable();
@@ -45,7 +45,7 @@ async fn read(consumer: &mut Consumer, records: usize) -> Vec<(i32, i64)> {
 }
 
 fn await_empty(broker: &Broker) {
-    eventually("the group is empty", PATIENCE, || (Group::of(broker, GROUP).state() == "Empty").then_some(()));
+    eventually("the group is empty", TIMEOUT, || (Group::of(broker, GROUP).state() == "Empty").then_some(()));
 }
 
 fn written(partitions: i32, records: i32) -> Broker {
@@ -101,7 +101,7 @@ async fn a_static_member_keeps_its_assignment_exclusively() {
         other.poll(Duration::from_millis(50)).await.unwrap();
     }
     let error = loop {
-        if let Err(error) = again.poll(PATIENCE).await {
+        if let Err(error) = again.poll(TIMEOUT).await {
             break error;
         }
     };
@@ -138,7 +138,7 @@ async fn a_slow_consumer_loses_and_regains_its_partitions() {
 async fn a_missing_start_offset_is_reported_and_a_deleted_one_is_skipped() {
     let broker = written(1, 6);
     let nowhere = ConsumerConfig { offset_reset: OffsetReset::None, ..config() };
-    let error = join(&broker, nowhere.clone()).await.poll(PATIENCE).await.unwrap_err();
+    let error = join(&broker, nowhere.clone()).await.poll(TIMEOUT).await.unwrap_err();
     assert!(matches!(&error, ConsumeError::NoOffset { partition: 0, .. }), "{error}");
     let admin = client(&broker).await.admin();
     await_empty(&broker);
@@ -147,7 +147,7 @@ async fn a_missing_start_offset_is_reported_and_a_deleted_one_is_skipped() {
     assert_eq!(read(&mut join(&broker, config()).await, 2).await, [(0, 4), (0, 5)]);
     await_empty(&broker);
     admin.set_group_offsets(GROUP, &[("t", 0, 1)]).await.unwrap().remove(0).2.unwrap();
-    let error = join(&broker, nowhere).await.poll(PATIENCE).await.unwrap_err();
+    let error = join(&broker, nowhere).await.poll(TIMEOUT).await.unwrap_err();
     assert_eq!(error.kafka_error().map(|error| error.code), Some(KafkaError::OFFSET_OUT_OF_RANGE), "{error}");
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, process::Command};
 
 use harness::{
     Broker,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 
 use kafka_protocol::messages::{
@@ -60,7 +60,7 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     assert_eq!(group_type(&broker), "consumer");
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let both = [&first, &second];
-    eventually("every record is read", PATIENCE, || {
+    eventually("every record is read", TIMEOUT, || {
         let read: BTreeSet<_> = both.iter().flat_map(|member| member.read()).collect();
         (read == records(4, 0..20)).then_some(())
     });
@@ -72,7 +72,7 @@ fn members_come_and_go_and_keep_what_is_not_taken_from_them() {
     let late = Member::join(&bootstrap, GROUP, "t", true, NEW);
     await_shares(&[&late], &[4]);
     write(&bootstrap, "t", 0..4);
-    eventually("the member resumes at the group's offsets", PATIENCE, || {
+    eventually("the member resumes at the group's offsets", TIMEOUT, || {
         (late.read() == records(4, 20..21)).then_some(())
     });
 }
@@ -100,7 +100,7 @@ fn a_returning_static_member_keeps_its_assignment() {
     let (held, events) = (two.holds(), one.events());
     two.leave();
     let two = Member::join(&bootstrap, GROUP, "t", false, &name("two"));
-    eventually("the member has its previous assignment", PATIENCE, || (two.holds() == held).then_some(()));
+    eventually("the member has its previous assignment", TIMEOUT, || (two.holds() == held).then_some(()));
     assert_eq!(one.events(), events, "the other member saw no rebalance");
 }
 
@@ -111,10 +111,10 @@ fn topics_are_found_by_a_regular_expression_and_read_as_they_come() {
     create(&broker, "payments", 1);
     let member = Member::join(&bootstrap, GROUP, "^orders-.*", false, NEW);
     write(&bootstrap, "orders-eu", 0..1);
-    eventually("the topic is read", PATIENCE, || (member.read().len() == 1).then_some(()));
+    eventually("the topic is read", TIMEOUT, || (member.read().len() == 1).then_some(()));
     create(&broker, "orders-us", 2);
     write(&bootstrap, "orders-us", 1..2);
-    eventually("a new topic is read", PATIENCE, || member.read().contains(&(1, 0)).then_some(()));
+    eventually("a new topic is read", TIMEOUT, || member.read().contains(&(1, 0)).then_some(()));
     assert_eq!(member.holds(), BTreeSet::from([0, 1]));
 }
 
@@ -133,7 +133,7 @@ fn a_group_goes_from_one_protocol_to_the_other_and_back_while_it_reads() {
     let second_old = Member::join(&bootstrap, GROUP, "t", true, OLD);
     await_shares(&[&old, &new, &second_old], &[1, 1, 2]);
     let mut seen = BTreeSet::new();
-    eventually("every record is read", PATIENCE, || {
+    eventually("every record is read", TIMEOUT, || {
         seen.extend([&old, &new, &second_old].into_iter().flat_map(Member::read));
         (seen == records(4, 0..20)).then_some(())
     });
@@ -141,7 +141,7 @@ fn a_group_goes_from_one_protocol_to_the_other_and_back_while_it_reads() {
     await_shares(&[&old, &second_old], &[2, 2]);
     assert_eq!(group_type(&broker), "classic");
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
-    eventually("every record is read", PATIENCE, || {
+    eventually("every record is read", TIMEOUT, || {
         seen.extend([&old, &second_old].into_iter().flat_map(Member::read));
         (seen == records(4, 0..30)).then_some(())
     });

@@ -2,7 +2,7 @@
 
 use harness::{
     Broker, Connection,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::{
     messages::{
@@ -65,7 +65,7 @@ impl Group {
     /// Waits until this broker coordinates the group.
     pub fn of(broker: &Broker, name: &str) -> Self {
         let mut group = Self { connection: broker.connect(), name: name.to_owned() };
-        eventually("the group has a coordinator that knows it", PATIENCE, || {
+        eventually("the group has a coordinator that knows it", TIMEOUT, || {
             let request = FindCoordinatorRequest::default().with_key(text(name));
             let found = group.connection.ask(&request, 3);
             (found.error_code == 0 && group.fetch(Some(&[])).error_code == 0).then_some(())
@@ -83,73 +83,74 @@ impl Group {
     }
 
     /// A join's request, with one protocol `range` of type `consumer`.
-    pub fn join_request(&self, who: &MemberRef, session_ms: i32) -> JoinGroupRequest {
+    pub fn join_request(&self, member: &MemberRef, session_ms: i32) -> JoinGroupRequest {
         let protocol = JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(vec![0, 1].into());
         JoinGroupRequest::default()
             .with_group_id(self.id())
             .with_session_timeout_ms(session_ms)
             .with_rebalance_timeout_ms(60_000)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id())
+            .with_member_id(text(&member.member_id))
+            .with_group_instance_id(member.instance_id())
             .with_protocol_type(text("consumer"))
             .with_protocols(vec![protocol])
     }
 
-    pub fn join(&mut self, who: &MemberRef, version: i16) -> JoinGroupResponse {
-        let request = self.join_request(who, 30_000);
+    pub fn join(&mut self, member: &MemberRef, version: i16) -> JoinGroupResponse {
+        let request = self.join_request(member, 30_000);
         self.connection.ask(&request, version)
     }
 
-    /// Joins an empty group and leads it alone: join, and assign to oneself.
-    pub fn lead(&mut self, who: &MemberRef) -> MemberRef {
-        let joined = self.join(who, 3 + 2 * i16::from(who.instance.is_some()));
+    /// Joins an empty group as its only member and completes the rebalance.
+    pub fn lead(&mut self, member: &MemberRef) -> MemberRef {
+        let joined = self.join(member, 3 + 2 * i16::from(member.instance.is_some()));
         assert_eq!((joined.error_code, &joined.leader), (0, &joined.member_id), "{joined:?}");
-        let who =
-            MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, ..who.clone() };
-        let synced = self.sync(&who, &[(&who.member_id, b"assigned")]);
+        let member =
+            MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, ..member.clone() };
+        let synced = self.sync(&member, &[(&member.member_id, b"assigned")]);
         assert_eq!((synced.error_code, &synced.assignment[..]), (0, b"assigned".as_slice()), "{synced:?}");
-        who
+        member
     }
 
     /// Like [`Self::lead`] for an existing member. Succeeds only if all others have rejoined too.
-    pub fn lead_again(&mut self, who: &MemberRef) -> Option<MemberRef> {
-        let joined = self.join(who, 3);
-        let who = MemberRef { generation: joined.generation_id, ..who.clone() };
-        (joined.error_code == 0 && self.sync(&who, &[(&who.member_id, b"assigned")]).error_code == 0).then_some(who)
+    pub fn lead_again(&mut self, member: &MemberRef) -> Option<MemberRef> {
+        let joined = self.join(member, 3);
+        let member = MemberRef { generation: joined.generation_id, ..member.clone() };
+        (joined.error_code == 0 && self.sync(&member, &[(&member.member_id, b"assigned")]).error_code == 0)
+            .then_some(member)
     }
 
-    pub fn sync(&mut self, who: &MemberRef, assignments: &[(&str, &'static [u8])]) -> SyncGroupResponse {
+    pub fn sync(&mut self, member_ref: &MemberRef, assignments: &[(&str, &'static [u8])]) -> SyncGroupResponse {
         let assignments = assignments.iter().map(|(member, assignment)| {
             SyncGroupRequestAssignment::default().with_member_id(text(member)).with_assignment((*assignment).into())
         });
         let request = SyncGroupRequest::default()
             .with_group_id(self.id())
-            .with_generation_id(who.generation)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id())
+            .with_generation_id(member_ref.generation)
+            .with_member_id(text(&member_ref.member_id))
+            .with_group_instance_id(member_ref.instance_id())
             .with_assignments(assignments.collect());
         self.connection.ask(&request, 3)
     }
 
-    pub fn heartbeat(&mut self, who: &MemberRef) -> i16 {
+    pub fn heartbeat(&mut self, member: &MemberRef) -> i16 {
         let request = HeartbeatRequest::default()
             .with_group_id(self.id())
-            .with_generation_id(who.generation)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id());
+            .with_generation_id(member.generation)
+            .with_member_id(text(&member.member_id))
+            .with_group_instance_id(member.instance_id());
         self.connection.ask(&request, 3).error_code
     }
 
     /// Sends LeaveGroup, and returns the top-level and per-member error codes.
-    pub fn leave(&mut self, who: &MemberRef) -> (i16, Vec<i16>) {
-        let member = MemberIdentity::default().with_member_id(text(&who.member_id));
-        let member = member.with_group_instance_id(who.instance_id());
+    pub fn leave(&mut self, member_ref: &MemberRef) -> (i16, Vec<i16>) {
+        let member = MemberIdentity::default().with_member_id(text(&member_ref.member_id));
+        let member = member.with_group_instance_id(member_ref.instance_id());
         let request = LeaveGroupRequest::default().with_group_id(self.id()).with_members(vec![member]);
         let left = self.connection.ask(&request, 4);
         (left.error_code, left.members.iter().map(|member| member.error_code).collect())
     }
 
-    pub fn commit_as(&mut self, who: &MemberRef, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
+    pub fn commit_as(&mut self, member: &MemberRef, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
         let partitions = offsets.iter().map(|(partition, offset, note)| {
             OffsetCommitRequestPartition::default()
                 .with_partition_index(*partition)
@@ -160,12 +161,12 @@ impl Group {
             OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect());
         let request = OffsetCommitRequest::default()
             .with_group_id(self.id())
-            .with_generation_id_or_member_epoch(who.generation)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id())
+            .with_generation_id_or_member_epoch(member.generation)
+            .with_member_id(text(&member.member_id))
+            .with_group_instance_id(member.instance_id())
             .with_topics(vec![topic]);
-        let answer = self.connection.ask(&request, 8);
-        answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code).collect()
+        let response = self.connection.ask(&request, 8);
+        response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code).collect()
     }
 
     pub fn commit(&mut self, topic: &str, offsets: &[(i32, i64, Option<&str>)]) -> Vec<i16> {
@@ -173,16 +174,16 @@ impl Group {
     }
 
     /// Commits one offset of partition 0 in the transaction of a producer, epoch 0.
-    pub fn commit_in(&mut self, producer_id: i64, who: &MemberRef, topic: &str, offset: i64, version: i16) -> i16 {
-        let request = self.transactional(producer_id, who, topic, &[(0, offset)]);
-        let answer = self.connection.ask(&request, version);
-        answer.topics[0].partitions[0].error_code
+    pub fn commit_in(&mut self, producer_id: i64, member: &MemberRef, topic: &str, offset: i64, version: i16) -> i16 {
+        let request = self.transactional(producer_id, member, topic, &[(0, offset)]);
+        let response = self.connection.ask(&request, version);
+        response.topics[0].partitions[0].error_code
     }
 
     pub fn transactional(
         &self,
         producer_id: i64,
-        who: &MemberRef,
+        member: &MemberRef,
         topic: &str,
         offsets: &[(i32, i64)],
     ) -> TxnOffsetCommitRequest {
@@ -199,9 +200,9 @@ impl Group {
             .with_transactional_id(TransactionalId(text("id")))
             .with_group_id(self.id())
             .with_producer_id(producer_id.into())
-            .with_generation_id(who.generation)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id())
+            .with_generation_id(member.generation)
+            .with_member_id(text(&member.member_id))
+            .with_group_instance_id(member.instance_id())
             .with_topics(vec![topic])
     }
 
@@ -256,9 +257,9 @@ impl Group {
             .with_name(topic_name(topic))
             .with_partitions(partitions.iter().map(partition).collect());
         let request = OffsetDeleteRequest::default().with_group_id(self.id()).with_topics(vec![topic]);
-        let answer = self.connection.ask(&request, 0);
-        let codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-        (answer.error_code, codes.collect())
+        let response = self.connection.ask(&request, 0);
+        let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+        (response.error_code, codes.collect())
     }
 
     pub fn delete(&mut self) -> i16 {

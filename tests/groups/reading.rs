@@ -1,23 +1,23 @@
-//! `tidemark consume --group`: readers that share a topic with other clients, die, and go on where the group is.
+//! Tests `tidemark consume --group` with other clients in the group, with kills, and from committed offsets.
 
 use std::{collections::BTreeSet, process::Command};
 
 use harness::{
     Broker, Process,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::{
     broker_with,
-    cli::{failed, fine, tidemark},
+    cli::{failed, success, tidemark},
     consumer::{Member, write},
-    failover::{Three, create},
+    failover::{ThreeBrokers, create},
     raw::Group,
 };
 
-/// A reader as a person starts it.
+/// A `tidemark consume` process.
 struct Reader(Process);
 
 impl Reader {
@@ -39,7 +39,7 @@ impl Reader {
 
     fn end(&mut self, signal: Signal) -> Vec<(i32, i64)> {
         self.0.signal(signal);
-        let ended = self.0.wait(PATIENCE);
+        let ended = self.0.wait(TIMEOUT);
         assert_eq!(ended.success(), signal != Signal::KILL, "{}", self.0.printed());
         self.printed()
     }
@@ -51,7 +51,7 @@ fn all(partitions: i32, records: i64) -> BTreeSet<(i32, i64)> {
 
 /// Waits until the group's members have the given numbers of partitions.
 fn await_members(broker: &Broker, shares: &[usize]) {
-    eventually("the partitions are assigned", PATIENCE, || {
+    eventually("the partitions are assigned", TIMEOUT, || {
         let described = tidemark(broker, &["group", "describe", "group", "--json"]).1;
         let described: Value = serde_json::from_str(&described).ok()?;
         let members = described["members"].as_array()?.iter();
@@ -78,20 +78,20 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
         written
     };
     write_to_all();
-    eventually("each of the three reads its share", PATIENCE, || {
+    eventually("each of the three reads its share", TIMEOUT, || {
         let shares = [other.read().len(), readers[0].printed().len(), readers[1].printed().len()];
         (shares == [20; 3]).then_some(())
     });
     let mut read: BTreeSet<_> = readers[0].end(Signal::KILL).into_iter().collect();
     let end = write_to_all();
-    eventually("the other members read the remaining records", PATIENCE, || {
+    eventually("the other members read the remaining records", TIMEOUT, || {
         read.extend(other.read());
         read.extend(readers[1].printed());
         (read == all(6, end)).then_some(())
     });
     other.leave();
     let end = write_to_all();
-    eventually("the last one reads all", PATIENCE, || {
+    eventually("the last one reads all", TIMEOUT, || {
         let last: BTreeSet<_> = readers[1].printed().into_iter().collect();
         (0..6).all(|partition| last.contains(&(partition, end - 1))).then_some(())
     });
@@ -101,13 +101,13 @@ fn two_readers_and_another_client_share_a_topic_and_one_is_killed() {
 
 #[test]
 fn readers_continue_when_a_broker_is_killed_and_nothing_is_missed() {
-    let mut three = Three::start();
+    let mut three = ThreeBrokers::start();
     create(&three, "t", 4);
     let bootstrap = three.bootstrap();
     let mut readers = [(); 2].map(|()| Reader::start(&bootstrap, "20s"));
     write(&bootstrap, "t", (0..40).map(|n| n % 4));
     let read_all = |readers: &[Reader], end: i64| {
-        eventually("all records are read", 2 * PATIENCE, || {
+        eventually("all records are read", 2 * TIMEOUT, || {
             let read: BTreeSet<_> = readers.iter().flat_map(Reader::printed).collect();
             (read == all(4, end)).then_some(())
         });
@@ -131,22 +131,22 @@ fn a_later_consumer_resumes_from_the_groups_offsets() {
     write(&broker.kafka().to_string(), "t", (0..10).map(|_| 0));
     let read = |arguments: &[&str]| {
         let base = ["consume", "t", "--group", "group", "--format", "{offset}"];
-        fine(&broker, &[&base, arguments].concat()).trim_end().replace('\n', " ")
+        success(&broker, &[&base, arguments].concat()).trim_end().replace('\n', " ")
     };
     assert_eq!(read(&["--max", "4"]), "0 1 2 3");
     assert_eq!(committed(&broker, 1), [4], "no more than was printed");
     assert_eq!(read(&["--max", "3", "--from", "latest"]), "4 5 6", "--from is for a group that is new");
     assert_eq!(read(&["--max", "3"]), "7 8 9");
-    let fresh = fine(&broker, &["consume", "t", "-g", "fresh", "--from", "-1h", "--max", "1", "-o", "{offset}"]);
+    let fresh = success(&broker, &["consume", "t", "-g", "fresh", "--from", "-1h", "--max", "1", "-o", "{offset}"]);
     assert_eq!(fresh, "0\n");
 }
 
 #[test]
 fn group_errors_name_the_next_step() {
     let broker = broker_with("t", 1);
-    let said = |arguments: &[&str]| failed(&broker, &[&["consume", "t"], arguments].concat());
-    assert!(said(&["-g", "group", "--from", "5"]).contains("`tidemark group reset group --to 5"));
-    assert!(said(&["other"]).contains("--group"));
-    assert!(said(&["nope", "-g", "group"]).contains("nope"));
-    assert!(said(&["-g", "group", "--session-timeout", "1ms"]).contains("INVALID_SESSION_TIMEOUT"));
+    let output = |arguments: &[&str]| failed(&broker, &[&["consume", "t"], arguments].concat());
+    assert!(output(&["-g", "group", "--from", "5"]).contains("`tidemark group reset group --to 5"));
+    assert!(output(&["other"]).contains("--group"));
+    assert!(output(&["nope", "-g", "group"]).contains("nope"));
+    assert!(output(&["-g", "group", "--session-timeout", "1ms"]).contains("INVALID_SESSION_TIMEOUT"));
 }

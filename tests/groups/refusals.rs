@@ -17,7 +17,7 @@ fn joins_are_refused_with_kafkas_error_codes() {
     let leader = group.lead(&MemberRef::outside());
     let good = group.join_request(&MemberRef::outside(), 30_000);
     let other_protocol = vec![JoinGroupRequestProtocol::default().with_name(text("other"))];
-    let stranger = MemberRef { member_id: "stranger".to_owned(), ..MemberRef::outside() };
+    let unknown = MemberRef { member_id: "stranger".to_owned(), ..MemberRef::outside() };
     let cases: [(&str, JoinGroupRequest, i16); 7] = [
         ("no group", good.clone().with_group_id(GroupId::default()), 24),
         ("a session too short", good.clone().with_session_timeout_ms(99), 26),
@@ -25,7 +25,7 @@ fn joins_are_refused_with_kafkas_error_codes() {
         ("no common protocol", good.clone().with_protocols(other_protocol), 23),
         ("no protocol at all", good.clone().with_protocols(Vec::new()), 23),
         ("another type", good.with_protocol_type(text("connect")), 23),
-        ("an unknown member id", group.join_request(&stranger, 30_000), 25),
+        ("an unknown member id", group.join_request(&unknown, 30_000), 25),
     ];
     for (case, request, code) in cases {
         for version in [0, 1, 2, 3, 5, 6, 7, 8, 9] {
@@ -125,9 +125,9 @@ fn groups_are_listed_by_state_and_type() {
     let mut listed = |states: &[&str], types: &[&str]| -> Vec<String> {
         let texts = |all: &[&str]| all.iter().map(|one| text(one)).collect::<Vec<_>>();
         let request = ListGroupsRequest::default().with_states_filter(texts(states)).with_types_filter(texts(types));
-        let answer = group.connection.ask(&request, 5);
-        assert_eq!(answer.error_code, 0);
-        let shown = answer.groups.iter().map(|g| format!("{} {} {}", g.group_id.0, g.group_state, g.group_type));
+        let response = group.connection.ask(&request, 5);
+        assert_eq!(response.error_code, 0);
+        let shown = response.groups.iter().map(|g| format!("{} {} {}", g.group_id.0, g.group_state, g.group_type));
         let mut shown: Vec<_> = shown.collect();
         shown.sort();
         shown
@@ -165,7 +165,7 @@ fn share_groups_have_no_coordinators_yet() {
         let found = connection.ask(&request.with_coordinator_keys(keys.clone()), version).coordinators;
         assert_eq!(found.iter().map(|one| one.key.clone()).collect::<Vec<_>>(), keys);
         assert!(found.iter().all(|one| one.error_code == code), "kind {kind}, version {version}: {found:?}");
-        let there = i32::from(broker.kafka().port());
-        assert!(found.iter().all(|one| one.port == if code == 0 { there } else { -1 }), "{found:?}");
+        let existing = i32::from(broker.kafka().port());
+        assert!(found.iter().all(|one| one.port == if code == 0 { existing } else { -1 }), "{found:?}");
     }
 }

@@ -4,7 +4,7 @@ use std::thread;
 
 use harness::{
     Broker, encode_request,
-    wait::{PATIENCE, eventually},
+    wait::{TIMEOUT, eventually},
 };
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
@@ -14,15 +14,15 @@ use crate::{
 };
 
 /// Joins on a connection of its own, which waits as long as the group does.
-fn join_apart(
+fn join_in_background(
     broker: &Broker,
     group: &Group,
-    who: &MemberRef,
+    member: &MemberRef,
     session_ms: i32,
 ) -> thread::JoinHandle<(JoinGroupResponse, Group)> {
-    let (mut apart, who) = (group.again(broker), who.clone());
+    let (mut apart, member) = (group.again(broker), member.clone());
     thread::spawn(move || {
-        let request = apart.join_request(&who, session_ms);
+        let request = apart.join_request(&member, session_ms);
         (apart.connection.ask(&request, 3), apart)
     })
 }
@@ -33,8 +33,8 @@ fn heartbeats_announce_a_rebalance_that_waits_for_all_members() {
     let mut first = Group::of(&broker, "group");
     let leader = first.lead(&MemberRef::outside());
     assert_eq!((leader.generation, first.heartbeat(&leader), first.state()), (1, 0, "Stable".to_owned()));
-    let second = join_apart(&broker, &first, &MemberRef::outside(), 30_000);
-    eventually("the leader learns of the rebalance", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
+    let second = join_in_background(&broker, &first, &MemberRef::outside(), 30_000);
+    eventually("the leader learns of the rebalance", TIMEOUT, || (first.heartbeat(&leader) == 27).then_some(()));
     assert_eq!(first.state(), "PreparingRebalance");
     assert_eq!(first.commit_as(&leader, "t", &[(0, 5, None)]), [0], "offsets may still be committed");
     let joined = first.join(&leader, 3);
@@ -73,7 +73,7 @@ fn a_member_without_heartbeats_is_removed() {
     let silent =
         MemberRef { member_id: joined.member_id.to_string(), generation: joined.generation_id, instance: None };
     assert_eq!(group.sync(&silent, &[(&silent.member_id, b"a")]).error_code, 0);
-    eventually("the group is empty", PATIENCE, || (group.state() == "Empty").then_some(()));
+    eventually("the group is empty", TIMEOUT, || (group.state() == "Empty").then_some(()));
     assert_eq!((group.heartbeat(&silent), group.commit_as(&silent, "t", &[(0, 1, None)])), (25, vec![25]));
     assert_eq!(group.commit("t", &[(0, 1, None)]), [0], "an empty group accepts offsets from any client");
 }
@@ -83,17 +83,17 @@ fn a_member_whose_connection_is_gone_is_waited_for_until_its_session_ends() {
     let broker = broker_with("t", 1);
     let mut first = Group::of(&broker, "group");
     let leader = first.lead(&MemberRef::outside());
-    // It begins to join and goes away before the answer.
+    // It begins to join and goes away before the response.
     let mut gone = first.again(&broker);
     let request: JoinGroupRequest = gone.join_request(&MemberRef::outside(), 500);
     gone.connection.send(&harness::frame(&encode_request(&request, 3, 1))).unwrap();
-    eventually("the leader learns of the change", PATIENCE, || (first.heartbeat(&leader) == 27).then_some(()));
+    eventually("the leader learns of the change", TIMEOUT, || (first.heartbeat(&leader) == 27).then_some(()));
     drop(gone);
     let joined = first.join(&leader, 3);
     assert_eq!(joined.error_code, 0);
     let leader = MemberRef { generation: joined.generation_id, ..leader };
     assert_eq!(first.sync(&leader, &[(&leader.member_id, b"mine")]).error_code, 0);
-    eventually("nothing of it is left", PATIENCE, || {
+    eventually("nothing of it is left", TIMEOUT, || {
         let leader = match first.heartbeat(&leader) {
             27 => first.lead_again(&leader)?,
             _ => leader.clone(),

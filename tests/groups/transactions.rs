@@ -55,7 +55,7 @@ fn an_offset_in_a_transaction_is_seen_once_it_is_committed_also_after_kills() {
     assert_eq!(group.stable("t"), Ok(14));
 }
 
-/// Of two commits the one that was written later counts, whenever the transaction ends.
+/// The commit that was written later wins, regardless of when the transaction ends.
 #[test]
 fn the_later_offset_commit_wins() {
     let broker = start();

@@ -21,18 +21,18 @@ const CONTROLLER_PORT_OFFSET: u16 = 100;
 #[derive(Debug)]
 pub struct Apache {
     address: SocketAddr,
-    _own: Option<Own>,
+    _own: Option<OwnedNode>,
 }
 
 /// The resources to clean up for a node that this test started.
 #[derive(Debug)]
-struct Own {
+struct OwnedNode {
     script: PathBuf,
     home: TempDir,
 }
 
 impl Apache {
-    /// Starts one; `settings` are lines of its properties. `repository` is the root package's `CARGO_MANIFEST_DIR`.
+    /// Starts a node; `settings` are lines of its properties. `repository` is the root package's `CARGO_MANIFEST_DIR`.
     ///
     /// # Panics
     /// If what it needs is missing; the message says what.
@@ -55,12 +55,16 @@ impl Apache {
         let mut command = bash(&script, &["up", "1"]);
         command.env("KAFKA_HOME", home.path()).env("KAFKA_PORT", port.to_string()).env("KAFKA_HEAP", HEAP);
         // Its output goes to files: a pipe would stay open in the broker that it leaves behind.
-        let said = home.path().join("up.log");
-        let log = std::fs::File::create(&said).expect("a file in a temporary directory");
+        let output = home.path().join("up.log");
+        let log = std::fs::File::create(&output).expect("a file in a temporary directory");
         command.env("KAFKA_SERVER_CONF", settings.join("\n")).stdout(log.try_clone().expect("a handle")).stderr(log);
-        let own = Own { script, home };
+        let own = OwnedNode { script, home };
         let status = command.status().expect("bash");
-        assert!(status.success(), "Apache Kafka did not start: {}", std::fs::read_to_string(&said).unwrap_or_default());
+        assert!(
+            status.success(),
+            "Apache Kafka did not start: {}",
+            std::fs::read_to_string(&output).unwrap_or_default()
+        );
         Self { address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), _own: Some(own) }
     }
 
@@ -75,7 +79,7 @@ impl Apache {
     }
 }
 
-impl Drop for Own {
+impl Drop for OwnedNode {
     fn drop(&mut self) {
         let _ = bash(&self.script, &["down"]).env("KAFKA_HOME", self.home.path()).output();
     }
@@ -109,10 +113,10 @@ fn find_script(repository: &Path) -> PathBuf {
 /// Where `kafka.sh` keeps its jars by default, after it has installed them.
 fn installed_jars(script: &Path) -> PathBuf {
     let installed = bash(script, &["install"]).output().expect("bash");
-    let said = String::from_utf8_lossy(&installed.stderr);
+    let output = String::from_utf8_lossy(&installed.stderr);
     assert!(
         installed.status.success(),
-        "Apache Kafka is needed here: install Java 17 and Maven, then run this again\n{said}"
+        "Apache Kafka is needed here: install Java 17 and Maven, then run this again\n{output}"
     );
     let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
     home.unwrap_or_else(|| PathBuf::from(std::env::var_os("HOME").expect("HOME")).join(".cache/apache-kafka"))

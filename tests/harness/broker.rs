@@ -13,7 +13,7 @@ use std::{
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::{connection::Connection, process::Process, wait::PATIENCE};
+use crate::{connection::Connection, process::Process, wait::TIMEOUT};
 
 /// How to start a broker.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ impl BrokerOptions {
         self
     }
 
-    /// Keeps data in a directory that the caller owns; else it is a temporary one that goes with the broker.
+    /// Uses the caller's data directory. By default, a temporary directory is deleted with the broker.
     #[must_use]
     pub fn data(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data = Some(dir.into());
@@ -80,12 +80,12 @@ impl BrokerOptions {
         &self.binary
     }
 
-    /// Starts it and waits until it listens.
+    /// Starts the broker and waits until it listens.
     ///
     /// # Panics
-    /// If it ends or says nothing within [`PATIENCE`]; the message holds what it printed.
+    /// If the broker exits or does not listen within [`TIMEOUT`]; the message includes its output.
     pub fn start(self) -> Broker {
-        self.try_start().unwrap_or_else(|said| panic!("the broker did not start; it printed:\n{said}"))
+        self.try_start().unwrap_or_else(|output| panic!("the broker did not start; it printed:\n{output}"))
     }
 
     /// Starts the broker.
@@ -103,7 +103,7 @@ impl BrokerOptions {
     ///
     /// # Panics
     /// Panics if no data directory was given.
-    pub fn begin(self) -> Starting {
+    pub fn begin(self) -> StartingBroker {
         let data = self.data.clone().expect("a directory");
         self.begin_over(data, None)
     }
@@ -112,7 +112,7 @@ impl BrokerOptions {
         self.begin_over(data, temporary).listening()
     }
 
-    fn begin_over(self, data: PathBuf, temporary: Option<Arc<TempDir>>) -> Starting {
+    fn begin_over(self, data: PathBuf, temporary: Option<Arc<TempDir>>) -> StartingBroker {
         let mut command = Command::new(&self.binary);
         command.arg("server").arg("--data").arg(&data).arg("--listen").arg(self.listen.to_string());
         if self.http {
@@ -121,20 +121,20 @@ impl BrokerOptions {
             command.arg("--no-http");
         }
         command.args(&self.arguments).envs(self.environment.iter().map(|(variable, value)| (variable, value)));
-        Starting { process: Process::start(command), data, options: self, temporary }
+        StartingBroker { process: Process::start(command), data, options: self, temporary }
     }
 }
 
 /// A broker that may not listen yet. On drop, it is killed.
 #[derive(Debug)]
-pub struct Starting {
+pub struct StartingBroker {
     process: Process,
     data: PathBuf,
     options: BrokerOptions,
     temporary: Option<Arc<TempDir>>,
 }
 
-impl Starting {
+impl StartingBroker {
     /// The process id.
     pub fn id(&self) -> u32 {
         self.process.id()
@@ -143,10 +143,10 @@ impl Starting {
     /// Waits until it has printed these words.
     ///
     /// # Panics
-    /// If it does not within [`PATIENCE`].
-    pub fn says(&self, words: &str) {
-        let said = self.process.await_line(PATIENCE, |line| line.contains(words).then_some(()));
-        said.unwrap_or_else(|said| panic!("the broker did not print `{words}`; it printed:\n{said}"));
+    /// If it does not within [`TIMEOUT`].
+    pub fn await_output(&self, words: &str) {
+        let output = self.process.await_line(TIMEOUT, |line| line.contains(words).then_some(()));
+        output.unwrap_or_else(|output| panic!("the broker did not print `{words}`; it printed:\n{output}"));
     }
 
     /// Waits until the broker listens.
@@ -155,15 +155,15 @@ impl Starting {
     /// Returns its output if it exits first.
     pub fn listening(self) -> Result<Broker, String> {
         let Self { process, data, options, temporary } = self;
-        let (kafka, http) = process.await_line(PATIENCE, listening)?;
+        let (kafka, http) = process.await_line(TIMEOUT, listening)?;
         Ok(Broker { process, kafka, http, data, options, temporary })
     }
 }
 
 /// Parses the addresses from the banner, anywhere in a log line.
 fn listening(line: &str) -> Option<(SocketAddr, Option<SocketAddr>)> {
-    let said = line.split_once("listening")?.1;
-    let address = |name: &str| said.split_whitespace().find_map(|word| word.strip_prefix(name)?.parse().ok());
+    let output = line.split_once("listening")?.1;
+    let address = |name: &str| output.split_whitespace().find_map(|word| word.strip_prefix(name)?.parse().ok());
     Some((address("kafka=")?, address("http=")))
 }
 
@@ -245,13 +245,13 @@ impl Broker {
     /// `kill -9`.
     pub fn kill(&mut self) -> ExitStatus {
         self.process.signal(Signal::KILL);
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
     }
 
     /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.process.signal(Signal::TERM);
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
     }
 
     /// Sends a signal.
@@ -261,7 +261,7 @@ impl Broker {
 
     /// Waits for the process to exit.
     pub fn wait(&mut self) -> ExitStatus {
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT)
     }
 
     /// Starts a new process over the same data, on a new port; a process that still runs is killed first.
@@ -284,6 +284,6 @@ impl Broker {
         }
         let options = BrokerOptions { listen, ..self.options.clone() };
         let started = options.launch(self.data.clone(), self.temporary.clone());
-        started.unwrap_or_else(|said| panic!("the broker did not restart; it printed:\n{said}"))
+        started.unwrap_or_else(|output| panic!("the broker did not restart; it printed:\n{output}"))
     }
 }

@@ -12,7 +12,7 @@ use kafka_protocol::{
     protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes},
 };
 
-use crate::wait::PATIENCE;
+use crate::wait::TIMEOUT;
 
 /// The largest response that a test accepts.
 const FRAME_BYTES_MAX: i32 = 256 << 20;
@@ -61,7 +61,7 @@ impl Connection {
     /// Connects.
     ///
     /// # Panics
-    /// If nobody listens.
+    /// If the connection is refused.
     pub fn open(address: SocketAddr) -> Self {
         Self::try_open(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
     }
@@ -71,7 +71,7 @@ impl Connection {
     /// # Errors
     /// Fails on an I/O error.
     pub fn try_open(address: SocketAddr) -> io::Result<Self> {
-        Self::over(TcpStream::connect_timeout(&address, PATIENCE)?)
+        Self::over(TcpStream::connect_timeout(&address, TIMEOUT)?)
     }
 
     /// Connects from another loopback address, which ACLs and quotas treat as another host.
@@ -89,13 +89,13 @@ impl Connection {
 
     fn over(stream: TcpStream) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         Ok(Self { stream, correlation_id: 0 })
     }
 
     /// How long a read may wait before it is an error.
-    pub fn set_patience(&self, limit: Duration) {
+    pub fn set_timeout(&self, limit: Duration) {
         self.stream.set_read_timeout(Some(limit)).expect("a limit above zero");
     }
 
@@ -110,7 +110,7 @@ impl Connection {
     /// The next frame without its length; `None` if the peer closed instead.
     ///
     /// # Errors
-    /// Time ran out, or the answer's length is absurd.
+    /// Time ran out, or the response's length is absurd.
     pub fn read_frame(&mut self) -> io::Result<Option<Bytes>> {
         let mut length = [0; 4];
         match self.stream.read_exact(&mut length) {
@@ -127,7 +127,7 @@ impl Connection {
         Ok(Some(body.into()))
     }
 
-    /// Sends a frame and reads the answer; `None` if the peer closes instead.
+    /// Sends a frame and reads the response; `None` if the peer closes instead.
     ///
     /// # Errors
     /// Neither came in time.
@@ -145,9 +145,9 @@ impl Connection {
     /// Panics if there is no response, or if it is malformed or has trailing bytes.
     pub fn ask<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
         self.correlation_id += 1;
-        let answer = self.exchange(&encode_request(request, version, self.correlation_id));
-        let answer = answer.unwrap_or_else(|error| panic!("request {} v{version}: {error}", R::KEY));
-        let bytes = answer.unwrap_or_else(|| panic!("request {} v{version}: the broker closed the connection", R::KEY));
+        let result = self.exchange(&encode_request(request, version, self.correlation_id));
+        let result = result.unwrap_or_else(|error| panic!("request {} v{version}: {error}", R::KEY));
+        let bytes = result.unwrap_or_else(|| panic!("request {} v{version}: the broker closed the connection", R::KEY));
         assert_eq!(bytes.get(..4), Some(self.correlation_id.to_be_bytes().as_slice()), "correlation id");
         let (response, rest) = decode_response::<R>(bytes, version).unwrap_or_else(|error| panic!("{error}"));
         assert!(rest.is_empty(), "{} bytes follow the response to request {} v{version}", rest.len(), R::KEY);

@@ -1,4 +1,4 @@
-//! Just enough HTTP to send bytes and read an answer.
+//! Just enough HTTP to send bytes and read a response.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -7,11 +7,11 @@ use std::{
 
 use serde_json::Value;
 
-use crate::{Broker, wait::PATIENCE};
+use crate::{Broker, wait::TIMEOUT};
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status code.
     pub status: u16,
     /// Names and values, in order.
@@ -20,7 +20,7 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     /// The first header of this name.
     pub fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
@@ -61,11 +61,11 @@ impl Http {
     /// Connects to this address.
     ///
     /// # Panics
-    /// If nobody listens there.
+    /// If the connection is refused.
     pub fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self(BufReader::new(stream))
     }
 
@@ -93,24 +93,24 @@ impl Http {
     ///
     /// # Panics
     /// Panics if none arrives or it is malformed.
-    pub fn receive(&mut self) -> Answer {
+    pub fn receive(&mut self) -> HttpResponse {
         let mut line = String::new();
         self.0.read_line(&mut line).unwrap();
         let status = line.split(' ').nth(1).unwrap_or_else(|| panic!("{line:?}")).parse().unwrap();
-        let mut answer = Answer { status, headers: Vec::new(), body: Vec::new() };
+        let mut response = HttpResponse { status, headers: Vec::new(), body: Vec::new() };
         loop {
             let mut line = String::new();
             self.0.read_line(&mut line).unwrap();
             let Some((name, value)) = line.trim_end().split_once(": ").or(line.trim_end().split_once(':')) else {
                 break;
             };
-            answer.headers.push((name.to_owned(), value.to_owned()));
+            response.headers.push((name.to_owned(), value.to_owned()));
         }
-        assert!(answer.header("date").is_some(), "{answer:?}");
-        let length = answer.header("content-length").map_or(0, |length| length.parse().unwrap());
-        answer.body.resize(length, 0);
-        self.0.read_exact(&mut answer.body).unwrap();
-        answer
+        assert!(response.header("date").is_some(), "{response:?}");
+        let length = response.header("content-length").map_or(0, |length| length.parse().unwrap());
+        response.body.resize(length, 0);
+        self.0.read_exact(&mut response.body).unwrap();
+        response
     }
 
     /// Reads the chunked body that follows a response from [`Self::receive`].
@@ -133,24 +133,24 @@ impl Http {
     }
 
     /// Sends a GET request.
-    pub fn get(&mut self, path: &str) -> Answer {
+    pub fn get(&mut self, path: &str) -> HttpResponse {
         self.get_with(path, &[])
     }
 
     /// Sends a GET request with headers.
-    pub fn get_with(&mut self, path: &str, headers: &[(&str, &str)]) -> Answer {
+    pub fn get_with(&mut self, path: &str, headers: &[(&str, &str)]) -> HttpResponse {
         self.send("GET", path, headers, b"");
         self.receive()
     }
 
     /// Sends an OPTIONS request.
-    pub fn options(&mut self, path: &str, headers: &[(&str, &str)]) -> Answer {
+    pub fn options(&mut self, path: &str, headers: &[(&str, &str)]) -> HttpResponse {
         self.send("OPTIONS", path, headers, b"");
         self.receive()
     }
 
     /// Writes a record.
-    pub fn post(&mut self, topic: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+    pub fn post(&mut self, topic: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpResponse {
         self.send("POST", &format!("/v1/streams/{topic}/records"), headers, body);
         self.receive()
     }

@@ -19,7 +19,7 @@ use rdkafka::{
 };
 use serde_json::Value;
 
-use crate::{eventually, wait::PATIENCE};
+use crate::{eventually, wait::TIMEOUT};
 
 /// The number of partitions that the topic `t` must have for [`write_through_failure`].
 pub const PARTITIONS: i32 = 3;
@@ -45,8 +45,8 @@ impl Upload {
     pub fn begin(address: SocketAddr, target: &str, headers: &[(&str, &str)], length: usize) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let head = format!(
             "{target} HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n"
@@ -107,7 +107,7 @@ pub fn consume(broker: SocketAddr, topic: &str, partitions: i32) -> Vec<OwnedMes
     consumer.assign(&assignment).unwrap();
     let (mut records, mut unfinished) = (Vec::new(), Vec::from_iter(0..partitions));
     while !unfinished.is_empty() {
-        match consumer.poll(PATIENCE).expect("a record, or the end of a partition") {
+        match consumer.poll(TIMEOUT).expect("a record, or the end of a partition") {
             Ok(message) => records.push(message.detach()),
             Err(KafkaError::PartitionEOF(index)) => unfinished.retain(|other| *other != index),
             // librdkafka reports each failed connection to a killed broker, and recovers.
@@ -161,7 +161,7 @@ impl Clients {
     }
 
     fn await_started(&self, count: usize) {
-        eventually("all clients are writing", PATIENCE, || (self.started.load(SeqCst) >= count).then_some(()));
+        eventually("all clients are writing", TIMEOUT, || (self.started.load(SeqCst) >= count).then_some(()));
     }
 
     /// Posts until after the failure, and then repeats every post.
@@ -171,7 +171,7 @@ impl Clients {
         while !self.recovered.load(SeqCst) && posted.len() < 1000 {
             posted.push(self.post(client, posted.len()));
         }
-        eventually("the failure is over", PATIENCE, || self.recovered.load(SeqCst).then_some(()));
+        eventually("the failure is over", TIMEOUT, || self.recovered.load(SeqCst).then_some(()));
         posted.push(self.post(client, posted.len()));
         for (number, first) in posted.iter().enumerate() {
             assert_eq!(&self.post(client, number), first);
@@ -186,7 +186,7 @@ impl Clients {
         let headers =
             [("Idempotency-Key", &*value), ("Record-Key", &number), ("Producer-Id", &name), ("Producer-Seq", &number)];
         let headers = if client.is_multiple_of(2) { &headers[..1] } else { &headers[1..] };
-        let found = eventually("a post is acknowledged", PATIENCE, || {
+        let found = eventually("a post is acknowledged", TIMEOUT, || {
             let request = Upload::begin(self.bridge(client), "POST /v1/streams/t/records", headers, value.len());
             let response = request.ok()?.finish(value.as_bytes()).ok()?;
             let body = response.lines.first().filter(|body| body["retryable"] != true)?;
@@ -206,9 +206,9 @@ impl Clients {
         first.send(start);
         first.await_response().unwrap();
         self.started.fetch_add(1, SeqCst);
-        eventually("the failure is over", PATIENCE, || self.recovered.load(SeqCst).then_some(()));
+        eventually("the failure is over", TIMEOUT, || self.recovered.load(SeqCst).then_some(()));
         let earlier = first.finish(rest).map_or(Vec::new(), |response| response.lines);
-        let response = eventually("an upload completes", PATIENCE, || {
+        let response = eventually("an upload completes", TIMEOUT, || {
             begin().ok()?.finish(&file).ok().filter(|response| response.status == 200 && response.complete)
         });
         assert_eq!(response.lines.len(), UPLOAD_LINES);

@@ -28,7 +28,7 @@ pub mod transactions;
 pub mod wait;
 
 pub use apache::Apache;
-pub use broker::{Broker, BrokerOptions, Starting};
+pub use broker::{Broker, BrokerOptions, StartingBroker};
 pub use connection::{Connection, encode_request, frame};
 pub use files::copy_dir;
 pub use ports::free_ports;

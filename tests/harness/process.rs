@@ -28,7 +28,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts it without standard input.
+    /// Starts the process without standard input.
     pub fn start(mut command: Command) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
@@ -69,19 +69,19 @@ impl Process {
         self.child.id()
     }
 
-    /// Sends a signal; one that is gone already is left alone.
+    /// Sends a signal, unless the process has already exited.
     pub fn signal(&self, signal: Signal) {
         if let Some(pid) = Pid::from_raw(self.child.id().cast_signed()) {
             let _ = kill_process(pid, signal);
         }
     }
 
-    /// Whether it still runs.
+    /// Whether the process is still running.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Waits for its end.
+    /// Waits for the process to exit.
     ///
     /// # Panics
     /// If it does not end within `limit`.

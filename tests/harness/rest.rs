@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::{
     Broker, eventually,
-    http::{Answer, Http},
-    wait::PATIENCE,
+    http::{Http, HttpResponse},
+    wait::TIMEOUT,
 };
 
 /// The address of a bridge.
@@ -21,7 +21,7 @@ impl Rest {
     }
 
     /// Sends `METHOD PATH` with a body in the given embedded format.
-    pub fn send_as(self, format: &str, line: &str, body: &str) -> Answer {
+    pub fn send_as(self, format: &str, line: &str, body: &str) -> HttpResponse {
         let (method, path) = line.split_once(' ').unwrap();
         let media_type = format!("application/vnd.kafka.{format}.v2+json");
         let mut http = Http::connect(self.0);
@@ -72,7 +72,7 @@ impl Rest {
     /// Polls until at least `count` records have arrived.
     pub fn receive(self, instance: &str, count: usize) -> Vec<u64> {
         let mut numbers = Vec::new();
-        eventually("the records arrive", PATIENCE, || {
+        eventually("the records arrive", TIMEOUT, || {
             numbers.extend(self.poll(instance, "timeout=500"));
             (numbers.len() >= count).then_some(())
         });

@@ -47,8 +47,8 @@ pub fn produce(connection: &mut Connection, topic: &str, batch: Bytes) -> (i16, 
         .with_timeout_ms(30_000)
         .with_transactional_id(Some(TransactionalId(StrBytes::from_static_str("id"))))
         .with_topic_data(vec![topic]);
-    let answer = connection.ask(&request, 9).responses[0].partition_responses[0].clone();
-    (answer.error_code, answer.base_offset)
+    let response = connection.ask(&request, 9).responses[0].partition_responses[0].clone();
+    (response.error_code, response.base_offset)
 }
 
 /// Writes a transaction marker and returns the partition's error code.
@@ -66,9 +66,9 @@ pub fn end(
         .with_transaction_result(commit)
         .with_coordinator_epoch(coordinator_epoch)
         .with_topics(vec![topic]);
-    let answer = connection.ask(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
-    assert_eq!(answer.markers[0].producer_id.0, producer_id);
-    answer.markers[0].topics[0].partitions[0].error_code
+    let response = connection.ask(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
+    assert_eq!(response.markers[0].producer_id.0, producer_id);
+    response.markers[0].topics[0].partitions[0].error_code
 }
 
 /// Fetches from an offset.
@@ -116,8 +116,8 @@ pub fn latest(connection: &mut Connection, topic: &str, committed: bool) -> i64 
 /// (producer, epoch, sequence, coordinator epoch, start of its transaction).
 pub fn producers(connection: &mut Connection, topic: &str) -> Vec<(i64, i32, i32, i32, i64)> {
     let topic = TopicRequest::default().with_name(name(topic)).with_partition_indexes(vec![0]);
-    let answer = connection.ask(&DescribeProducersRequest::default().with_topics(vec![topic]), 0);
-    let known = answer.topics[0].partitions[0].active_producers.iter();
+    let response = connection.ask(&DescribeProducersRequest::default().with_topics(vec![topic]), 0);
+    let known = response.topics[0].partitions[0].active_producers.iter();
     let of = |known: &kafka_protocol::messages::describe_producers_response::ProducerState| {
         let (id, epoch, sequence) = (known.producer_id.0, known.producer_epoch, known.last_sequence);
         (id, epoch, sequence, known.coordinator_epoch, known.current_txn_start_offset)

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// How long a test waits for something that should take a moment; generous, for a loaded machine of two cores.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls `ask` until it returns a value.
 ///
@@ -12,8 +12,8 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + limit;
     loop {
-        if let Some(answer) = ask() {
-            return answer;
+        if let Some(response) = ask() {
+            return response;
         }
         assert!(Instant::now() < end, "timed out after {limit:?} while waiting for this: {what}");
         std::thread::sleep(Duration::from_millis(5));

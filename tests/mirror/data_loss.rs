@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Mutex};
 use harness::{
     Broker, BrokerOptions, Process, eventually,
     transactions::{UNVERIFIED, end, fetch, latest, produce},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use tidemark_client::{Client, ClientConfig};
 use tidemark_mirror::{Promotion, promote, reverse};
@@ -55,7 +55,7 @@ fn roll(broker: &Broker, topic: &str) {
 }
 
 fn await_compaction_of(broker: &Broker, topic: &str, text: &str) {
-    eventually("compaction has removed the record", PATIENCE, || {
+    eventually("compaction has removed the record", TIMEOUT, || {
         let batches = fetch(&mut broker.connect(), topic, 0, false, (0, 0)).records?;
         (!batches.is_empty() && !String::from_utf8_lossy(&batches).contains(text)).then_some(())
     });
@@ -76,21 +76,21 @@ fn mirror_once(pair: &Pair) {
 
 fn fail_over(pair: &Pair) {
     mirror_once(pair);
-    cli(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka())).fine();
+    cli(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka())).success();
 }
 
 /// Makes the edge's topic writable again, and returns the topic with its unmirrored records.
 fn fail_back(pair: &Pair) -> Option<String> {
     let prepared = json(&pair.edge, &format!("mirror reverse copy.a {} --prepare-only", pair.backward()));
     let _mirror = start(&format!("mirror reverse copy.a {}", pair.backward()));
-    cli(&pair.edge, &format!("mirror promote a {}", pair.backward())).fine();
+    cli(&pair.edge, &format!("mirror promote a {}", pair.backward())).success();
     prepared["unmirrored"].as_str().map(str::to_owned)
 }
 
 #[test]
 fn a_failback_restores_a_value_that_compaction_replaced_with_an_unmirrored_one() {
     let pair = start_pair();
-    cli(&pair.edge, &format!("topic create a -p 1 {COMPACTED}")).fine();
+    cli(&pair.edge, &format!("topic create a -p 1 {COMPACTED}")).success();
     put(&pair.edge, "a", "k", "original");
     put_in_transaction(&pair.edge, "a", 1, 0, "committed late");
     fail_over(&pair);
@@ -107,7 +107,7 @@ fn a_failback_restores_a_value_that_compaction_replaced_with_an_unmirrored_one()
 #[test]
 fn a_transaction_that_the_edge_commits_after_the_fork_point_is_kept_whole() {
     let pair = start_pair();
-    cli(&pair.edge, "topic create a -p 1").fine();
+    cli(&pair.edge, "topic create a -p 1").success();
     put(&pair.edge, "a", "k", "common");
     for (producer, value) in [(1, "first half"), (2, "aborted"), (3, "left open")] {
         put_in_transaction(&pair.edge, "a", producer, 0, value);
@@ -126,7 +126,7 @@ fn a_transaction_that_the_edge_commits_after_the_fork_point_is_kept_whole() {
 #[test]
 fn a_failback_without_a_rebuild_aborts_the_open_transaction() {
     let pair = start_pair();
-    cli(&pair.edge, "topic create a -p 1").fine();
+    cli(&pair.edge, "topic create a -p 1").success();
     put_in_transaction(&pair.edge, "a", 1, 0, "left open");
     put(&pair.edge, "a", "k", "common");
     fail_over(&pair);
@@ -138,7 +138,7 @@ fn a_failback_without_a_rebuild_aborts_the_open_transaction() {
 #[test]
 fn a_reversal_that_is_interrupted_at_each_progress_message_loses_nothing() {
     let pair = start_pair();
-    cli(&pair.edge, "topic create a -p 1").fine();
+    cli(&pair.edge, "topic create a -p 1").success();
     put(&pair.edge, "a", "k", "first");
     // The log is larger than one fetch, so both copies are also interrupted halfway.
     (0..4).for_each(|_| roll(&pair.edge, "a"));
@@ -177,7 +177,7 @@ fn a_hold_keeps_tombstones_and_markers_until_they_are_mirrored() {
     let pair = start_pair();
     for (topic, hold) in [("a", true), ("control", false)] {
         cli(&pair.edge, &format!("topic create {topic} -p 1 {COMPACTED} --config tidemark.hold.until.mirrored={hold}"))
-            .fine();
+            .success();
         put(&pair.edge, topic, "deleted key", "value");
         put_in_transaction(&pair.edge, topic, 1, 0, "aborted");
     }
@@ -190,7 +190,7 @@ fn a_hold_keeps_tombstones_and_markers_until_they_are_mirrored() {
     await_compaction_of(&pair.edge, "control", "deleted key");
     let _mirror = pair.mirror("a");
     let mut core = pair.core.connect();
-    eventually("the marker ends the transaction", PATIENCE, || (latest(&mut core, "copy.a", true) == 6).then_some(()));
+    eventually("the marker ends the transaction", TIMEOUT, || (latest(&mut core, "copy.a", true) == 6).then_some(()));
     let from_tombstone = fetch(&mut core, "copy.a", 2, false, (0, 0)).records.unwrap();
     assert!(String::from_utf8_lossy(&from_tombstone).contains("deleted key"));
     await_compaction_of(&pair.edge, "a", "deleted key");
@@ -199,15 +199,15 @@ fn a_hold_keeps_tombstones_and_markers_until_they_are_mirrored() {
 #[test]
 fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
     let pair = start_pair();
-    write(&pair.edge, &["a"], numbers(0..10)).fine();
+    write(&pair.edge, &["a"], numbers(0..10)).success();
     let first = pair.mirror("a");
     pair.await_equal("a");
-    eventually("a report without lag", PATIENCE, || (pair.status("copy.a")["lag_records"] == 0).then_some(()));
+    eventually("a report without lag", TIMEOUT, || (pair.status("copy.a")["lag_records"] == 0).then_some(()));
     drop(first);
     // A throttled mirror copies only this large batch.
     put(&pair.edge, "a", &"x".repeat(100_000), "10");
-    write(&pair.edge, &["a"], numbers(11..20)).fine();
-    cli(&pair.edge, "group reset g --to 15 --topic a --yes").fine();
+    write(&pair.edge, &["a"], numbers(11..20)).success();
+    cli(&pair.edge, "group reset g --to 15 --topic a --yes").success();
     let (run, mirrors) = (format!("mirror run {} --topics a --prefix copy.", pair.forward()), Mutex::new(Vec::new()));
     let progress = |line: &str| {
         let mut mirrors = mirrors.lock().unwrap();
@@ -217,7 +217,7 @@ fn a_promotion_without_the_source_waits_for_a_new_report_without_lag() {
             _ => {}
         }
     };
-    let options = Promotion { source: None, now: false, timeout: PATIENCE };
+    let options = Promotion { source: None, now: false, timeout: TIMEOUT };
     let promotion = async { promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
     let groups = Runtime::new().unwrap().block_on(promotion).unwrap();
     assert_eq!(mirrors.lock().unwrap().len(), 2, "the promotion has waited through a report with lag");

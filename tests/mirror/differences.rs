@@ -21,7 +21,7 @@ fn record(offset: i64, number: i64) -> Bytes {
 
 /// Writes records 0 to 39 to the edge, and a copy in which each offset has the record that `number_at` chooses.
 fn forge(pair: &Pair, topic: &str, number_at: fn(i64) -> Option<i64>) {
-    cli(&pair.edge, &format!("topic create {topic} -p 1")).fine();
+    cli(&pair.edge, &format!("topic create {topic} -p 1")).success();
     let (mut edge, mut core) = (pair.edge.connect(), pair.core.connect());
     (0..40).for_each(|number| assert_eq!(produce(&mut edge, topic, record(0, number)), (0, number)));
     let claim = AlterMirror { topic: format!("copy.{topic}"), partitions: 1, ..AlterMirror::default() };

@@ -6,9 +6,9 @@ use std::{collections::BTreeSet, io::Write, process::Stdio, sync::mpsc, thread, 
 
 use harness::{
     BrokerOptions, eventually,
-    rig::{Condition, Front, Network, OUTSIDE, Random},
+    rig::{Condition, Network, OUTSIDE, ProxyAddress, Random},
     transactions::{UNVERIFIED, end, latest, produce, within},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 
 use crate::{
@@ -40,7 +40,7 @@ const FAULTS: [Fault; 7] = {
 };
 
 /// Starts a core that clients reach only through a proxy.
-pub fn core_behind(network: &Network) -> (harness::Broker, Front) {
+pub fn core_behind(network: &Network) -> (harness::Broker, ProxyAddress) {
     let front = network.front(CORE);
     let options = BrokerOptions::new(BINARY).set("log.retention.ms", "-1");
     let core = options.argument("--advertise").argument(&front.address().to_string()).start();
@@ -64,9 +64,9 @@ fn after_cuts_delays_and_kills_the_copy_is_equal_except_for_the_declared_gaps() 
         .set("tidemark.mirror.prefix", "copy.")
         .start();
     for topic in ["stream -p 3", "transactions -p 1", "t -p 1"] {
-        cli(&edge, &format!("topic create {topic}")).fine();
+        cli(&edge, &format!("topic create {topic}")).success();
     }
-    write(&edge, &["t"], numbers(0..1)).fine();
+    write(&edge, &["t"], numbers(0..1)).success();
     let mut pair = Pair { edge: edge.restart_in_place(), core };
     pair.await_equal(".*");
     let (stop, producer) = produce_until_stopped(&pair);
@@ -115,7 +115,7 @@ fn inject(mut pair: Pair, network: &Network, fault: Fault, duration: Duration) -
         Fault::HalfOpen => {
             let calls = network.calls();
             network.set(CORE, OUTSIDE, Condition::Cut);
-            eventually("the mirror reconnects", PATIENCE, || (network.calls() > calls).then_some(()));
+            eventually("the mirror reconnects", TIMEOUT, || (network.calls() > calls).then_some(()));
         }
         Fault::KillCore => pair.core = pair.core.restart(),
         Fault::KillEdge => pair.edge = pair.edge.restart_in_place(),
@@ -127,9 +127,9 @@ fn inject(mut pair: Pair, network: &Network, fault: Fault, duration: Duration) -
         Fault::Gap => {
             network.cut(OUTSIDE, CORE);
             let first = latest(&mut pair.edge.connect(), "t", false) as usize;
-            write(&pair.edge, &["t"], numbers(first..first + 10)).fine();
+            write(&pair.edge, &["t"], numbers(first..first + 10)).success();
             delete_below(&pair, first as i64 + 10);
-            write(&pair.edge, &["t"], numbers(first + 10..first + 15)).fine();
+            write(&pair.edge, &["t"], numbers(first + 10..first + 15)).success();
         }
     }
     thread::sleep(duration);
@@ -141,7 +141,7 @@ fn await_progress(pair: &Pair) {
     let (end, mut core) = (latest(&mut pair.edge.connect(), "stream", false), pair.core.connect());
     let since = std::time::Instant::now();
     while latest(&mut core, "copy.stream", false) <= end {
-        assert!(since.elapsed() < PATIENCE, "the copy does not pass offset {end}:\n{}", pair.edge.printed());
+        assert!(since.elapsed() < TIMEOUT, "the copy does not pass offset {end}:\n{}", pair.edge.printed());
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -159,7 +159,7 @@ fn produce_until_stopped(pair: &Pair) -> (mpsc::Sender<()>, thread::JoinHandle<u
             written += 20;
         }
         drop(pipe);
-        CommandOutput::of(producer.wait_with_output().unwrap()).fine();
+        CommandOutput::of(producer.wait_with_output().unwrap()).success();
         written
     });
     (stop, thread)

@@ -21,7 +21,7 @@ use crate::{
 #[test]
 fn edge_core_and_mirror_are_killed_while_records_flow_and_the_copy_is_equal() {
     let mut pair = Pair::start();
-    crate::pair::run(&pair.edge, &["topic", "create", "a", "-p", "2"]).fine();
+    crate::pair::run(&pair.edge, &["topic", "create", "a", "-p", "2"]).success();
     let mut mirror = pair.mirror("a");
     let over = Arc::new(AtomicBool::new(false));
     let writing = {
@@ -51,8 +51,8 @@ fn edge_core_and_mirror_are_killed_while_records_flow_and_the_copy_is_equal() {
         }
     }
     over.store(true, Ordering::Relaxed);
-    let (written, said) = writing.join().unwrap();
-    said.fine();
+    let (written, output) = writing.join().unwrap();
+    output.success();
     let compared = pair.await_equal("a");
     assert!(compared["offsets"].as_i64() >= Some(written), "{compared}: {written} were written");
     assert_eq!(compared["gaps"], serde_json::json!([]));
@@ -68,7 +68,7 @@ impl Pair {
             let partitions = described["partitions"].as_array()?;
             Some(partitions.iter().filter_map(|partition| partition["latest"].as_i64()).sum::<i64>())
         };
-        let before = harness::eventually("the copy is described", harness::wait::PATIENCE, end);
-        harness::eventually("the copy grows", harness::wait::PATIENCE, || end().filter(|now| *now > before + 200));
+        let before = harness::eventually("the copy is described", harness::wait::TIMEOUT, end);
+        harness::eventually("the copy grows", harness::wait::TIMEOUT, || end().filter(|now| *now > before + 200));
     }
 }

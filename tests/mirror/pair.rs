@@ -6,7 +6,7 @@ use std::{
     process::Stdio,
 };
 
-use harness::{Broker, BrokerOptions, Process, eventually, free_ports, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, Process, eventually, free_ports, wait::TIMEOUT};
 use serde_json::Value;
 
 use crate::brokers::{BINARY, CommandOutput, command};
@@ -52,15 +52,15 @@ impl Pair {
 
     pub fn status(&self, topic: &str) -> Value {
         let to = self.core.kafka().to_string();
-        let said = CommandOutput::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
-        serde_json::from_str(&said.fine()).unwrap()
+        let output = CommandOutput::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
+        serde_json::from_str(&output.success()).unwrap()
     }
 }
 
 pub fn mirror(from: &str, to: &str, topics: &str) -> Process {
     let arguments = ["mirror", "run", "--from", from, "--to", to, "--topics", topics, "--prefix", "copy."];
     let process = Process::start(command(&arguments));
-    process.await_line(PATIENCE, |line| line.contains("mirror has begun").then_some(())).unwrap();
+    process.await_line(TIMEOUT, |line| line.contains("mirror has begun").then_some(())).unwrap();
     process
 }
 
@@ -71,10 +71,10 @@ pub fn verify(from: &str, to: &str, topics: &str) -> CommandOutput {
 
 pub fn await_equal(from: &str, to: &str, topics: &str) -> Value {
     let mut last = None;
-    eventually("the copies have all records", PATIENCE, || {
-        let said = verify(from, to, topics);
+    eventually("the copies have all records", TIMEOUT, || {
+        let output = verify(from, to, topics);
         // A topic may have no copy yet.
-        let found: Value = serde_json::from_str(&said.out).ok()?;
+        let found: Value = serde_json::from_str(&output.out).ok()?;
         let done = found["equal"] == true && found["to_come"] == 0 && found["offsets"].as_i64() > Some(0);
         last = Some(found);
         done.then(|| last.take()).flatten()
@@ -93,12 +93,12 @@ pub fn cli(broker: &Broker, line: &str) -> CommandOutput {
 
 /// Runs a command with `--json` and parses its output.
 pub fn json(broker: &Broker, line: &str) -> Value {
-    serde_json::from_str(&cli(broker, &format!("{line} --json")).fine()).unwrap()
+    serde_json::from_str(&cli(broker, &format!("{line} --json")).success()).unwrap()
 }
 
 /// Returns all values of a topic, which must be numbers.
 pub fn values(broker: &Broker, topic: &str) -> Vec<usize> {
-    run(broker, &["consume", topic]).fine().lines().map(|line| line.parse().expect(line)).collect()
+    run(broker, &["consume", topic]).success().lines().map(|line| line.parse().expect(line)).collect()
 }
 
 /// Returns the value of a mirror metric for partition 0 of a copy.

@@ -3,7 +3,7 @@
 use harness::{
     eventually,
     transactions::{batch, latest, produce},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 
 use crate::{
@@ -24,7 +24,7 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
     let mirror = pair.mirror("t");
     pair.await_equal("t");
     let from = pair.edge.kafka().to_string();
-    assert_eq!(promote(&pair, &["copy.t", "--from", &from]).fine(), "topic copy.t is writable\n");
+    assert_eq!(promote(&pair, &["copy.t", "--from", &from]).success(), "topic copy.t is writable\n");
     assert_eq!(pair.status("copy.t")["state"], "promoted");
     let mut core = pair.core.connect();
     let end = latest(&mut core, "copy.t", false);
@@ -37,8 +37,8 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
     let read: Vec<_> = committed(&pair.core, "copy.t", "new 3").into_iter().map(|(_, value)| value).collect();
     assert_eq!(read, ["committed", "plain", "committed later", "last", "new 1", "new 2", "new 3"]);
     // New records of the source are no longer copied.
-    write(&pair.edge, &["t"], numbers(0..5)).fine();
-    mirror.await_line(PATIENCE, |line| line.contains("it was promoted").then_some(())).unwrap();
+    write(&pair.edge, &["t"], numbers(0..5)).success();
+    mirror.await_line(TIMEOUT, |line| line.contains("it was promoted").then_some(())).unwrap();
     let (from, to) = (pair.edge.kafka().to_string(), pair.core.kafka().to_string());
     let compared = verify(&from, &to, "t");
     assert_eq!(compared.code, Some(1), "{compared:?}");
@@ -49,19 +49,19 @@ fn a_promoted_copy_takes_records_of_producers_that_have_the_ids_of_copied_ones()
 #[test]
 fn a_promotion_waits_for_the_last_record_or_does_without() {
     let pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
     drop(mirror);
-    write(&pair.edge, &["a"], numbers(100..200)).fine();
+    write(&pair.edge, &["a"], numbers(100..200)).success();
     let from = pair.edge.kafka().to_string();
     for arguments in [&["copy.a", "--timeout", "1s"][..], &["copy.a", "--timeout", "1s", "--from", &from]] {
-        let said = promote(&pair, arguments).failed();
-        assert!(said.contains("still lacks records") && said.contains("--now"), "{said}");
+        let output = promote(&pair, arguments).failed();
+        assert!(output.contains("still lacks records") && output.contains("--now"), "{output}");
     }
     assert!(write(&pair.core, &["copy.a"], numbers(0..1)).failed().contains("copy of topic a"));
-    promote(&pair, &["copy.a", "--now"]).fine();
-    write(&pair.core, &["copy.a"], numbers(0..1)).fine();
+    promote(&pair, &["copy.a", "--now"]).success();
+    write(&pair.core, &["copy.a"], numbers(0..1)).success();
     assert!(promote(&pair, &["nope"]).failed().contains("topic nope is not a copy"));
 }
 
@@ -71,12 +71,12 @@ fn a_comparison_that_cannot_be_made_has_its_own_exit_code() {
     let (edge, core) = (pair.edge.kafka().to_string(), pair.core.kafka().to_string());
     // Nothing listens on port 1.
     for (from, topics) in [("127.0.0.1:1", "a"), (edge.as_str(), "a"), (edge.as_str(), "a(")] {
-        let said = verify(from, &core, topics);
-        assert_eq!(said.code, Some(2), "{said:?}");
+        let output = verify(from, &core, topics);
+        assert_eq!(output.code, Some(2), "{output:?}");
     }
-    run(&pair.edge, &["topic", "create", "a"]).fine();
-    let said = eventually("the topic is there", PATIENCE, || {
-        Some(verify(&edge, &core, "a")).filter(|said| said.code != Some(2))
+    run(&pair.edge, &["topic", "create", "a"]).success();
+    let output = eventually("the topic is there", TIMEOUT, || {
+        Some(verify(&edge, &core, "a")).filter(|output| output.code != Some(2))
     });
-    assert!(said.code == Some(1) && said.out.contains("the target has no such topic"), "{said:?}");
+    assert!(output.code == Some(1) && output.out.contains("the target has no such topic"), "{output:?}");
 }

@@ -3,7 +3,7 @@
 use harness::{
     BrokerOptions, Process, copy_dir, eventually,
     transactions::{latest, produce, within},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 
 use crate::{
@@ -12,16 +12,16 @@ use crate::{
     transactions::unverified,
 };
 
-fn says(mirror: &Process, words: &str) {
+fn await_output(mirror: &Process, words: &str) {
     mirror
-        .await_line(PATIENCE, |line| line.contains(words).then_some(()))
-        .unwrap_or_else(|said| panic!("{words}: {said}"));
+        .await_line(TIMEOUT, |line| line.contains(words).then_some(()))
+        .unwrap_or_else(|output| panic!("{words}: {output}"));
 }
 
 #[test]
 fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() {
     let pair = unverified();
-    run(&pair.edge, &["topic", "create", "t", "-p", "1"]).fine();
+    run(&pair.edge, &["topic", "create", "t", "-p", "1"]).success();
     let mut edge = pair.edge.connect();
     assert_eq!(produce(&mut edge, "t", within(5, 0, "open")).0, 0);
     let mirror = pair.mirror("t");
@@ -29,10 +29,10 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     drop(mirror);
     // The transaction's marker is among the deleted records.
     assert_eq!(harness::transactions::end(&mut edge, "t", (5, 0), true, 0), 0);
-    write(&pair.edge, &["t"], numbers(0..20)).fine();
+    write(&pair.edge, &["t"], numbers(0..20)).success();
     delete_below(&pair, 12);
     let mirror = pair.mirror("t");
-    says(&mirror, "offsets are missing in the copy");
+    await_output(&mirror, "offsets are missing in the copy");
     let compared = pair.await_equal("t");
     let gap = &compared["gaps"][0];
     assert_eq!((gap["from"].as_i64(), gap["to"].as_i64()), (Some(1), Some(12)), "{compared}");
@@ -42,7 +42,7 @@ fn records_that_the_source_deleted_before_they_were_copied_are_a_declared_gap() 
     drop(mirror);
     // The gap is declared only once.
     let mirror = pair.mirror("t");
-    write(&pair.edge, &["t"], numbers(0..5)).fine();
+    write(&pair.edge, &["t"], numbers(0..5)).success();
     assert_eq!(pair.await_equal("t")["gaps"].as_array().unwrap().len(), 1);
     assert!(!mirror.printed().contains("offsets are missing"));
 }
@@ -58,45 +58,45 @@ pub fn delete_below(pair: &Pair, offset: i64) {
     let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(TopicName(StrBytes::from_static_str("t")));
     let request = DeleteRecordsRequest::default().with_topics(vec![topic.with_partitions(vec![partition])]);
-    let answer = pair.edge.connect().ask(&request.with_timeout_ms(10_000), 2);
-    assert_eq!(answer.topics[0].partitions[0].error_code, 0);
+    let response = pair.edge.connect().ask(&request.with_timeout_ms(10_000), 2);
+    assert_eq!(response.topics[0].partitions[0].error_code, 0);
 }
 
 #[test]
 fn a_recreated_topic_stops_its_copy_until_it_is_overwritten() {
     let pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
     assert!(cli(&pair.core, "mirror resume copy.a --overwrite").failed().contains("is not stopped"));
-    cli(&pair.core, "topic config set copy.a retention.ms=90000000").fine();
-    run(&pair.edge, &["topic", "delete", "a"]).fine();
-    run(&pair.edge, &["topic", "create", "a", "-p", "2"]).fine();
-    says(&mirror, "created again");
+    cli(&pair.core, "topic config set copy.a retention.ms=90000000").success();
+    run(&pair.edge, &["topic", "delete", "a"]).success();
+    run(&pair.edge, &["topic", "create", "a", "-p", "2"]).success();
+    await_output(&mirror, "created again");
     let status = pair.status("copy.a");
     assert_eq!(status["state"], "stopped", "{status}");
     assert!(status["reason"].as_str().unwrap().contains("was deleted at its source"), "{status}");
-    write(&pair.edge, &["a"], numbers(500..501)).fine();
-    cli(&pair.core, "mirror resume copy.a --overwrite").fine();
+    write(&pair.edge, &["a"], numbers(500..501)).success();
+    cli(&pair.core, "mirror resume copy.a --overwrite").success();
     assert_eq!(pair.await_equal("a")["partitions"], 2);
     assert_eq!(values(&pair.core, "copy.a"), [500]);
-    assert!(cli(&pair.core, "topic config get copy.a").fine().contains("retention.ms=90000000"));
+    assert!(cli(&pair.core, "topic config get copy.a").success().contains("retention.ms=90000000"));
 }
 
 #[test]
 fn a_replaced_disk_stops_the_copy_until_it_is_resumed_under_a_new_name() {
     let mut pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
     pair.edge.kill();
     pair.edge = BrokerOptions::new(BINARY).listen(pair.edge.kafka()).start();
-    write(&pair.edge, &["a"], numbers(500..510)).fine();
-    says(&mirror, "tidemark mirror resume copy.a");
+    write(&pair.edge, &["a"], numbers(500..510)).success();
+    await_output(&mirror, "tidemark mirror resume copy.a");
     let status = pair.status("copy.a");
     assert!(status["state"] == "stopped" && status["reason"].to_string().contains("disk was replaced"), "{status}");
     assert!(cli(&pair.core, "mirror resume copy.a --new-name copy.a").failed().contains("already exists"));
-    cli(&pair.core, "mirror resume copy.a --new-name second").fine();
+    cli(&pair.core, "mirror resume copy.a --new-name second").success();
     assert!(cli(&pair.core, "mirror resume copy.a --overwrite").failed().contains("already resumed as second"));
     pair.await_equal("a");
     assert!(values(&pair.core, "second").into_iter().eq(500..510));
@@ -106,17 +106,17 @@ fn a_replaced_disk_stops_the_copy_until_it_is_resumed_under_a_new_name() {
 #[test]
 fn a_restored_source_that_has_reused_its_offsets_and_epochs_stops_its_copy() {
     let (mut pair, backup) = (Pair::start(), tempfile::tempdir().unwrap());
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     assert!(pair.edge.terminate().success());
     copy_dir(pair.edge.data(), &backup.path().join("data"));
     pair.edge = pair.edge.restart();
-    write(&pair.edge, &["a"], numbers(100..101)).fine();
+    write(&pair.edge, &["a"], numbers(100..101)).success();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
     drop(mirror);
     pair.edge = BrokerOptions::new(BINARY).data(backup.path().join("data")).start();
-    write(&pair.edge, &["a"], numbers(900..901)).fine();
-    says(&pair.mirror("a"), "other records at offset 100");
+    write(&pair.edge, &["a"], numbers(900..901)).success();
+    await_output(&pair.mirror("a"), "other records at offset 100");
 }
 
 #[test]
@@ -129,17 +129,17 @@ fn a_source_that_lost_the_end_of_its_log_stops_its_copy() {
     edge.kill();
     let edge_on = |data: &std::path::Path| BrokerOptions::new(BINARY).listen(address).data(data).start();
     let mut pair = Pair { edge: edge_on(&data), core };
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     assert!(pair.edge.terminate().success());
     copy_dir(&data, &earlier);
     pair.edge = edge_on(&data);
-    write(&pair.edge, &["a"], numbers(100..200)).fine();
+    write(&pair.edge, &["a"], numbers(100..200)).success();
     let mirror = pair.mirror("a");
     pair.await_equal("a");
     assert!(pair.edge.terminate().success());
     pair.edge = edge_on(&earlier);
-    says(&mirror, "mirroring has stopped");
-    eventually("the target has recorded the state", PATIENCE, || {
+    await_output(&mirror, "mirroring has stopped");
+    eventually("the target has recorded the state", TIMEOUT, || {
         (pair.status("copy.a")["state"] == "stopped").then_some(())
     });
 }
@@ -147,19 +147,19 @@ fn a_source_that_lost_the_end_of_its_log_stops_its_copy() {
 #[test]
 fn another_cluster_under_the_same_names_does_not_get_the_copy() {
     let pair = Pair::start();
-    write(&pair.edge, &["a"], numbers(0..100)).fine();
+    write(&pair.edge, &["a"], numbers(0..100)).success();
     let first = pair.mirror("a");
     pair.await_equal("a");
     let other = BrokerOptions::new(BINARY).start();
-    write(&other, &["a"], numbers(0..300)).fine();
-    let stranger = crate::pair::mirror(&other.kafka().to_string(), &pair.core.kafka().to_string(), "a");
-    says(&stranger, "topic copy.a is the copy of topic a of cluster");
-    write(&pair.edge, &["a"], numbers(100..200)).fine();
+    write(&other, &["a"], numbers(0..300)).success();
+    let unknown = crate::pair::mirror(&other.kafka().to_string(), &pair.core.kafka().to_string(), "a");
+    await_output(&unknown, "topic copy.a is the copy of topic a of cluster");
+    write(&pair.edge, &["a"], numbers(100..200)).success();
     pair.await_equal("a");
     // A second mirror of the same source takes over, and the first one does not claim the copy again.
     let second = pair.mirror("a");
-    write(&pair.edge, &["a"], numbers(200..300)).fine();
-    says(&first, "another mirror process has taken it over");
+    write(&pair.edge, &["a"], numbers(200..300)).success();
+    await_output(&first, "another mirror process has taken it over");
     pair.await_equal("a");
     assert!(!second.printed().contains("topic is not mirrored"), "{}", second.printed());
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::{
     Broker, eventually,
     transactions::{UNVERIFIED, aborted, batch, end, fetch, latest, produce, producers, within},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
@@ -30,7 +30,7 @@ pub fn committed(broker: &Broker, topic: &str, last: &str) -> Vec<(i64, String)>
     list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut read = Vec::new();
-    eventually("all records are read", PATIENCE, || {
+    eventually("all records are read", TIMEOUT, || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
             let message = message.expect("a record");
             read.push((message.offset(), String::from_utf8(message.payload().unwrap().to_vec()).unwrap()));
@@ -48,7 +48,7 @@ pub fn unverified() -> Pair {
 
 /// Writes committed, aborted and open transactions and plain records, at offsets 0 to 9.
 pub fn write(pair: &Pair) {
-    run(&pair.edge, &["topic", "create", "t", "-p", "1"]).fine();
+    run(&pair.edge, &["topic", "create", "t", "-p", "1"]).success();
     let mut edge = pair.edge.connect();
     let plain = |value: &str| batch(-1, -1, -1, value).build().unwrap();
     for batch in [within(1, 0, "aborted"), within(2, 0, "committed"), plain("plain"), within(1, 1, "aborted too")] {
@@ -78,7 +78,7 @@ fn readers_of_committed_records_see_in_the_copy_what_they_see_at_the_source() {
     assert_eq!(latest(&mut core, "copy.t", true), 9, "a transaction is open");
     assert_eq!(producers(&mut core, "copy.t"), producers(&mut edge, "t"));
     assert_eq!(end(&mut edge, "t", (3, 0), true, 0), 0);
-    eventually("the transaction's marker is copied", PATIENCE, || {
+    eventually("the transaction's marker is copied", TIMEOUT, || {
         (latest(&mut core, "copy.t", true) == 11).then_some(())
     });
     assert_eq!(committed(&pair.core, "copy.t", "open").len(), 5);

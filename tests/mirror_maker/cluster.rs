@@ -2,7 +2,7 @@
 
 use std::{ops::Range, sync::LazyLock, time::Duration};
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use tidemark_client::{
     Admin, Client, ClientConfig, Compression, FetchLimits, Fetched, Isolation, Producer, ProducerConfig,
     ProducerRecord, Record,
@@ -18,7 +18,7 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 /// Waits until a condition holds.
 pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    eventually(what, PATIENCE * 2, || {
+    eventually(what, TIMEOUT * 2, || {
         let holds = condition();
         if !holds {
             // Each attempt sends several requests or starts a process.

@@ -5,12 +5,12 @@ use std::{
     time::Duration,
 };
 
-use harness::{copy_dir, wait::PATIENCE};
+use harness::{copy_dir, wait::TIMEOUT};
 use serde_json::json;
 use tidemark_client::{ClientConfig, ProducerConfig, admin::OffsetSpec};
 
 use crate::{
-    brokers::Three,
+    brokers::ThreeBrokers,
     cluster::{Cluster, block_on, numbered, send, until},
     setup::{Setup, await_log, broker_options, start, stop, tidemark},
 };
@@ -30,7 +30,7 @@ fn survive_kills(kills: usize) {
     let mut mirror = setup.mirror(lines);
     let written = std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
-            let (mut written, deadline) = (0, std::time::Instant::now() + PATIENCE * (4 + kills as u32 / 10));
+            let (mut written, deadline) = (0, std::time::Instant::now() + TIMEOUT * (4 + kills as u32 / 10));
             while !is_done.load(Ordering::Relaxed) && std::time::Instant::now() < deadline {
                 send(
                     &producer,
@@ -123,7 +123,7 @@ fn records_that_the_source_deleted_are_declared_as_a_gap() {
     assert_eq!(setup.await_equal()["gaps"], json!([{ "topic": copy, "partition": 0, "from": 10, "to": 30 }]));
     assert_eq!(setup.status(copy)["gaps"][0]["to"], 30);
     let address =
-        mirror.await_line(PATIENCE, |line| line.split_once("http://")?.1.split('/').next()?.parse().ok()).unwrap();
+        mirror.await_line(TIMEOUT, |line| line.split_once("http://")?.1.split('/').next()?.parse().ok()).unwrap();
     let labels = r#"{source="a-t",target="b-t",topic="a-t.t",partition="0"} 20"#;
     for name in ["gap_offsets", "record_count"] {
         until(name, || {
@@ -183,12 +183,12 @@ fn a_source_that_lost_copied_records_stops_the_copy() {
 
 #[test]
 fn flows_into_and_out_of_a_cluster_continue_after_a_leader_is_killed() {
-    let mut three = Three::start_with(|_, options| options.set("transaction.state.log.num.partitions", "1"));
+    let mut three = ThreeBrokers::start_with(|_, options| options.set("transaction.state.log.num.partitions", "1"));
     let single = broker_options().start();
     let cluster = Cluster::connect(ClientConfig::new(three.all_running().map(|broker| broker.kafka().to_string())));
     let setup = Setup::between(&Cluster::at(single.kafka()), &cluster, "t");
     until("all brokers are up", || block_on(cluster.admin.describe_cluster()).unwrap().brokers.len() == 3);
-    three.run(&["topic", "create", "t", "--partitions", "3", "--replication-factor", "3"]).fine();
+    three.run(&["topic", "create", "t", "--partitions", "3", "--replication-factor", "3"]).success();
     setup.source.create("t", 3, &[]);
     let _mirror = setup.mirror("{b}->{a}.enabled=true\n{a}->{b}.replication.factor=3\nsession.timeout.ms=2000");
     for end in [100, 200] {

@@ -1,5 +1,5 @@
-//! Relay mode and `mm2.properties`, with real processes. `scenarios` runs between any two clusters: between two Tidemark
-//! brokers in a plain test run, and with Apache Kafka in `apache`, which needs the feature `differential`.
+//! Relay mode and `mm2.properties`, with real processes. `scenarios` runs between any two clusters: between two
+//! Tidemark brokers in a plain test run, and with Apache Kafka in `apache`, which needs the feature `differential`.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use harness::{Broker, BrokerOptions, Process, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, Process, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -43,11 +43,11 @@ pub fn start(arguments: &[&str]) -> Process {
 /// Stops a mirror as an operator does.
 pub fn stop(mut mirror: Process) {
     mirror.signal(Signal::TERM);
-    assert!(mirror.wait(PATIENCE).success());
+    assert!(mirror.wait(TIMEOUT).success());
 }
 
 pub fn await_log(process: &Process, text: &str) {
-    process.await_line(PATIENCE, |line| line.contains(text).then_some(())).unwrap();
+    process.await_line(TIMEOUT, |line| line.contains(text).then_some(())).unwrap();
 }
 
 #[derive(Debug)]

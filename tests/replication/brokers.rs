@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 
-use harness::{Broker, BrokerOptions, Starting, eventually, free_ports, wait::PATIENCE};
+use harness::{Broker, BrokerOptions, StartingBroker, eventually, free_ports, wait::TIMEOUT};
 use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_tidemark");
@@ -30,7 +30,7 @@ impl CommandOutput {
     }
 
     /// Stdout of a command that must have worked.
-    pub fn fine(self) -> String {
+    pub fn success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.out
     }
@@ -52,7 +52,7 @@ pub fn command(arguments: &[&str]) -> Command {
 /// Waits for the end of a process that should end by itself.
 pub fn ended(mut child: Child) -> CommandOutput {
     let what = "the process ends by itself";
-    let end = std::time::Instant::now() + PATIENCE;
+    let end = std::time::Instant::now() + TIMEOUT;
     while child.try_wait().expect("the process is a child of this test").is_none() {
         if std::time::Instant::now() > end {
             child.kill().expect("the process is a child of this test");
@@ -70,7 +70,7 @@ pub fn voters(ports: &[u16]) -> String {
 }
 
 /// Brokers 1, 2 and 3.
-pub struct Three {
+pub struct ThreeBrokers {
     brokers: Vec<Option<Broker>>,
     options: Vec<BrokerOptions>,
     /// The options without the cluster settings.
@@ -79,7 +79,7 @@ pub struct Three {
     pub home: TempDir,
 }
 
-impl Three {
+impl ThreeBrokers {
     pub fn start() -> Self {
         Self::start_with(|_, options| options)
     }
@@ -107,12 +107,12 @@ impl Three {
         Self { brokers: vec![None, None, None], options: plain.clone(), plain, voters, home }
     }
 
-    /// The entry of one in the list of voters.
+    /// Returns a broker's entry in the list of voters.
     pub fn voter(&self, id: usize) -> &str {
         self.voters.split(',').nth(id - 1).expect("the id is 1, 2 or 3")
     }
 
-    /// Starts one with these arguments, and with its port for others if there are any.
+    /// Starts a broker with these arguments. If there are any, it also gets its Raft port.
     pub fn start_as(&mut self, id: usize, arguments: &[&str]) {
         self.start_all_as(&[id], arguments);
     }
@@ -126,7 +126,7 @@ impl Three {
     }
 
     /// Starts one broker with these arguments without waiting for it.
-    pub fn begin_as(&self, id: usize, arguments: &[&str]) -> Starting {
+    pub fn begin_as(&self, id: usize, arguments: &[&str]) -> StartingBroker {
         self.options_as(id, arguments).begin()
     }
 
@@ -161,15 +161,15 @@ impl Three {
         for (id, broker) in ids.iter().zip(starting) {
             self.brokers[id - 1] = Some(broker.join().expect("a broker that starts"));
         }
-        eventually("all running brokers are found", PATIENCE, || {
-            let status = self.run(&["cluster", "status"]).fine();
+        eventually("all running brokers are found", TIMEOUT, || {
+            let status = self.run(&["cluster", "status"]).success();
             let up = status.lines().filter(|line| line.contains(" up ")).count();
             (up == self.brokers.iter().flatten().count()).then_some(())
         });
     }
 
-    /// Starts one that may have to wait, and does not wait for it.
-    pub fn begin(&self, id: usize) -> Starting {
+    /// Starts a broker without waiting for it to listen.
+    pub fn begin(&self, id: usize) -> StartingBroker {
         self.options[id - 1].clone().begin()
     }
 
@@ -202,7 +202,7 @@ impl Three {
         self.home.path().join(id.to_string())
     }
 
-    /// A client command that knows all brokers that run.
+    /// Runs a client command with all running brokers as bootstrap servers.
     pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         let addresses: Vec<_> = self.all_running().map(|broker| broker.kafka().to_string()).collect();
         CommandOutput::of(
@@ -210,7 +210,7 @@ impl Three {
         )
     }
 
-    /// Writes lines by way of one broker.
+    /// Produces lines with one broker as the bootstrap server.
     pub fn write(&self, by: usize, topic: &str, lines: std::ops::Range<usize>) {
         let address = self.broker(by).kafka().to_string();
         let mut command = command(&["produce", topic, "--bootstrap", &address]);
@@ -218,22 +218,22 @@ impl Three {
         let mut pipe = child.stdin.take().expect("piped");
         lines.for_each(|line| writeln!(pipe, "{line}").unwrap());
         drop(pipe);
-        CommandOutput::of(child.wait_with_output().expect("the binary")).fine();
+        CommandOutput::of(child.wait_with_output().expect("the binary")).success();
     }
 
-    /// All lines of a topic by way of one broker, sorted.
+    /// Consumes a topic with one broker as the bootstrap server, and sorts the lines.
     pub fn read(&self, by: usize, topic: &str) -> Vec<usize> {
         let address = self.broker(by).kafka().to_string();
-        let said =
+        let output =
             CommandOutput::of(command(&["consume", topic, "--bootstrap", &address]).output().expect("the binary"));
-        let mut lines: Vec<usize> = said.fine().lines().map(|line| line.parse().unwrap()).collect();
+        let mut lines: Vec<usize> = output.success().lines().map(|line| line.parse().unwrap()).collect();
         lines.sort_unstable();
         lines
     }
 
     /// Waits until a running broker leads the topic's first partition, and returns it.
     pub fn leader(&self, topic: &str) -> usize {
-        eventually("somebody leads", PATIENCE, || {
+        eventually("somebody leads", TIMEOUT, || {
             let leader = self.partitions(topic).first()?["leader"].as_u64()? as usize;
             self.running(leader).map(|_| leader)
         })
@@ -241,7 +241,7 @@ impl Three {
 
     /// Every partition of a topic, as `cluster status` tells it.
     pub fn partitions(&self, topic: &str) -> Vec<serde_json::Value> {
-        let status = self.run(&["cluster", "status", "--all", "--json"]).fine();
+        let status = self.run(&["cluster", "status", "--all", "--json"]).success();
         let lines = status.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
         lines.filter(|line| line["topic"] == topic).collect()
     }
@@ -261,11 +261,11 @@ impl Place {
     }
 
     /// Waits until the directory has been replaced and `replicas` replicas are in sync.
-    pub fn await_refilled(&self, three: &Three, topic: &str, replicas: usize) {
-        eventually("the untrusted log is replaced", PATIENCE, || {
+    pub fn await_refilled(&self, three: &ThreeBrokers, topic: &str, replicas: usize) {
+        eventually("the untrusted log is replaced", TIMEOUT, || {
             (self.0.exists() && !self.is_as_it_was()).then_some(())
         });
-        eventually("it is a member", PATIENCE, || {
+        eventually("it is a member", TIMEOUT, || {
             let row = &three.partitions(topic)[0];
             let none = |key: &str| row[key].as_array().unwrap().is_empty();
             (none("damaged") && none("offline") && row["isr"].as_array().unwrap().len() == replicas).then_some(())

@@ -1,7 +1,7 @@
 //! Coordinators and leaders are killed between the steps of a transaction. The next coordinator must complete it as
 //! decided in every partition.
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use kafka_protocol::{messages::FindCoordinatorRequest, protocol::StrBytes};
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
@@ -9,20 +9,20 @@ use rdkafka::{
     producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer},
 };
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const TOPIC: &str = "t";
 const PARTITIONS: i32 = 3;
 const ID: &str = "x";
 
-fn bootstrap(three: &Three) -> String {
+fn bootstrap(three: &ThreeBrokers) -> String {
     three.all_running().map(|broker| broker.kafka().to_string()).collect::<Vec<_>>().join(",")
 }
 
-fn coordinator(three: &Three) -> usize {
+fn coordinator(three: &ThreeBrokers) -> usize {
     let keys = vec![StrBytes::from_static_str(ID)];
     let request = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(keys);
-    eventually("the transactional id has a coordinator", PATIENCE, || {
+    eventually("the transactional id has a coordinator", TIMEOUT, || {
         let found = three.all_running().next()?.connect().ask(&request, 4).coordinators.remove(0);
         let id = usize::try_from(found.node_id.0).ok().filter(|_| found.error_code == 0)?;
         three.running(id).map(|_| id)
@@ -30,7 +30,7 @@ fn coordinator(three: &Three) -> usize {
 }
 
 /// Waits for `count` committed values across all partitions, and returns them sorted.
-fn committed(three: &Three, count: usize) -> Vec<String> {
+fn committed(three: &ThreeBrokers, count: usize) -> Vec<String> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", bootstrap(three))
         .set("group.id", "unused")
@@ -41,7 +41,7 @@ fn committed(three: &Three, count: usize) -> Vec<String> {
     (0..PARTITIONS).for_each(|index| list.add_partition_offset(TOPIC, index, Offset::Beginning).unwrap());
     consumer.assign(&list).unwrap();
     let mut values = Vec::new();
-    eventually("all that was committed is read", 2 * PATIENCE, || {
+    eventually("all that was committed is read", 2 * TIMEOUT, || {
         if let Some(Ok(message)) = consumer.poll(std::time::Duration::from_millis(100)) {
             values.push(String::from_utf8(message.payload().unwrap().to_vec()).unwrap());
         }
@@ -53,8 +53,8 @@ fn committed(three: &Three, count: usize) -> Vec<String> {
 
 #[test]
 fn a_decided_transaction_survives_a_kill_between_any_two_steps() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", TOPIC, "-p", "3", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", TOPIC, "-p", "3", "--replication-factor", "3"]).success();
     let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
         .set("bootstrap.servers", bootstrap(&three))
         .set("transactional.id", ID)
@@ -62,7 +62,7 @@ fn a_decided_transaction_survives_a_kill_between_any_two_steps() {
         .set("linger.ms", "0")
         .create()
         .unwrap();
-    producer.init_transactions(2 * PATIENCE).unwrap();
+    producer.init_transactions(2 * TIMEOUT).unwrap();
     let mut expected = Vec::new();
     for round in 0..4 {
         let commits = round != 1;
@@ -72,12 +72,12 @@ fn a_decided_transaction_survives_a_kill_between_any_two_steps() {
             producer.send(BaseRecord::<(), str>::to(TOPIC).partition(partition).payload(&value)).unwrap();
             expected.extend(commits.then_some(value));
         }
-        producer.flush(2 * PATIENCE).unwrap();
+        producer.flush(2 * TIMEOUT).unwrap();
         let killed = if round % 2 == 0 { coordinator(&three) } else { three.leader(TOPIC) };
         three.kill(killed);
         match commits {
-            true => producer.commit_transaction(2 * PATIENCE).unwrap(),
-            false => producer.abort_transaction(2 * PATIENCE).unwrap(),
+            true => producer.commit_transaction(2 * TIMEOUT).unwrap(),
+            false => producer.abort_transaction(2 * TIMEOUT).unwrap(),
         }
         if round == 2 {
             // Markers may still be outstanding, and the next coordinator must write them.
@@ -95,17 +95,17 @@ fn a_decided_transaction_survives_a_kill_between_any_two_steps() {
 
 #[test]
 fn groups_keep_their_coordinators_when_the_topic_of_their_offsets_grows() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     let keys: Vec<_> = (0..20).map(|group| StrBytes::from_string(format!("g{group}"))).collect();
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
     let coordinators = |broker: usize| {
-        eventually("all groups have a coordinator", PATIENCE, || {
+        eventually("all groups have a coordinator", TIMEOUT, || {
             let found = three.broker(broker).connect().ask(&request, 4).coordinators;
             found.iter().all(|found| found.error_code == 0).then(|| found.iter().map(|found| found.node_id).collect())
         })
     };
     let before: Vec<_> = coordinators(1);
-    three.run(&["topic", "alter", "__consumer_offsets", "--partitions", "50"]).fine();
+    three.run(&["topic", "alter", "__consumer_offsets", "--partitions", "50"]).success();
     for broker in 1..=3 {
         assert_eq!(coordinators(broker), before, "by broker {broker}");
     }

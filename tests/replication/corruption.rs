@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 
-use crate::brokers::{Place, Three};
+use crate::brokers::{Place, ThreeBrokers};
 
 /// Corrupts a record header in the first journal file, so that the affected replica is unknown.
-pub fn spoil(data: &Path) {
+pub fn corrupt(data: &Path) {
     let path = data.join("journal/00000000000000000001.journal");
     let mut bytes = std::fs::read(&path).unwrap();
     let (mut at, mut places) = (64, Vec::new());
@@ -24,15 +24,15 @@ pub fn spoil(data: &Path) {
 /// The disk of a leader gives less than was written to it.
 #[test]
 fn a_leader_that_cannot_read_its_segment_lets_another_lead() {
-    let three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     (0..20).for_each(|round| three.write(1, "t", round * 100..round * 100 + 100));
     let leader = three.leader("t");
     let segment = three.data(leader).join("t-0/00000000000000000000.log");
     let half = std::fs::metadata(&segment).unwrap().len() / 2;
     std::fs::OpenOptions::new().write(true).open(segment).unwrap().set_len(half).unwrap();
     assert_eq!(three.read(leader, "t"), (0..2000).collect::<Vec<_>>());
-    eventually("another leads", PATIENCE, || (three.leader("t") != leader).then_some(()));
+    eventually("another leads", TIMEOUT, || (three.leader("t") != leader).then_some(()));
 }
 
 /// The incarnation of the broker's metadata replica.
@@ -43,14 +43,14 @@ fn incarnation(data: &Path) -> String {
 
 #[test]
 fn a_broker_with_a_corrupt_journal_is_refilled_and_votes_again() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     (0..10).for_each(|round| three.write(1, "t", round * 10..round * 10 + 10));
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let (lost, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let place = Place::of(three.data(lost).join("t-0"));
     three.kill(lost);
-    spoil(&three.data(lost));
+    corrupt(&three.data(lost));
     assert_eq!(incarnation(&three.data(lost)), "0");
     three.start_again(&[lost]);
     assert_ne!(incarnation(&three.data(lost)), "0", "the metadata log is replaced");
@@ -62,7 +62,7 @@ fn a_broker_with_a_corrupt_journal_is_refilled_and_votes_again() {
     three.kill(other);
     three.write(lost, "t", 100..150);
     assert_eq!(three.read(lost, "t"), (0..150).collect::<Vec<_>>());
-    eventually("its vote on the metadata counts", PATIENCE, || {
+    eventually("its vote on the metadata counts", TIMEOUT, || {
         (three.run(&["topic", "create", "u", "--replication-factor", "2"]).code == Some(0)).then_some(())
     });
 }

@@ -1,6 +1,6 @@
 //! A new partition is led by its preferred replica from the start.
 
-use harness::{Broker, eventually, wait::PATIENCE};
+use harness::{Broker, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         CreateTopicsRequest, MetadataRequest, ProduceRequest, TopicName,
@@ -13,13 +13,13 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 /// A topic's partitions as a broker tells them, once it knows the topic.
 fn partitions(broker: &Broker, topic: &TopicName) -> Vec<MetadataResponsePartition> {
-    let asked = MetadataRequestTopic::default().with_name(Some(topic.clone()));
-    let request = MetadataRequest::default().with_topics(Some(vec![asked])).with_allow_auto_topic_creation(false);
-    eventually("the topic is visible", PATIENCE, || {
+    let requested = MetadataRequestTopic::default().with_name(Some(topic.clone()));
+    let request = MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
+    eventually("the topic is visible", TIMEOUT, || {
         let topic = broker.connect().ask(&request, 9).topics.remove(0);
         (topic.error_code == 0).then_some(topic.partitions)
     })
@@ -37,12 +37,12 @@ fn produce(leader: &Broker, topic: &TopicName, partition: i32) -> i16 {
 
 #[test]
 fn the_preferred_replica_leads_as_soon_as_the_topic_is_visible() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     let topic = TopicName(StrBytes::from_static_str("t"));
-    let made = CreatableTopic::default().with_name(topic.clone()).with_num_partitions(24).with_replication_factor(3);
-    let request = CreateTopicsRequest::default().with_topics(vec![made]).with_timeout_ms(30_000);
-    let answer = three.broker(1).connect().ask(&request, 5);
-    assert_eq!(answer.topics[0].error_code, 0, "{answer:?}");
+    let created = CreatableTopic::default().with_name(topic.clone()).with_num_partitions(24).with_replication_factor(3);
+    let request = CreateTopicsRequest::default().with_topics(vec![created]).with_timeout_ms(30_000);
+    let response = three.broker(1).connect().ask(&request, 5);
+    assert_eq!(response.topics[0].error_code, 0, "{response:?}");
     for broker in three.all_running() {
         for partition in partitions(broker, &topic) {
             assert_eq!((partition.error_code, partition.leader_id), (0, partition.replica_nodes[0]), "{partition:?}");

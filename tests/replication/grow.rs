@@ -1,8 +1,8 @@
-//! A lone broker becomes a cluster without a copy by hand, and is alone again.
+//! A single broker grows into a cluster and shrinks again, without any files being copied by hand.
 
 use std::time::Duration;
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         IncrementalAlterConfigsRequest, InitProducerIdRequest, ProduceRequest, TopicName,
@@ -13,24 +13,24 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::{CommandOutput, Three, command};
+use crate::brokers::{CommandOutput, ThreeBrokers, command};
 
 /// A producer with manually chosen sequences.
-struct Sequenced {
+struct SequencedProducer {
     id: i64,
     epoch: i16,
 }
 
-impl Sequenced {
-    fn new(three: &Three) -> Self {
+impl SequencedProducer {
+    fn new(three: &ThreeBrokers) -> Self {
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
-        let answer = three.broker(1).connect().ask(&request, 4);
-        assert_eq!(answer.error_code, 0);
-        Self { id: answer.producer_id.0, epoch: answer.producer_epoch }
+        let response = three.broker(1).connect().ask(&request, 4);
+        assert_eq!(response.error_code, 0);
+        Self { id: response.producer_id.0, epoch: response.producer_epoch }
     }
 
     /// Sends one record with `acks=all` to the leader, and returns its offset or the error code.
-    fn send(&self, three: &Three, topic: &'static str, sequence: i32) -> Result<i64, i16> {
+    fn send(&self, three: &ThreeBrokers, topic: &'static str, sequence: i32) -> Result<i64, i16> {
         let mut batch = BatchBuilder::new().producer(self.id, self.epoch, sequence);
         batch.append_plain(1_700_000_000_000, None, Some(format!("{}", 1_000_000 + sequence).as_bytes()));
         let partition = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
@@ -38,13 +38,13 @@ impl Sequenced {
             .with_name(TopicName(StrBytes::from_static_str(topic)))
             .with_partition_data(vec![partition]);
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![topic]);
-        eventually("somebody leads", PATIENCE, || {
-            let answers = three.all_running().map(|broker| broker.connect().ask(&request, 9));
-            let mut told = answers.map(|answer| {
-                let partition = &answer.responses[0].partition_responses[0];
+        eventually("somebody leads", TIMEOUT, || {
+            let responses = three.all_running().map(|broker| broker.connect().ask(&request, 9));
+            let mut reported = responses.map(|response| {
+                let partition = &response.responses[0].partition_responses[0];
                 if partition.error_code == 0 { Ok(partition.base_offset) } else { Err(partition.error_code) }
             });
-            told.find(|told| !matches!(told, Err(NOT_LEADER_OR_FOLLOWER | UNKNOWN_TOPIC_OR_PARTITION)))
+            reported.find(|reported| !matches!(reported, Err(NOT_LEADER_OR_FOLLOWER | UNKNOWN_TOPIC_OR_PARTITION)))
         })
     }
 }
@@ -53,43 +53,43 @@ const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
-fn spread(three: &Three, topic: &str, partitions: usize, to: &str) {
-    let moved = three.run(&["partition", "move", topic, "--to", to]).fine();
+fn spread(three: &ThreeBrokers, topic: &str, partitions: usize, to: &str) {
+    let moved = three.run(&["partition", "move", topic, "--to", to]).success();
     assert_eq!(moved.matches(": done, on ").count(), partitions, "{moved}");
 }
 
 /// Broker 1 with data, alone.
-fn lone(three: &mut Three) -> Sequenced {
+fn standalone(three: &mut ThreeBrokers) -> SequencedProducer {
     three.start_as(1, &[]);
-    three.run(&["topic", "create", "orders", "-p", "2"]).fine();
-    three.run(&["topic", "create", "exact"]).fine();
+    three.run(&["topic", "create", "orders", "-p", "2"]).success();
+    three.run(&["topic", "create", "exact"]).success();
     three.write(1, "orders", 0..300);
-    let producer = Sequenced::new(three);
+    let producer = SequencedProducer::new(three);
     assert_eq!((producer.send(three, "exact", 0), producer.send(three, "exact", 1)), (Ok(0), Ok(1)));
     producer
 }
 
-/// Its data become those of a cluster, which 2 and 3 join without a vote.
-fn joined_by_two(three: &mut Three) {
+/// Converts broker 1 into a cluster, which brokers 2 and 3 join as observers.
+fn joined_by_two(three: &mut ThreeBrokers) {
     let voters = three.voter(1).to_owned();
     (1..=3).for_each(|id| three.start_as(id, &["--voters", &voters]));
 }
 
-fn voters(three: &Three) -> Vec<usize> {
-    let said = three.run(&["cluster", "voters"]).fine();
-    let votes = said.lines().filter(|line| line.contains("votes"));
+fn voters(three: &ThreeBrokers) -> Vec<usize> {
+    let output = three.run(&["cluster", "voters"]).success();
+    let votes = output.lines().filter(|line| line.contains("votes"));
     votes.map(|line| line.split_whitespace().next().unwrap().parse().unwrap()).collect()
 }
 
 #[test]
 fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
-    let mut three = Three::of_none();
-    let producer = lone(&mut three);
+    let mut three = ThreeBrokers::of_none();
+    let producer = standalone(&mut three);
     three.kill(1);
     joined_by_two(&mut three);
     assert_eq!(voters(&three), [1]);
     assert!(three.run(&["cluster", "voters", "1,2,3,4"]).failed().contains("broker 4 does not follow"));
-    three.run(&["cluster", "voters", "1,2,3"]).fine();
+    three.run(&["cluster", "voters", "1,2,3"]).success();
     assert_eq!(voters(&three), [1, 2, 3]);
     spread(&three, "orders", 2, "1,2,3");
     spread(&three, "exact", 1, "1,2,3");
@@ -109,20 +109,20 @@ fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
 
     spread(&three, "orders", 2, "1");
     spread(&three, "exact", 1, "1");
-    three.run(&["cluster", "voters", "1"]).fine();
+    three.run(&["cluster", "voters", "1"]).success();
     assert_eq!(voters(&three), [1]);
     for gone in [2, 3] {
         three.stop(gone);
-        eventually("its end is seen", PATIENCE, || {
+        eventually("its end is seen", TIMEOUT, || {
             (three.run(&["cluster", "remove", &gone.to_string()]).code == Some(0)).then_some(())
         });
     }
-    let left = three.run(&["cluster", "voters"]).fine();
+    let left = three.run(&["cluster", "voters"]).success();
     assert_eq!(left.lines().count(), 2, "a removed broker does not follow any more: {left}");
     three.write(1, "orders", 500..600);
     three.kill(1);
     three.start_as(1, &[]);
-    assert!(three.run(&["cluster", "voters"]).fine().contains("1       votes, leads"));
+    assert!(three.run(&["cluster", "voters"]).success().contains("1       votes, leads"));
     three.write(1, "orders", 600..700);
     assert_eq!(producer.send(&three, "exact", 3), Ok(3));
     three.kill(1);
@@ -133,21 +133,21 @@ fn one_broker_becomes_three_outlives_its_first_and_is_one_again() {
 
 #[test]
 fn three_voters_form_a_cluster_from_the_data_of_one() {
-    let mut three = Three::of_none();
-    lone(&mut three);
+    let mut three = ThreeBrokers::of_none();
+    standalone(&mut three);
     three.kill(1);
     let list = three.voters.clone();
     three.start_all_as(&[1, 2, 3], &["--voters", &list]);
     assert_eq!(voters(&three), [1]);
-    three.run(&["cluster", "voters", "1,2,3"]).fine();
+    three.run(&["cluster", "voters", "1,2,3"]).success();
     assert_eq!(voters(&three), [1, 2, 3]);
     assert_eq!(three.read(1, "orders"), (0..300).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_kill_at_any_moment_leaves_a_single_broker_or_a_cluster_of_one() {
-    let mut three = Three::of_none();
-    let producer = lone(&mut three);
+    let mut three = ThreeBrokers::of_none();
+    let producer = standalone(&mut three);
     three.kill(1);
     let voters = three.voter(1).to_owned();
     let cluster = ["--voters", &voters];
@@ -170,11 +170,11 @@ fn a_kill_at_any_moment_leaves_a_single_broker_or_a_cluster_of_one() {
 
 #[test]
 fn a_single_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write() {
-    let mut three = Three::of_none();
-    let producer = lone(&mut three);
+    let mut three = ThreeBrokers::of_none();
+    let producer = standalone(&mut three);
     three.kill(1);
     joined_by_two(&mut three);
-    let status = three.run(&["cluster", "status"]).fine();
+    let status = three.run(&["cluster", "status"]).success();
     assert_eq!(status.matches("observer").count(), 2, "{status}");
 
     std::thread::scope(|scope| {
@@ -184,7 +184,7 @@ fn a_single_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write
         writes.join().unwrap();
     });
     assert_eq!(three.read(2, "orders"), (0..1300).collect::<Vec<_>>());
-    three.run(&["partition", "elect"]).fine();
+    three.run(&["partition", "elect"]).success();
     // The producer state was replicated too.
     assert_eq!(producer.send(&three, "exact", 1), Ok(1), "a duplicate");
     assert_eq!(producer.send(&three, "exact", 3), Err(OUT_OF_ORDER_SEQUENCE_NUMBER));
@@ -208,7 +208,7 @@ fn a_single_brokers_topics_get_more_replicas_and_fewer_again_while_clients_write
 }
 
 /// Bytes of the metadata's segments.
-fn metadata_bytes(three: &Three, id: usize) -> u64 {
+fn metadata_bytes(three: &ThreeBrokers, id: usize) -> u64 {
     let files = std::fs::read_dir(three.data(id).join("__cluster_metadata-0")).unwrap();
     let sizes = files.filter_map(|file| {
         let file = file.unwrap();
@@ -219,14 +219,14 @@ fn metadata_bytes(three: &Three, id: usize) -> u64 {
     sizes.sum()
 }
 
-fn topics(three: &Three, by: usize) -> String {
+fn topics(three: &ThreeBrokers, by: usize) -> String {
     let address = three.broker(by).kafka().to_string();
-    let said = command(&["topic", "list", "--bootstrap", &address]).output().expect("the binary");
-    CommandOutput::of(said).fine()
+    let output = command(&["topic", "list", "--bootstrap", &address]).output().expect("the binary");
+    CommandOutput::of(output).success()
 }
 
 /// Changes a long setting until `bytes` have been written to the metadata log.
-fn churn(three: &Three, by: usize, bytes: u64) {
+fn churn(three: &ThreeBrokers, by: usize, bytes: u64) {
     let mut connection = three.broker(by).connect();
     for round in 0..bytes / 4000 + 1 {
         let value = vec![format!("{round}:1"); 4000 / 4].join(",");
@@ -237,8 +237,8 @@ fn churn(three: &Three, by: usize, bytes: u64) {
             .with_resource_type(2)
             .with_resource_name(StrBytes::from_static_str("kept"))
             .with_configs(vec![setting]);
-        let answer = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
-        assert!(answer.responses.iter().all(|topic| topic.error_code == 0), "{answer:?}");
+        let response = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+        assert!(response.responses.iter().all(|topic| topic.error_code == 0), "{response:?}");
     }
 }
 
@@ -246,14 +246,14 @@ fn churn(three: &Three, by: usize, bytes: u64) {
 fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
     const BETWEEN: u64 = 128 << 10;
     let set = format!("metadata.log.max.record.bytes.between.snapshots={BETWEEN}");
-    let bounded = |three: &Three, id: usize| {
-        eventually("the segments before the snapshot are deleted", PATIENCE, || {
+    let bounded = |three: &ThreeBrokers, id: usize| {
+        eventually("the segments before the snapshot are deleted", TIMEOUT, || {
             (metadata_bytes(three, id) < 2 * BETWEEN).then_some(())
         });
     };
-    let mut three = Three::of_none();
+    let mut three = ThreeBrokers::of_none();
     three.start_as(1, &["--set", &set]);
-    three.run(&["topic", "create", "kept", "-p", "3", "--config", "retention.ms=77000"]).fine();
+    three.run(&["topic", "create", "kept", "-p", "3", "--config", "retention.ms=77000"]).success();
     churn(&three, 1, 4 * BETWEEN);
     bounded(&three, 1);
     three.kill(1);
@@ -271,7 +271,7 @@ fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
     churn(&three, 1, 4 * BETWEEN);
     three.start_as(3, &cluster);
     three.start_again(&[2]);
-    three.run(&["cluster", "voters", "1,2,3"]).fine();
+    three.run(&["cluster", "voters", "1,2,3"]).success();
     (1..=3).for_each(|id| three.kill(id));
     three.start_again(&[1, 2, 3]);
     for id in 1..=3 {
@@ -279,6 +279,6 @@ fn the_metadatas_log_is_bounded_and_new_brokers_get_its_snapshot() {
         assert_eq!(topics(&three, id), kept, "by way of broker {id}");
         let address = three.broker(id).kafka().to_string();
         let described = command(&["topic", "describe", "kept", "--bootstrap", &address]).output().expect("the binary");
-        assert!(CommandOutput::of(described).fine().contains("77000"), "by way of broker {id}");
+        assert!(CommandOutput::of(described).success().contains("77000"), "by way of broker {id}");
     }
 }

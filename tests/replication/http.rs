@@ -4,20 +4,22 @@ use harness::{
     eventually,
     http::Http,
     http_retries::{PARTITIONS, write_through_failure},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const RECORDS: &str = "/v1/streams/t/partitions/0/records";
 
 #[test]
 fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
-    let mut three = Three::start_with(|_, options| options.http());
-    three.run(&["topic", "create", "t", "--partitions", &PARTITIONS.to_string(), "--replication-factor", "3"]).fine();
-    let bridges = |three: &Three| three.all_running().map(|broker| broker.http().unwrap()).collect();
+    let mut three = ThreeBrokers::start_with(|_, options| options.http());
+    three
+        .run(&["topic", "create", "t", "--partitions", &PARTITIONS.to_string(), "--replication-factor", "3"])
+        .success();
+    let bridges = |three: &ThreeBrokers| three.all_running().map(|broker| broker.http().unwrap()).collect();
     for mut http in three.all_running().map(Http::open) {
-        eventually("the topic is known here", PATIENCE, || (http.get("/v1/streams/t").status == 200).then_some(()));
+        eventually("the topic is known here", TIMEOUT, || (http.get("/v1/streams/t").status == 200).then_some(()));
     }
     let leader = three.leader("t");
     write_through_failure(bridges(&three), || {
@@ -27,18 +29,18 @@ fn idempotent_posts_and_uploads_survive_the_loss_of_a_leader() {
     // Two of three brokers can commit a write, and one cannot.
     let (second, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let mut http = Http::open(three.broker(last));
-    eventually("the bridge is ready", PATIENCE, || (http.get("/ready").status == 200).then_some(()));
+    eventually("the bridge is ready", TIMEOUT, || (http.get("/ready").status == 200).then_some(()));
     three.kill(second);
-    eventually("the bridge is not ready", PATIENCE, || (http.get("/ready").status == 503).then_some(()));
+    eventually("the bridge is not ready", TIMEOUT, || (http.get("/ready").status == 503).then_some(()));
 }
 
 #[test]
 fn each_broker_serves_http_for_partitions_that_others_lead() {
-    let three = Three::start_with(|_, options| options.http());
-    three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).fine();
+    let three = ThreeBrokers::start_with(|_, options| options.http());
+    three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).success();
     for (offset, broker) in three.all_running().enumerate() {
         let mut http = Http::open(broker);
-        eventually("the topic is known here", PATIENCE, || (http.get("/v1/streams/t").status == 200).then_some(()));
+        eventually("the topic is known here", TIMEOUT, || (http.get("/v1/streams/t").status == 200).then_some(()));
         let value = format!("by {offset}");
         let written = http.post("t", &[], value.as_bytes());
         assert_eq!(

@@ -3,14 +3,14 @@
 
 use harness::transactions::{batch, produce};
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 
 #[test]
 fn an_unknown_producer_must_retry_a_batch_with_a_nonzero_sequence() {
-    let three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..1);
     let mut leader = three.broker(three.leader("t")).connect();
     let mut write =

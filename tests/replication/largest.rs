@@ -1,7 +1,7 @@
 //! A replicated partition accepts the largest batch, and keeps working after it rejects a larger one.
 
 use bytes::Bytes;
-use harness::{BrokerOptions, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         ProduceRequest, TopicName,
@@ -11,7 +11,7 @@ use kafka_protocol::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::{BINARY, Three};
+use crate::brokers::{BINARY, ThreeBrokers};
 
 const LARGEST: usize = 64 << 20;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -29,18 +29,18 @@ fn batch(size: usize, sequence: i32) -> Bytes {
 }
 
 /// Produces a batch with `acks=all`, and returns its offset or the error code.
-fn produce(three: &Three, records: Bytes) -> Result<i64, i16> {
+fn produce(three: &ThreeBrokers, records: Bytes) -> Result<i64, i16> {
     let partition = PartitionProduceData::default().with_records(Some(records));
     let topic = TopicProduceData::default()
         .with_name(TopicName(StrBytes::from_static_str("t")))
         .with_partition_data(vec![partition]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
     // On a busy machine, a batch of this size can delay the heartbeats until another replica is elected.
-    eventually("a leader responds", PATIENCE * 2, || {
-        let answer = three.broker(three.leader("t")).connect().ask(&request, 9);
-        let answer = &answer.responses[0].partition_responses[0];
-        match answer.error_code {
-            0 => Some(Ok(answer.base_offset)),
+    eventually("a leader responds", TIMEOUT * 2, || {
+        let response = three.broker(three.leader("t")).connect().ask(&request, 9);
+        let response = &response.responses[0].partition_responses[0];
+        match response.error_code {
+            0 => Some(Ok(response.base_offset)),
             NOT_LEADER_OR_FOLLOWER => None,
             code => Some(Err(code)),
         }
@@ -49,9 +49,9 @@ fn produce(three: &Three, records: Bytes) -> Result<i64, i16> {
 
 #[test]
 fn the_largest_batch_reaches_all_replicas_and_a_larger_one_none() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     let limit = format!("max.message.bytes={LARGEST}");
-    three.run(&["topic", "create", "t", "--replication-factor", "3", "--config", &limit]).fine();
+    three.run(&["topic", "create", "t", "--replication-factor", "3", "--config", &limit]).success();
     assert_eq!(produce(&three, batch(LARGEST, 0)), Ok(0));
     assert_eq!(produce(&three, batch(LARGEST + 1, 1)), Err(MESSAGE_TOO_LARGE));
     assert_eq!(produce(&three, batch(200, 1)), Ok(1));
@@ -59,12 +59,12 @@ fn the_largest_batch_reaches_all_replicas_and_a_larger_one_none() {
 
 #[test]
 fn settings_that_allow_a_larger_batch_are_refused() {
-    let three = Three::start();
-    three.run(&["topic", "create", "t"]).fine();
+    let three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t"]).success();
     let (limit, why) = (format!("max.message.bytes={}", LARGEST + 1), "Value must be no more than 67108864");
     for refused in [&["topic", "create", "other", "--config", &limit][..], &["topic", "config", "set", "t", &limit]] {
-        let said = three.run(refused).failed();
-        assert!(said.contains("max.message.bytes") && said.contains(why), "{said}");
+        let output = three.run(refused).failed();
+        assert!(output.contains("max.message.bytes") && output.contains(why), "{output}");
     }
 }
 
@@ -72,6 +72,6 @@ fn settings_that_allow_a_larger_batch_are_refused() {
 #[test]
 fn a_file_that_allows_a_larger_batch_starts_a_broker_that_refuses_it() {
     let broker = BrokerOptions::new(BINARY).set("message.max.bytes", &(LARGEST + 1).to_string()).start();
-    let said = broker.printed();
-    assert!(said.contains("message.max.bytes") && said.contains(&LARGEST.to_string()), "{said}");
+    let output = broker.printed();
+    assert!(output.contains("message.max.bytes") && output.contains(&LARGEST.to_string()), "{output}");
 }

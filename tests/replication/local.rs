@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use crate::brokers::{CommandOutput, command};
 
 /// A cluster of `cluster up`, ended whatever happens.
-pub struct Local(tempfile::TempDir);
+pub struct LocalCluster(tempfile::TempDir);
 
-impl Local {
+impl LocalCluster {
     /// None of its brokers runs yet.
     pub fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
@@ -17,12 +17,12 @@ impl Local {
         self.0.path()
     }
 
-    /// Where `tidemark cluster` looks if it runs in `dir`.
+    /// Returns the default directory of `tidemark cluster` below `dir`.
     pub fn place(&self) -> PathBuf {
         self.dir().join("tidemark-cluster")
     }
 
-    /// `tidemark cluster …` on it.
+    /// Runs `tidemark cluster …` on this cluster.
     pub fn cluster(&self, arguments: &[&str]) -> CommandOutput {
         let mut command = command(&["cluster"]);
         CommandOutput::of(command.args(arguments).arg("--dir").arg(self.place()).output().expect("the binary"))
@@ -34,7 +34,7 @@ impl Local {
         value["nodes"].as_array().cloned().unwrap_or_default()
     }
 
-    /// Another command against it.
+    /// Runs a client command against this cluster.
     pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         let addresses: Vec<_> = self.nodes().iter().map(|node| format!("127.0.0.1:{}", node["kafka"])).collect();
         CommandOutput::of(
@@ -43,7 +43,7 @@ impl Local {
     }
 }
 
-impl Drop for Local {
+impl Drop for LocalCluster {
     fn drop(&mut self) {
         for node in self.nodes() {
             let id = node["id"].to_string();

@@ -11,32 +11,32 @@ use kafka_protocol::{
     protocol::StrBytes,
 };
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const BROKER_LOGGER: i8 = 8;
 
-fn set(asked: &Broker, id: usize, level: &str) -> i16 {
+fn set(requested: &Broker, id: usize, level: &str) -> i16 {
     let config = AlterableConfig::default().with_name("root".into()).with_value(Some(level.to_owned().into()));
     let resource = AlterConfigsResource::default()
         .with_resource_type(BROKER_LOGGER)
         .with_resource_name(StrBytes::from(id.to_string()))
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    asked.connect().ask(&request, 1).responses[0].error_code
+    requested.connect().ask(&request, 1).responses[0].error_code
 }
 
-fn level(asked: &Broker, id: usize) -> Option<String> {
+fn level(requested: &Broker, id: usize) -> Option<String> {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER_LOGGER)
         .with_resource_name(StrBytes::from(id.to_string()))
         .with_configuration_keys(Some(vec!["root".into()]));
-    let answer = asked.connect().ask(&DescribeConfigsRequest::default().with_resources(vec![resource]), 4);
-    answer.results[0].configs[0].value.as_ref().map(ToString::to_string)
+    let response = requested.connect().ask(&DescribeConfigsRequest::default().with_resources(vec![resource]), 4);
+    response.results[0].configs[0].value.as_ref().map(ToString::to_string)
 }
 
 #[test]
 fn each_broker_has_its_own_log_levels() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     for (id, own) in [(1, "WARN"), (2, "ERROR"), (3, "DEBUG")] {
         assert_eq!(set(three.broker(id), id, own), 0, "broker {id}");
     }

@@ -7,7 +7,9 @@
     reason = "tests use the real clock, disk and network"
 )]
 
+mod availability;
 mod brokers;
+mod cancelled_moves;
 mod changes;
 mod coordinated;
 mod corruption;
@@ -16,20 +18,18 @@ mod grow;
 mod http;
 mod idempotence;
 mod largest;
-mod life;
 mod local;
 mod loggers;
 mod misuse;
-mod near;
 mod pair;
 mod peer_bytes;
 mod power;
 mod quiet;
+mod racks;
 mod raft_port;
 mod recover;
+mod reports;
 mod rest_consumers;
 mod retention;
-mod taken_back;
-mod told;
 mod torn;
 mod transactions;

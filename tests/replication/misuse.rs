@@ -2,9 +2,9 @@
 
 use std::{process::Child, time::Duration};
 
-use harness::{BrokerOptions, eventually, free_ports, wait::PATIENCE};
+use harness::{BrokerOptions, eventually, free_ports, wait::TIMEOUT};
 
-use crate::brokers::{BINARY, CommandOutput, Three, command, ended, voters};
+use crate::brokers::{BINARY, CommandOutput, ThreeBrokers, command, ended, voters};
 
 /// Starts a separate broker process for a test that waits for its exit.
 fn server(id: &str, data: &std::path::Path, raft: &str, voters: &str) -> Child {
@@ -16,7 +16,7 @@ const ANY_PORT: &str = "127.0.0.1:0";
 
 #[test]
 fn a_mismatched_broker_cannot_join_a_cluster() {
-    let three = Three::start();
+    let three = ThreeBrokers::start();
     let refused = |id: &str, data: &std::path::Path, voters: &str| ended(server(id, data, ANY_PORT, voters)).failed();
     let twice = refused("2", &three.data(2), &three.voters);
     assert!(twice.contains("is in use by another process"), "{twice}");
@@ -25,39 +25,39 @@ fn a_mismatched_broker_cannot_join_a_cluster() {
 
     let too_many = three.run(&["topic", "create", "t", "--replication-factor", "4"]).failed();
     assert!(too_many.contains("INVALID_REPLICATION_FACTOR"), "{too_many}");
-    assert!(three.run(&["cluster", "status"]).fine().contains("0 not well"), "nothing was lost by it");
+    assert!(three.run(&["cluster", "status"]).success().contains("0 not well"), "nothing was lost by it");
 }
 
 #[test]
 fn data_of_another_cluster_do_not_join_one() {
-    let (three, home) = (Three::start(), tempfile::tempdir().unwrap());
+    let (three, home) = (ThreeBrokers::start(), tempfile::tempdir().unwrap());
     let refused = |id: &str, data: &std::path::Path| ended(server(id, data, ANY_PORT, &three.voters)).failed();
-    // The directory of a standalone broker.
-    let lone = home.path().join("lone");
-    BrokerOptions::new(BINARY).data(&lone).argument("--node-id").argument("4").start().kill();
-    let said = refused("4", &lone);
-    assert!(said.contains("holds the data of cluster") && said.contains("belongs to cluster"), "{said}");
+    // The directory of a standasingle broker.
+    let standalone = home.path().join("lone");
+    BrokerOptions::new(BINARY).data(&standalone).argument("--node-id").argument("4").start().kill();
+    let output = refused("4", &standalone);
+    assert!(output.contains("holds the data of cluster") && output.contains("belongs to cluster"), "{output}");
     // The directory of another cluster's broker.
     let (grown, ports) = (home.path().join("grown"), free_ports(1));
     let own = format!("5@127.0.0.1:{}", ports[0]);
     let options = BrokerOptions::new(BINARY).data(&grown).argument("--node-id").argument("5");
     options.argument("--voters").argument(&own).start().kill();
-    let said = refused("5", &grown);
-    assert!(said.contains("holds the data of cluster") && said.contains("belongs to cluster"), "{said}");
+    let output = refused("5", &grown);
+    assert!(output.contains("holds the data of cluster") && output.contains("belongs to cluster"), "{output}");
     // The rejected directories are unchanged.
-    BrokerOptions::new(BINARY).data(&lone).argument("--node-id").argument("4").start().kill();
+    BrokerOptions::new(BINARY).data(&standalone).argument("--node-id").argument("4").start().kill();
 }
 
 #[test]
 fn without_enough_replicas_nothing_is_acknowledged_and_the_cluster_says_why() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..10);
     three.kill(2);
     three.kill(3);
     let lost = refused_with(&three, "t");
     assert!(lost != "acknowledged", "nothing is acknowledged by a minority: {lost}");
-    let status = three.run(&["cluster", "status"]).fine();
+    let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains("no controller") || status.contains("does not answer"), "{status}");
     three.start_again(&[2, 3]);
     three.write(2, "t", 10..20);
@@ -69,7 +69,7 @@ fn without_enough_replicas_nothing_is_acknowledged_and_the_cluster_says_why() {
 const UNACKNOWLEDGED: &str = "4711";
 
 /// The error that a write meets within some time.
-fn refused_with(three: &Three, topic: &str) -> String {
+fn refused_with(three: &ThreeBrokers, topic: &str) -> String {
     use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
@@ -95,15 +95,15 @@ fn voters_that_were_given_other_lists_do_not_form_a_cluster() {
     let mut first = server("1", &home.path().join("1"), &address(0), &right);
     let mut second = server("2", &home.path().join("2"), &address(1), &wrong);
     // The broker that sees the conflicting list first exits, and the other then has no peer.
-    let first_ended = eventually("one of them ends", PATIENCE, || {
+    let first_ended = eventually("one of them ends", TIMEOUT, || {
         let ended = [&mut first, &mut second]
             .map(|child| child.try_wait().expect("the process is a child of this test").is_some());
         ended.contains(&true).then_some(ended[0])
     });
     let (ended_itself, other) = if first_ended { (first, second) } else { (second, first) };
     stopped(other);
-    let said = ended(ended_itself).failed();
-    assert!(said.contains("give all of them the same list"), "{said}");
+    let output = ended(ended_itself).failed();
+    assert!(output.contains("give all of them the same list"), "{output}");
 }
 
 /// Stops a broker that may be waiting for peers, with SIGTERM.

@@ -4,15 +4,15 @@
 use std::path::Path;
 
 use crate::{
-    brokers::{Place, Three},
-    corruption::spoil,
+    brokers::{Place, ThreeBrokers},
+    corruption::corrupt,
 };
 
 /// One broker after the other is killed, something happens to its data, and it starts again: what was written before is
 /// read from the other's log, and then from the one that was filled.
 fn lose_one_and_then_the_other(lose: impl Fn(&Path)) {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "2"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "2"]).success();
     (0..10).for_each(|round| three.write(1, "t", round * 10..round * 10 + 10));
     let row = three.partitions("t").remove(0);
     let leader = row["leader"].as_u64().unwrap() as usize;
@@ -36,5 +36,5 @@ fn a_wiped_directory_is_filled_by_the_other_of_two() {
 
 #[test]
 fn one_of_two_replicas_recovers_from_a_corrupt_journal() {
-    lose_one_and_then_the_other(spoil);
+    lose_one_and_then_the_other(corrupt);
 }

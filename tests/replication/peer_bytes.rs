@@ -12,7 +12,7 @@ pub const BEGIN: u8 = 5;
 pub const PIECE: u8 = 6;
 pub const END: u8 = 7;
 /// Forms of a frame.
-pub const ANSWER: u8 = 1;
+pub const RESPONSE: u8 = 1;
 pub const REFUSAL: u8 = 2;
 pub const FRAME_HEADER: usize = 24;
 
@@ -53,8 +53,8 @@ fn crc32c(bytes: &[u8]) -> u32 {
     })
 }
 
-/// The code of the answer to a hello; `None`: closed.
-pub fn hello_answer(stream: &mut TcpStream) -> Option<u8> {
+/// The code of the response to a hello; `None`: closed.
+pub fn hello_response(stream: &mut TcpStream) -> Option<u8> {
     let mut prefix = [0; 8];
     stream.read_exact(&mut prefix).ok()?;
     assert_eq!(prefix[..4], *b"TMRK");
@@ -69,7 +69,7 @@ pub fn call(kind: u8, id: u64, body: &[u8]) -> Vec<u8> {
 }
 
 /// The next frame's form and body; `None`: closed.
-pub fn answer(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
+pub fn response(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
     let mut header = [0; FRAME_HEADER];
     stream.read_exact(&mut header).ok()?;
     let mut body = vec![0; u32::from_be_bytes([header[0], header[1], header[2], header[3]]) as usize];
@@ -79,7 +79,7 @@ pub fn answer(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
 
 /// The next frame that is a refusal.
 pub fn refusal(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
-    std::iter::from_fn(|| answer(stream)).find(|(form, _)| *form == REFUSAL)
+    std::iter::from_fn(|| response(stream)).find(|(form, _)| *form == REFUSAL)
 }
 
 pub fn head(topic_id: &[u8; 16], kind: u8, to: u64) -> Vec<u8> {
@@ -95,7 +95,7 @@ pub fn log_id(id: Option<(u64, u64)>) -> Vec<u8> {
     [&[id.is_some().into()][..], &term.to_be_bytes(), &index.to_be_bytes()].concat()
 }
 
-/// Whether an answer to a vote grants it.
+/// Whether a response to a vote grants it.
 pub fn granted(body: &[u8]) -> bool {
     body[17] == 1
 }

@@ -1,12 +1,12 @@
 //! Power cuts with `write.caching=true`. The tests kill a broker and change its stored boot id, which is how a broker
 //! detects a lost page cache.
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 
-use crate::brokers::{Place, Three};
+use crate::brokers::{Place, ThreeBrokers};
 
 /// Ends a broker as the end of its machine would.
-pub fn cut_power(three: &mut Three, id: usize) {
+pub fn cut_power(three: &mut ThreeBrokers, id: usize) {
     three.kill(id);
     let path = three.data(id).join("boot.properties");
     let text = std::fs::read_to_string(&path).unwrap();
@@ -15,15 +15,15 @@ pub fn cut_power(three: &mut Three, id: usize) {
     std::fs::write(path, text.lines().map(other).collect::<Vec<_>>().join("\n") + "\n").unwrap();
 }
 
-pub fn damaged(three: &Three, topic: &str) -> usize {
+pub fn damaged(three: &ThreeBrokers, topic: &str) -> usize {
     three.partitions(topic)[0]["damaged"].as_array().unwrap().len()
 }
 
 #[test]
 fn a_replica_that_may_have_lost_records_is_refilled_and_never_votes() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).fine();
-    three.run(&["topic", "create", "synced", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).success();
+    three.run(&["topic", "create", "synced", "--replication-factor", "3"]).success();
     for topic in ["cached", "synced"] {
         three.write(1, topic, 0..100);
     }
@@ -42,8 +42,8 @@ fn a_replica_that_may_have_lost_records_is_refilled_and_never_votes() {
 
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("all brokers report the loss", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
-    let status = three.run(&["cluster", "status"]).fine();
+    eventually("all brokers report the loss", TIMEOUT, || (damaged(&three, "cached") == 3).then_some(()));
+    let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains("cached-0: 3 of 3 replicas are down") && status.contains("cluster recover"), "{status}");
     three.write(lost, "synced", 100..200);
     assert_eq!(three.read(lost, "synced"), (0..200).collect::<Vec<_>>(), "all synced records survive");

@@ -7,21 +7,21 @@ use std::{
     net::{Shutdown, TcpStream},
 };
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use kafka_protocol::messages::MetadataRequest;
 use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord};
 
-use crate::{brokers::Three, peer_bytes::*};
+use crate::{brokers::ThreeBrokers, peer_bytes::*};
 
-/// Memory that hostile bytes may cost at most, all of them together.
+/// The most memory that all hostile input together may cost.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
 /// The expected outcome of a row.
 enum Outcome {
     /// The connection is closed without a response, with this reason in the metric.
     Closed(&'static str),
-    /// The answer to the hello has this code, then it closes.
-    Heard(u8, &'static str),
+    /// The broker rejects the handshake with this code and closes the connection.
+    Rejected(u8, &'static str),
     /// The request is rejected with a message, and the connection is closed.
     Hostile,
     /// The request is rejected with a message that has this prefix, and the connection stays open.
@@ -31,7 +31,7 @@ enum Outcome {
     /// The vote is not granted.
     NotGranted,
 }
-use Outcome::{Answered, Closed, Heard, Hostile, NotGranted, Refused};
+use Outcome::{Answered, Closed, Hostile, NotGranted, Refused, Rejected};
 
 /// One row: the bytes to send after a valid handshake, or in its place.
 struct Row {
@@ -43,7 +43,7 @@ struct Row {
 
 /// A cluster of three of which one broker is dead, another is attacked in its name, and the third leads.
 struct Attack {
-    three: Three,
+    three: ThreeBrokers,
     port: u16,
     cluster_id: String,
     leader: u64,
@@ -59,8 +59,8 @@ struct Attack {
 
 impl Attack {
     fn begin() -> Self {
-        let mut three = Three::start_with(|_, options| options.http());
-        three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+        let mut three = ThreeBrokers::start_with(|_, options| options.http());
+        three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
         three.write(1, "t", 0..100);
         let leader = three.partitions("t")[0]["leader"].as_u64().unwrap();
         let (attacked, dead) = (leader % 3 + 1, (leader + 1) % 3 + 1);
@@ -101,7 +101,7 @@ impl Attack {
 
     fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
@@ -109,14 +109,14 @@ impl Attack {
     fn admitted(&self, from: u64) -> TcpStream {
         let mut stream = self.connect();
         stream.write_all(&self.hello(from).encode()).unwrap();
-        assert_eq!(hello_answer(&mut stream), Some(0), "a good hello from broker {from}");
+        assert_eq!(hello_response(&mut stream), Some(0), "a good hello from broker {from}");
         stream
     }
 
     fn run(&self, row: &Row) {
         let name = row.name;
         let reason = match row.outcome {
-            Closed(reason) | Heard(_, reason) => reason,
+            Closed(reason) | Rejected(_, reason) => reason,
             Hostile => "hostile",
             Refused(_) | Answered(_) | NotGranted => "peer",
         };
@@ -126,28 +126,28 @@ impl Attack {
         let _ = stream.write_all(&row.bytes);
         match row.outcome {
             Closed(_) => {}
-            Heard(code, _) => assert_eq!(hello_answer(&mut stream), Some(code), "{name}"),
-            Hostile => assert_eq!(answer(&mut stream).map(|(form, _)| form), Some(REFUSAL), "{name}"),
+            Rejected(code, _) => assert_eq!(hello_response(&mut stream), Some(code), "{name}"),
+            Hostile => assert_eq!(response(&mut stream).map(|(form, _)| form), Some(REFUSAL), "{name}"),
             Refused(words) => {
                 let (form, body) = refusal(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
-                let said = String::from_utf8(body).unwrap();
-                assert!(form == REFUSAL && said.starts_with(words), "{name}: {said}");
+                let output = String::from_utf8(body).unwrap();
+                assert!(form == REFUSAL && output.starts_with(words), "{name}: {output}");
             }
             Answered(bytes) => {
-                let (form, body) = answer(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
-                let said = String::from_utf8_lossy(&body);
-                assert!(form == ANSWER && body.starts_with(bytes), "{name}: {body:?} {said}");
+                let (form, body) = response(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
+                let output = String::from_utf8_lossy(&body);
+                assert!(form == RESPONSE && body.starts_with(bytes), "{name}: {body:?} {output}");
             }
             NotGranted => {
-                let (form, body) = answer(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
-                assert!(form == ANSWER && !granted(&body), "{name}: {body:?}");
+                let (form, body) = response(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
+                assert!(form == RESPONSE && !granted(&body), "{name}: {body:?}");
             }
         }
         let _ = stream.shutdown(Shutdown::Write);
         // A reset is a close as well.
         let mut rest = Vec::new();
         let _ = stream.read_to_end(&mut rest);
-        eventually(name, PATIENCE, || (self.closed(reason) > before).then_some(()));
+        eventually(name, TIMEOUT, || (self.closed(reason) > before).then_some(()));
     }
 
     fn hello_rows(&self) -> Vec<Row> {
@@ -160,12 +160,12 @@ impl Attack {
             bytes
         };
         vec![
-            row("R2 another cluster", Hello { cluster_id: "other", ..good }.encode(), Heard(2, "cluster")),
-            row("R2 a newer protocol", Hello { versions: [7, 9], ..good }.encode(), Heard(1, "version")),
-            row("R2 an older protocol", Hello { versions: [0, 0], ..good }.encode(), Heard(1, "version")),
-            row("R3 another's address", Hello { to: self.dead as i32, ..good }.encode(), Heard(3, "target")),
-            row("R3 its own id", self.hello(self.attacked).encode(), Heard(4, "duplicate_id")),
-            row("R3 a living broker's id", self.hello(self.leader).encode(), Heard(4, "duplicate_id")),
+            row("R2 another cluster", Hello { cluster_id: "other", ..good }.encode(), Rejected(2, "cluster")),
+            row("R2 a newer protocol", Hello { versions: [7, 9], ..good }.encode(), Rejected(1, "version")),
+            row("R2 an older protocol", Hello { versions: [0, 0], ..good }.encode(), Rejected(1, "version")),
+            row("R3 another's address", Hello { to: self.dead as i32, ..good }.encode(), Rejected(3, "target")),
+            row("R3 its own id", self.hello(self.attacked).encode(), Rejected(4, "duplicate_id")),
+            row("R3 a living broker's id", self.hello(self.leader).encode(), Rejected(4, "duplicate_id")),
             row("no such lane", Hello { lane: 9, ..good }.encode(), Closed("hello")),
             row("a hello with a wrong checksum", with(whole.len() - 1, !whole[whole.len() - 1]), Closed("hello")),
             row("a hello that claims 64 KiB", forged(with(6, 0xff), whole.len()), Closed("hello")),
@@ -309,7 +309,7 @@ impl Bystander {
         let address = attack.three.broker(attack.leader as usize).kafka().to_string();
         let producer = runtime.block_on(async {
             let client = Client::connect(ClientConfig::new([address])).await.unwrap();
-            let config = ProducerConfig { delivery_timeout: PATIENCE, ..ProducerConfig::default() };
+            let config = ProducerConfig { delivery_timeout: TIMEOUT, ..ProducerConfig::default() };
             Producer::new(client, config)
         });
         Self { runtime, producer, written: 100 }
@@ -357,8 +357,8 @@ fn strangers_elect_nobody(attack: &Attack) {
         let mut stream = attack.admitted(from);
         for (id, kind) in [(0, PRE_VOTE), (1, VOTE)] {
             stream.write_all(&attack.raft(id, kind, &[&vote(attack.term + 5, candidate, false), &far, &[0]])).unwrap();
-            let (form, body) = answer(&mut stream).unwrap();
-            assert_eq!((form, granted(&body)), (ANSWER, false), "kind {kind} of {from}");
+            let (form, body) = response(&mut stream).unwrap();
+            assert_eq!((form, granted(&body)), (RESPONSE, false), "kind {kind} of {from}");
         }
     }
 }
@@ -377,8 +377,8 @@ fn a_false_leader_commits_nothing_that_is_not_there(attack: &Attack) {
     ];
     for (name, bytes, expected) in rows {
         stream.write_all(&bytes).unwrap();
-        let (form, body) = answer(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
+        let (form, body) = response(&mut stream).unwrap_or_else(|| panic!("{name}: closed"));
         // The brokers elect another meanwhile, whose vote is higher.
-        assert!(form == ANSWER && (body[..1] == [expected] || body[..1] == [2]), "{name}: {body:?}");
+        assert!(form == RESPONSE && (body[..1] == [expected] || body[..1] == [2]), "{name}: {body:?}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Instant};
 
-use harness::{copy_dir, eventually, wait::PATIENCE};
+use harness::{copy_dir, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         FetchRequest, TopicName,
@@ -12,12 +12,12 @@ use kafka_protocol::{
 };
 
 use crate::{
-    brokers::{CommandOutput, Three, command},
+    brokers::{CommandOutput, ThreeBrokers, command},
     power::{cut_power, damaged},
 };
 
 /// `tidemark cluster recover` over these brokers' directories.
-fn recover(three: &Three, brokers: &[usize], more: &[&str]) -> CommandOutput {
+fn recover(three: &ThreeBrokers, brokers: &[usize], more: &[&str]) -> CommandOutput {
     let dirs: Vec<String> = brokers.iter().map(|id| three.data(*id).display().to_string()).collect();
     let dirs = dirs.iter().flat_map(|dir| ["--data", dir]);
     let mut arguments = vec!["cluster", "recover"];
@@ -27,23 +27,23 @@ fn recover(three: &Three, brokers: &[usize], more: &[&str]) -> CommandOutput {
 }
 
 /// Waits until a broker has `records` committed records across the topic's three partitions.
-fn holds(three: &Three, broker: usize, topic: &'static str, records: i64) {
+fn holds(three: &ThreeBrokers, broker: usize, topic: &'static str, records: i64) {
     let mut connection = three.broker(broker).connect();
-    eventually("the broker has all records", PATIENCE, || {
+    eventually("the broker has all records", TIMEOUT, || {
         let partition = |index| FetchPartition::default().with_partition(index).with_partition_max_bytes(1);
-        let asked = FetchTopic::default()
+        let requested = FetchTopic::default()
             .with_topic(TopicName(StrBytes::from_static_str(topic)))
             .with_partitions((0..3).map(partition).collect());
-        let answer = connection.ask(&FetchRequest::default().with_topics(vec![asked]).with_max_bytes(1), 11);
+        let response = connection.ask(&FetchRequest::default().with_topics(vec![requested]).with_max_bytes(1), 11);
         let known: i64 =
-            answer.responses.iter().flat_map(|topic| &topic.partitions).map(|one| one.high_watermark).sum();
+            response.responses.iter().flat_map(|topic| &topic.partitions).map(|one| one.high_watermark).sum();
         (known == records).then_some(())
     });
 }
 
 /// Waits until every partition has `replicas` in-sync replicas.
-fn filled(three: &Three, topic: &str, replicas: usize) {
-    eventually("all replicas are filled again", PATIENCE * 2, || {
+fn filled(three: &ThreeBrokers, topic: &str, replicas: usize) {
+    eventually("all replicas are filled again", TIMEOUT * 2, || {
         let partitions = three.partitions(topic);
         let full = |row: &serde_json::Value| row["isr"].as_array().is_some_and(|isr| isr.len() == replicas);
         (!partitions.is_empty() && partitions.iter().all(full)).then_some(())
@@ -52,8 +52,8 @@ fn filled(three: &Three, topic: &str, replicas: usize) {
 
 #[test]
 fn one_surviving_replica_is_restored_to_three() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]).success();
     three.write(1, "orders", 0..300);
     holds(&three, 1, "orders", 300);
     three.kill(1);
@@ -68,7 +68,7 @@ fn one_surviving_replica_is_restored_to_three() {
     // Nothing is elected by itself, and the broker says what to do.
     let waiting = three.begin(1);
     let others = [three.begin(2), three.begin(3)];
-    waiting.says("tidemark cluster recover");
+    waiting.await_output("tidemark cluster recover");
     assert!(recover(&three, &[1], &[]).failed().contains("in use by another process"));
     drop((waiting, others));
     for lost in [2, 3] {
@@ -87,16 +87,16 @@ fn one_surviving_replica_is_restored_to_three() {
     let ends: i64 = groups[1..].iter().map(|group| group["logs"][0]["log_end_offset"].as_i64().unwrap()).sum();
     assert_eq!(ends, 300, "{json}");
 
-    let done = recover(&three, &[1], &["--yes"]).fine();
+    let done = recover(&three, &[1], &["--yes"]).success();
     assert!(done.contains("start all brokers as before"), "{done}");
-    assert!(recover(&three, &[1], &[]).fine().contains("nothing to do"));
+    assert!(recover(&three, &[1], &[]).success().contains("nothing to do"));
     three.start_again(&[1]);
     assert_eq!(three.read(1, "orders"), (0..300).collect::<Vec<_>>(), "exactly the survivor's records remain");
     three.write(1, "orders", 300..400);
     three.start_again(&[2, 3]);
     filled(&three, "orders", 3);
     assert!(done.contains("tidemark cluster voters 1,2,3"), "{done}");
-    three.run(&["cluster", "voters", "1,2,3"]).fine();
+    three.run(&["cluster", "voters", "1,2,3"]).success();
     three.write(2, "orders", 400..500);
     three.kill(1);
     assert_eq!(three.read(2, "orders"), (0..500).collect::<Vec<_>>(), "without the one that survived");
@@ -116,10 +116,10 @@ fn one_surviving_replica_is_restored_to_three() {
 
 #[test]
 fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "pair", "-p", "6", "--replication-factor", "2"]).fine();
-    three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]).fine();
-    three.run(&["topic", "create", "solo", "-p", "3", "--replication-factor", "1"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "pair", "-p", "6", "--replication-factor", "2"]).success();
+    three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]).success();
+    three.run(&["topic", "create", "solo", "-p", "3", "--replication-factor", "1"]).success();
     for topic in ["pair", "orders", "solo"] {
         three.write(1, topic, 0..300);
     }
@@ -137,15 +137,15 @@ fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
         "the partitions with a replica on broker 3: {}",
         shown.out
     );
-    recover(&three, &[1, 2], &["--yes"]).fine();
+    recover(&three, &[1, 2], &["--yes"]).success();
     three.start_again(&[1, 2, 3]);
     filled(&three, "pair", 2);
     filled(&three, "orders", 3);
     let mut status = String::new();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !status.contains("12 partitions, 0 not well") {
         assert!(Instant::now() < deadline, "{status}");
-        status = three.run(&["cluster", "status"]).fine();
+        status = three.run(&["cluster", "status"]).success();
     }
     for topic in ["pair", "orders"] {
         three.write(2, topic, 300..400);
@@ -155,22 +155,22 @@ fn partitions_without_a_majority_are_recovered_while_the_metadata_have_one() {
 
 #[test]
 fn without_a_trusted_replica_recovery_uses_the_longest_log() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).fine();
-    three.run(&["topic", "create", "synced", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "cached", "--replication-factor", "3", "--config", "write.caching=true"]).success();
+    three.run(&["topic", "create", "synced", "--replication-factor", "3"]).success();
     for topic in ["cached", "synced"] {
         three.write(1, topic, 0..100);
     }
     (1..=3).for_each(|id| cut_power(&mut three, id));
     three.start_again(&[1, 2, 3]);
-    eventually("no replica is trusted", PATIENCE, || (damaged(&three, "cached") == 3).then_some(()));
-    let status = three.run(&["cluster", "status"]).fine();
+    eventually("no replica is trusted", TIMEOUT, || (damaged(&three, "cached") == 3).then_some(()));
+    let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains("cached-0: 3 of 3") && status.contains("`tidemark cluster recover`"), "{status}");
     (1..=3).for_each(|id| three.kill(id));
     let shown = recover(&three, &[1, 2, 3], &["--json"]);
     let group: serde_json::Value = serde_json::from_str(&shown.out).expect("one group only");
     assert_eq!((&group["topic"], &group["logs"][2]["given_up"]), (&"cached".into(), &true.into()), "{group}");
-    let done = recover(&three, &[1, 2, 3], &["--yes"]).fine();
+    let done = recover(&three, &[1, 2, 3], &["--yes"]).success();
     assert!(done.contains("may lack its latest records"), "{done}");
     three.start_again(&[1, 2, 3]);
     filled(&three, "cached", 3);
@@ -185,8 +185,8 @@ fn without_a_trusted_replica_recovery_uses_the_longest_log() {
 /// R11 without a recovery: a broker came back with an empty directory, and then with the one that was thought lost.
 #[test]
 fn a_replaced_directory_is_rejected() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "orders", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "orders", "--replication-factor", "3"]).success();
     three.write(1, "orders", 0..100);
     three.kill(2);
     let (old, new) = (three.home.path().join("old 2"), three.home.path().join("new 2"));
@@ -208,6 +208,6 @@ fn a_replaced_directory_is_rejected() {
 /// Runs a recovery on two directories, one of which is outdated.
 fn recover_stopped(one: &Path, other: &Path) -> String {
     let mut command = command(&["cluster", "recover", "--data"]);
-    let said = command.arg(one).arg("--data").arg(other).output().expect("the binary");
-    CommandOutput::of(said).failed()
+    let output = command.arg(one).arg("--data").arg(other).output().expect("the binary");
+    CommandOutput::of(output).failed()
 }

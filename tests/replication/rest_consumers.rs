@@ -1,26 +1,26 @@
 //! Consumer instances of the Kafka REST API in a cluster, without sticky sessions.
 
-use harness::{eventually, rest::Rest, wait::PATIENCE};
+use harness::{eventually, rest::Rest, wait::TIMEOUT};
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-fn start(has_http: impl Fn(u16) -> bool) -> Three {
-    let three = Three::start_with(|id, options| {
+fn start(has_http: impl Fn(u16) -> bool) -> ThreeBrokers {
+    let three = ThreeBrokers::start_with(|id, options| {
         let options = options.set("group.initial.rebalance.delay.ms", "0").set("offsets.topic.num.partitions", "1");
         if has_http(id) { options.http() } else { options }
     });
-    three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).fine();
+    three.run(&["topic", "create", "t", "--partitions", "1", "--replication-factor", "3"]).success();
     // The first instance creates the topic of the group coordinators.
     Rest::of(three.broker(1)).create("unused", false);
     three
 }
 
 /// Makes the first of `replicas` the coordinator of all groups.
-fn move_coordinator(three: &Three, replicas: &str) {
-    three.run(&["partition", "move", OFFSETS_TOPIC, "0", "--to", replicas]).fine();
-    eventually("the coordinator has moved", PATIENCE, || {
+fn move_coordinator(three: &ThreeBrokers, replicas: &str) {
+    three.run(&["partition", "move", OFFSETS_TOPIC, "0", "--to", replicas]).success();
+    eventually("the coordinator has moved", TIMEOUT, || {
         three.run(&["partition", "elect", OFFSETS_TOPIC, "0"]);
         replicas.starts_with(&three.leader(OFFSETS_TOPIC).to_string()).then_some(())
     });

@@ -3,12 +3,12 @@
 
 use std::{os::unix::fs::FileExt, path::PathBuf};
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 /// Kills a broker and appends a partial write to its journal.
-fn tear(three: &mut Three, id: usize) {
+fn tear(three: &mut ThreeBrokers, id: usize) {
     three.kill(id);
     let names = std::fs::read_dir(three.data(id).join("journal")).unwrap().map(|entry| entry.unwrap().path());
     let files = names.filter(|path| path.extension().is_some_and(|extension| extension == "journal"));
@@ -31,8 +31,8 @@ fn end(bytes: &[u8]) -> usize {
     at
 }
 
-fn await_confirmed(three: &Three, id: usize) {
-    eventually("its logs are confirmed", PATIENCE, || {
+fn await_confirmed(three: &ThreeBrokers, id: usize) {
+    eventually("its logs are confirmed", TIMEOUT, || {
         let log = three.broker(id).printed();
         let count = |what: &str| log.matches(what).count();
         let torn = count("will not vote or acknowledge until");
@@ -43,8 +43,8 @@ fn await_confirmed(three: &Three, id: usize) {
 
 #[test]
 fn torn_journals_are_confirmed_by_a_leader_or_by_all_or_after_a_while_by_a_majority() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..100);
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let (one, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);

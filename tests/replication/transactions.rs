@@ -3,28 +3,28 @@
 use harness::{
     eventually,
     transactions::{UNVERIFIED, aborted, end, fetch, latest, produce, within},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use tidemark_record::{BatchHeader, EndTransactionMarker, TransactionResult};
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const TOPIC: &str = "t";
 /// The retriable errors during a leader change.
-const ASK_AGAIN: [i16; 4] = [3, 5, 6, 78];
+const RETRIABLE: [i16; 4] = [3, 5, 6, 78];
 
 /// Sends a request to the current leader, retrying until one responds.
-fn at_leader<T>(three: &Three, mut ask: impl FnMut(usize) -> Result<T, i16>) -> T {
-    eventually("a leader answers", PATIENCE, || match ask(three.leader(TOPIC)) {
-        Ok(answer) => Some(answer),
+fn at_leader<T>(three: &ThreeBrokers, mut ask: impl FnMut(usize) -> Result<T, i16>) -> T {
+    eventually("a leader answers", TIMEOUT, || match ask(three.leader(TOPIC)) {
+        Ok(response) => Some(response),
         Err(code) => {
-            assert!(ASK_AGAIN.contains(&code), "error {code}");
+            assert!(RETRIABLE.contains(&code), "error {code}");
             None
         }
     })
 }
 
-fn write(three: &Three, producer_id: i64, sequence: i32) -> i64 {
+fn write(three: &ThreeBrokers, producer_id: i64, sequence: i32) -> i64 {
     at_leader(three, |leader| {
         let record = within(producer_id, sequence, &format!("{producer_id}-{sequence}"));
         match produce(&mut three.broker(leader).connect(), TOPIC, record) {
@@ -34,7 +34,7 @@ fn write(three: &Three, producer_id: i64, sequence: i32) -> i64 {
     })
 }
 
-fn finish(three: &Three, producer_id: i64, commit: bool) {
+fn finish(three: &ThreeBrokers, producer_id: i64, commit: bool) {
     at_leader(three, |leader| {
         let code = end(&mut three.broker(leader).connect(), TOPIC, (producer_id, 0), commit, 0);
         if code == 0 { Ok(()) } else { Err(code) }
@@ -42,10 +42,10 @@ fn finish(three: &Three, producer_id: i64, commit: bool) {
 }
 
 /// High watermark, last stable offset, aborted transactions.
-type Told = (i64, i64, Vec<(i64, i64)>);
+type ReplicaView = (i64, i64, Vec<(i64, i64)>);
 
 /// Derives the expected state from the records, since a retried marker may appear twice.
-fn derived(mut records: &[u8]) -> (Told, Vec<i64>) {
+fn derived(mut records: &[u8]) -> (ReplicaView, Vec<i64>) {
     let (mut next, mut open, mut aborted) = (0, Vec::new(), Vec::new());
     while !records.is_empty() {
         let header = BatchHeader::parse(records).unwrap();
@@ -67,7 +67,7 @@ fn derived(mut records: &[u8]) -> (Told, Vec<i64>) {
 }
 
 /// Waits until all running replicas match the leader's records, with these producers' transactions open and aborted.
-fn agree(three: &Three, open: &[i64], aborted_by: &[i64]) {
+fn agree(three: &ThreeBrokers, open: &[i64], aborted_by: &[i64]) {
     let (wanted, found_open) = at_leader(three, |leader| {
         let all = fetch(&mut three.broker(leader).connect(), TOPIC, 0, false, (0, 0));
         if all.error_code == 0 { Ok(derived(&all.records.unwrap())) } else { Err(all.error_code) }
@@ -75,18 +75,18 @@ fn agree(three: &Three, open: &[i64], aborted_by: &[i64]) {
     let producers: Vec<i64> = wanted.2.iter().map(|(id, _)| *id).collect();
     assert_eq!((found_open.as_slice(), producers.as_slice()), (open, aborted_by));
     for broker in three.all_running() {
-        eventually("all replicas report the same state", PATIENCE, || {
+        eventually("all replicas report the same state", TIMEOUT, || {
             let found = fetch(&mut broker.connect(), TOPIC, 0, true, (0, 0));
-            let told = (found.high_watermark, found.last_stable_offset, aborted(&found).unwrap_or_default());
-            (found.error_code == 0 && told == wanted).then_some(())
+            let reported = (found.high_watermark, found.last_stable_offset, aborted(&found).unwrap_or_default());
+            (found.error_code == 0 && reported == wanted).then_some(())
         });
     }
 }
 
 #[test]
 fn open_transactions_survive_leader_changes() {
-    let mut three = Three::start_with(|_, options| options.set(UNVERIFIED.0, UNVERIFIED.1));
-    three.run(&["topic", "create", TOPIC, "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start_with(|_, options| options.set(UNVERIFIED.0, UNVERIFIED.1));
+    three.run(&["topic", "create", TOPIC, "--replication-factor", "3"]).success();
     for (producer_id, sequence) in [(1, 0), (2, 0), (1, 1)] {
         write(&three, producer_id, sequence);
     }

@@ -15,14 +15,14 @@ use super::{
     network::{Condition, Links, OUTSIDE},
 };
 
-/// The value of [`Call::asked`] before the first lookup.
+/// The value of [`Call::requested`] before the first lookup.
 const NEVER: u64 = u64::MAX;
 
 /// The way bytes go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Direction {
     /// From the caller to the broker.
-    There,
+    Forward,
     /// From the broker to the caller.
     Back,
 }
@@ -35,7 +35,7 @@ pub(super) struct Call {
     /// many sockets and could make brokers time out.
     from: AtomicUsize,
     /// The version of the process table at the last lookup. A broker may connect before its process id is known.
-    asked: AtomicU64,
+    requested: AtomicU64,
     to: usize,
     links: watch::Receiver<Links>,
     /// The state of the links when the connection was opened.
@@ -46,7 +46,7 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn new(peer: SocketAddr, to: usize, mut links: watch::Receiver<Links>, carried: Arc<AtomicU64>) -> Self {
         let begun = links.borrow_and_update().clone();
-        Self { peer, from: AtomicUsize::new(OUTSIDE), asked: AtomicU64::new(NEVER), to, links, begun, carried }
+        Self { peer, from: AtomicUsize::new(OUTSIDE), requested: AtomicU64::new(NEVER), to, links, begun, carried }
     }
 
     pub(super) fn links(&self) -> watch::Receiver<Links> {
@@ -56,8 +56,8 @@ impl Call {
     /// The calling node, as far as it is known.
     fn from(&self, links: &Links) -> usize {
         let from = self.from.load(Ordering::Relaxed);
-        let asked = self.asked.swap(links.processes_known, Ordering::Relaxed);
-        if from != OUTSIDE || asked == links.processes_known {
+        let requested = self.requested.swap(links.processes_known, Ordering::Relaxed);
+        if from != OUTSIDE || requested == links.processes_known {
             return from;
         }
         let found = owner(self.peer, links.processes()).unwrap_or(OUTSIDE);
@@ -71,13 +71,13 @@ impl Call {
         }
         let from = self.from(links);
         match way {
-            Direction::There => links.condition(from, self.to),
+            Direction::Forward => links.condition(from, self.to),
             Direction::Back => links.condition(self.to, from),
         }
     }
 
     fn is_passing(&self, links: &Links) -> bool {
-        [Direction::There, Direction::Back].into_iter().all(|way| self.condition(links, way).is_passing())
+        [Direction::Forward, Direction::Back].into_iter().all(|way| self.condition(links, way).is_passing())
     }
 
     /// Waits until both directions are open. Returns false if the link was cut.
@@ -85,7 +85,7 @@ impl Call {
         let mut links = self.links();
         let is_cut = {
             let now = links.borrow_and_update().clone();
-            [Direction::There, Direction::Back].into_iter().any(|way| self.condition(&now, way) == Condition::Cut)
+            [Direction::Forward, Direction::Back].into_iter().any(|way| self.condition(&now, way) == Condition::Cut)
         };
         links.wait_for(|links| self.is_passing(links)).await.is_ok() && !is_cut
     }
@@ -116,11 +116,11 @@ mod tests {
     fn callers_are_not_looked_up_while_all_links_are_open() {
         let network = Network::start();
         let call = Call::new(([127, 0, 0, 1], 1).into(), 2, network.links(), Arc::default());
-        let condition = || call.condition(&network.links().borrow(), Direction::There);
+        let condition = || call.condition(&network.links().borrow(), Direction::Forward);
         assert_eq!(condition(), Condition::Open);
-        assert_eq!(call.asked.load(Ordering::Relaxed), NEVER);
+        assert_eq!(call.requested.load(Ordering::Relaxed), NEVER);
         network.cut(OUTSIDE, 2);
         assert_eq!(condition(), Condition::Cut);
-        assert_ne!(call.asked.load(Ordering::Relaxed), NEVER);
+        assert_ne!(call.requested.load(Ordering::Relaxed), NEVER);
     }
 }

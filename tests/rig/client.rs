@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use crate::checker::{Kind, Polled};
+use crate::checker::{Kind, PolledRecord};
 
 use super::content::Content;
 
@@ -33,7 +33,7 @@ pub struct SendOutcome {
 }
 
 /// The callback for the outcome of a send.
-pub type Done = Box<dyn FnOnce(SendOutcome) + Send + Sync>;
+pub type CompletedWork = Box<dyn FnOnce(SendOutcome) + Send + Sync>;
 
 /// Where a consumer begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct PolledKey {
     /// The key.
     pub key: Key,
     /// The records in the order received.
-    pub records: Vec<Polled>,
+    pub records: Vec<PolledRecord>,
     /// The high watermark, if the client reports it.
     pub high_watermark: Option<i64>,
 }
@@ -58,7 +58,7 @@ pub struct PolledKey {
 /// The producing half.
 pub trait Writer: Send {
     /// Queues a record, blocking for at most a few seconds.
-    fn send(&mut self, key: &Key, content: Content, done: Done);
+    fn send(&mut self, key: &Key, content: Content, done: CompletedWork);
 
     /// Processes delivery reports for about `wait`.
     fn serve(&mut self, wait: Duration);
@@ -96,7 +96,7 @@ pub struct Session {
     pub reader: Box<dyn Reader>,
 }
 
-/// Makes sessions of one kind of client.
+/// Creates sessions of one kind of client.
 pub trait Factory: Send + Sync {
     /// Name and version.
     fn name(&self) -> &str;

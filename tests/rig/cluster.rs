@@ -20,7 +20,7 @@ use super::{
     keys::LiveKeys,
     membership::Change,
     network::{Condition, Network, OUTSIDE},
-    questions::{equal, quorum, settled},
+    queries::{equal, quorum, settled},
     random::Random,
     schedule::{Fault, Faults, Step},
     slow_disk::SlowDisk,
@@ -30,10 +30,10 @@ use super::{
 use crate::BrokerOptions;
 
 /// The timeout for finding a leader.
-const ASK_LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long replicas may take to catch up with each other when nothing is wrong any more.
 pub const WHOLE_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of brokers needed to refill a replica that lost its data.
 const WIPE_NODES_MIN: usize = 3;
 
@@ -75,8 +75,8 @@ pub struct Cluster {
     pub clocks: Vec<WallClock>,
     /// Whether `kill -9` loses a broker's unsynced data.
     pub loses_power: bool,
-    /// A broker that can be added: its id, how it starts, and where its data go.
-    pub newcomer: Option<(i32, BrokerOptions, PathBuf)>,
+    /// The id, options and data directory of a broker that can be added.
+    pub extra_broker: Option<(i32, BrokerOptions, PathBuf)>,
     /// The admin command that is currently running.
     pub(super) command: Option<Child>,
     slow_disk: Option<SlowDisk>,
@@ -86,7 +86,7 @@ pub struct Cluster {
     voters: usize,
     keys: Arc<LiveKeys>,
     runtime: Runtime,
-    deed: Option<Action>,
+    action: Option<Action>,
 }
 
 impl Cluster {
@@ -103,13 +103,13 @@ impl Cluster {
             volumes: Vec::new(),
             clocks: Vec::new(),
             loses_power: false,
-            newcomer: None,
+            extra_broker: None,
             command: None,
             slow_disk: None,
             node_ids,
             keys,
             runtime,
-            deed: None,
+            action: None,
         };
         cluster.name_processes();
         cluster
@@ -126,10 +126,10 @@ impl Cluster {
     /// Queries any reachable broker with a new client, so that no cached metadata is used.
     pub(super) fn ask<T>(&self, question: impl AsyncFn(Client) -> Result<T, ClientError>) -> Option<T> {
         let mut config = ClientConfig::new(self.direct());
-        (config.request_timeout, config.connect_timeout) = (ASK_LIMIT, ASK_LIMIT);
-        config.retry = RetryConfig { timeout: ASK_LIMIT, ..RetryConfig::default() };
-        let asked = async { question(Client::connect(config).await?).await };
-        self.runtime.block_on(async { tokio::time::timeout(ASK_LIMIT, asked).await.ok()?.ok() })
+        (config.request_timeout, config.connect_timeout) = (QUERY_TIMEOUT, QUERY_TIMEOUT);
+        config.retry = RetryConfig { timeout: QUERY_TIMEOUT, ..RetryConfig::default() };
+        let query = async { question(Client::connect(config).await?).await };
+        self.runtime.block_on(async { tokio::time::timeout(QUERY_TIMEOUT, query).await.ok()?.ok() })
     }
 
     /// The brokers' own addresses, bypassing the proxies.
@@ -149,8 +149,8 @@ impl Cluster {
     ///
     /// # Panics
     /// If there is none, or it does not start.
-    pub(super) fn add_newcomer(&mut self) {
-        let (id, options, data) = self.newcomer.clone().expect("a newcomer");
+    pub(super) fn add_extra_broker(&mut self) {
+        let (id, options, data) = self.extra_broker.clone().expect("a newcomer");
         self.fleet.add(options, data);
         self.node_ids.push(id);
         self.name_processes();
@@ -181,11 +181,11 @@ impl Cluster {
         self.fleet.alive().into_iter().find_map(leader)
     }
 
-    /// Waits until every partition is led, nothing moves, and all brokers hold the same.
+    /// Waits until every partition has a leader, no reassignment runs, and all replicas agree.
     ///
     /// # Panics
     /// If that takes longer than `limit`; the message says what was missing last.
-    pub fn await_whole(&self, limit: Duration) {
+    pub fn await_recovery(&self, limit: Duration) {
         self.await_settled(limit, equal);
     }
 
@@ -197,7 +197,7 @@ impl Cluster {
                 hold(&missing);
                 panic!("the cluster has not recovered after {limit:?}: {missing}");
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -213,8 +213,8 @@ impl Cluster {
             let topic = topic.map_err(|error| format!("{name}: {error}"))?;
             partitions.extend(topic.partitions.into_iter().map(|partition| (name.clone(), partition)));
         }
-        let unled = partitions.iter().find(|(_, at)| at.leader.is_none());
-        if let Some((name, at)) = unled {
+        let leaderless = partitions.iter().find(|(_, at)| at.leader.is_none());
+        if let Some((name, at)) = leaderless {
             return Err(format!("{name}-{} has no leader", at.partition));
         }
         settled(&addresses, self.voters)?;
@@ -286,14 +286,14 @@ impl Cluster {
                 Some(Action::SlowDisk(any, sync_ms))
             }
             Fault::ClockJump if any < self.clocks.len() => Some(Action::Jump(any, jump_ms(step.pick))),
-            Fault::PowerCut if self.loses_power => self.struck(step).map(Action::Kill),
+            Fault::PowerCut if self.loses_power => self.victim(step).map(Action::Kill),
             Fault::PowerCutAll if self.loses_power => Some(Action::KillAll),
             Fault::BadOrder if self.voters > 1 => Some(Action::BadOrder(any % self.voters)),
             Fault::Move | Fault::Factor | Fault::Newcomer | Fault::Drain => {
                 // Start from a settled cluster, so that a failure is not caused by the previous change.
                 self.await_settled(WHOLE_WITHIN, |_| Ok(()));
                 let dies = step.pick >> 33 & 1 == 0;
-                Some(Action::Change(self.decide_change(step)?, self.struck(step).filter(|_| dies)))
+                Some(Action::Change(self.decide_change(step)?, self.victim(step).filter(|_| dies)))
             }
             Fault::Wipe
             | Fault::Cut
@@ -307,7 +307,7 @@ impl Cluster {
     }
 
     /// Chooses the broker to kill: the leader of a key, or any broker.
-    fn struck(&self, step: &Step) -> Option<usize> {
+    fn victim(&self, step: &Step) -> Option<usize> {
         let (mut random, alive) = (Random::new(step.pick), self.fleet.alive());
         let any = alive.get(random.below(alive.len() as u64) as usize).copied();
         let leader = if random.one_in(2) { self.leader(&self.keys.any_live(&mut random)) } else { None };
@@ -351,10 +351,10 @@ impl Cluster {
 
 impl Faults for Cluster {
     fn describe(&mut self, step: &Step) -> Option<String> {
-        self.deed = self.decide(step);
+        self.action = self.decide(step);
         let id =
             |node: &usize| self.node_ids.get(*node).map_or_else(|| "clients".to_owned(), |id| format!("broker {id}"));
-        Some(match self.deed.as_ref()? {
+        Some(match self.action.as_ref()? {
             Action::KillAll => "all".to_owned(),
             Action::Kill(node)
             | Action::Stop(node)
@@ -371,10 +371,10 @@ impl Faults for Cluster {
     }
 
     fn begin(&mut self, step: &Step) {
-        if let Some(Action::Change(change, victim)) = self.deed.clone() {
+        if let Some(Action::Change(change, victim)) = self.action.clone() {
             return self.begin_change(&change, victim, step.pick);
         }
-        match (&self.deed, &self.network) {
+        match (&self.action, &self.network) {
             (Some(Action::Kill(node) | Action::BadOrder(node)), _) => self.fleet.kill(*node),
             (Some(Action::Jump(node, off_ms)), _) => self.clocks[*node].jump(*off_ms),
             (Some(Action::KillAll), _) => self.fleet.kill_all(),
@@ -392,12 +392,12 @@ impl Faults for Cluster {
     }
 
     fn end(&mut self, step: &Step) {
-        let deed = self.deed.take();
-        if let Some(Action::BadOrder(first)) = deed {
+        let action = self.action.take();
+        if let Some(Action::BadOrder(first)) = action {
             self.start_in_bad_order(first, step.pick);
         }
         self.heal(step.pick);
-        if let Some(Action::Change(change, _)) = deed {
+        if let Some(Action::Change(change, _)) = action {
             self.end_change(&change);
         }
     }

@@ -19,8 +19,8 @@ const POLL_WAIT: Duration = Duration::from_millis(200);
 /// Between attempts of a process that cannot connect or assign.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Reads everything with each kind of client. The history says that the phase ended only if all came to the end before
-/// `limit`; the checker judges one that did not.
+/// Reads all records with each kind of client. The history marks the phase as complete only if all clients finish
+/// within `limit`.
 pub fn final_phase(recorder: &Recorder, factories: &[Arc<dyn Factory>], keys: &[Key], limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     recorder.event(Event::Final(State::Begin));

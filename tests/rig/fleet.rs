@@ -11,7 +11,7 @@ use std::{
 
 use rustix::process::Signal;
 
-use crate::{Broker, BrokerOptions, Starting, wait::PATIENCE};
+use crate::{Broker, BrokerOptions, StartingBroker, wait::TIMEOUT};
 
 struct Node {
     /// The options, including the data directory and, after the first start, the port.
@@ -36,7 +36,7 @@ impl Fleet {
     /// Starts brokers over temporary directories, all at once: those of a cluster wait for each other.
     ///
     /// # Panics
-    /// If one does not start; the message holds what it printed.
+    /// If one does not start; the message includes its output.
     pub fn start(options: Vec<BrokerOptions>) -> Self {
         let home = tempfile::tempdir().expect("a temporary directory");
         let data = (0..options.len()).map(|place| home.path().join(place.to_string())).collect();
@@ -55,9 +55,9 @@ impl Fleet {
             (options.clone().begin(), options, data)
         };
         let begun: Vec<_> = options.into_iter().zip(data).map(begin).collect();
-        let node = |(starting, options, data): (Starting, BrokerOptions, PathBuf)| {
+        let node = |(starting, options, data): (StartingBroker, BrokerOptions, PathBuf)| {
             let broker =
-                starting.listening().unwrap_or_else(|said| panic!("a broker did not start; it printed:\n{said}"));
+                starting.listening().unwrap_or_else(|printed| panic!("a broker did not start; it printed:\n{printed}"));
             let address = broker.kafka();
             // Reuse this address on every restart.
             Node { options: options.listen(address), data, address, reached_at: address, broker: Some(broker) }
@@ -95,7 +95,7 @@ impl Fleet {
         &self.nodes[node].data
     }
 
-    /// Its process, if it has one.
+    /// Returns the process id of a running broker.
     pub fn process_id(&self, node: usize) -> Option<u32> {
         self.nodes[node].broker.as_ref().map(Broker::id)
     }
@@ -105,7 +105,7 @@ impl Fleet {
         (0..self.len()).filter(|node| self.nodes[*node].broker.is_some()).collect()
     }
 
-    /// From now on what a process printed is added to `<stem>-<place>.log` when it ends.
+    /// Appends each process's output to `<stem>-<index>.log` when it exits.
     pub fn keep_output(&mut self, stem: &Path) {
         self.output = Some(stem.to_path_buf());
     }
@@ -130,11 +130,11 @@ impl Fleet {
     /// Panics with the broker's output if it had exited by itself, which no fault may cause.
     pub fn kill(&mut self, node: usize) {
         self.expect_running(node);
-        self.bury(node, Broker::kill);
+        self.end_process(node, Broker::kill);
     }
 
     /// Stops a broker with `end`.
-    fn bury(&mut self, node: usize, end: impl FnOnce(&mut Broker) -> ExitStatus) {
+    fn end_process(&mut self, node: usize, end: impl FnOnce(&mut Broker) -> ExitStatus) {
         if let Some(mut broker) = self.nodes[node].broker.take() {
             end(&mut broker);
             self.keep(node, &broker);
@@ -142,7 +142,7 @@ impl Fleet {
     }
 
     /// # Panics
-    /// If a process that nobody ended is gone; the message holds what it printed.
+    /// If a process that nobody ended is gone; the message includes its output.
     pub fn expect_running(&mut self, node: usize) {
         if let Some(broker) = &mut self.nodes[node].broker
             && !broker.is_running()
@@ -152,23 +152,23 @@ impl Fleet {
         }
     }
 
-    /// `kill -9` of all, without a pause between them.
+    /// Sends SIGKILL to all brokers at once.
     pub fn kill_all(&mut self) {
         (0..self.len()).for_each(|node| self.expect_running(node));
         for node in &self.nodes {
             node.broker.iter().for_each(|broker| broker.signal(Signal::KILL));
         }
-        (0..self.len()).for_each(|node| self.bury(node, Broker::kill));
+        (0..self.len()).for_each(|node| self.end_process(node, Broker::kill));
     }
 
     /// SIGTERM, and waits for the end.
     pub fn terminate(&mut self, node: usize) {
         self.go_on(node);
         self.expect_running(node);
-        self.bury(node, Broker::terminate);
+        self.end_process(node, Broker::terminate);
     }
 
-    /// SIGTERM to all at once, and waits for their ends.
+    /// Sends SIGTERM to all brokers at once and waits for them to exit.
     pub fn terminate_all(&mut self) {
         for node in 0..self.len() {
             self.go_on(node);
@@ -177,7 +177,7 @@ impl Fleet {
         for node in &self.nodes {
             node.broker.iter().for_each(|broker| broker.signal(Signal::TERM));
         }
-        (0..self.len()).for_each(|node| self.bury(node, Broker::wait));
+        (0..self.len()).for_each(|node| self.end_process(node, Broker::wait));
     }
 
     /// SIGSTOP.
@@ -190,10 +190,10 @@ impl Fleet {
         self.nodes[node].broker.iter().for_each(|broker| broker.signal(Signal::CONT));
     }
 
-    /// Starts one again with the arguments, data and port that it had; one that runs is left alone.
+    /// Restarts a broker with its arguments, data and port, unless it is running.
     ///
     /// # Panics
-    /// If it does not start, or had ended by itself; the message holds what it printed.
+    /// If it does not start, or had ended by itself; the message includes its output.
     pub fn start_again(&mut self, node: usize) {
         self.start_all_again(&[node]);
     }
@@ -225,31 +225,31 @@ impl Fleet {
         self.start_all_again(late);
     }
 
-    fn await_start(&mut self, mut starting: Vec<(usize, Starting)>) {
-        let end = Instant::now() + PATIENCE;
+    fn await_start(&mut self, mut starting: Vec<(usize, StartingBroker)>) {
+        let end = Instant::now() + TIMEOUT;
         while let Some((node, begun)) = starting.pop() {
             match begun.listening() {
                 Ok(broker) => self.nodes[node].broker = Some(broker),
                 // A client that looked for the broker may hold its port for a moment.
-                Err(said) if said.contains("in use") && Instant::now() < end => {
+                Err(output) if output.contains("in use") && Instant::now() < end => {
                     std::thread::sleep(Duration::from_millis(50));
                     starting.push((node, self.nodes[node].options.clone().begin()));
                 }
-                Err(said) => panic!("broker {node} did not restart; it printed:\n{said}"),
+                Err(output) => panic!("broker {node} did not restart; it printed:\n{output}"),
             }
         }
     }
 
-    /// Starts one more, and waits until it listens.
+    /// Starts another broker and waits until it listens.
     ///
     /// # Panics
-    /// If it does not; the message holds what it printed.
+    /// If it does not; the message includes its output.
     pub fn add(&mut self, options: BrokerOptions, data: PathBuf) {
         let mut added = Self::start_over(vec![options], vec![data]);
         self.nodes.append(&mut added.nodes);
     }
 
-    /// Ends the last with SIGTERM and forgets it, with its data.
+    /// Stops the last broker with SIGTERM and deletes its data.
     ///
     /// # Panics
     /// If it had ended by itself, or its data cannot be removed.
@@ -265,7 +265,7 @@ impl Fleet {
         &self.nodes[node].options
     }
 
-    /// Kills one and removes all of its data.
+    /// Kills a broker and removes all of its data.
     ///
     /// # Panics
     /// If the directory cannot be removed.
@@ -281,7 +281,7 @@ fn log_of(stem: &Path, node: usize) -> String {
 
 impl Drop for Fleet {
     fn drop(&mut self) {
-        (0..self.len()).for_each(|node| self.bury(node, Broker::kill));
+        (0..self.len()).for_each(|node| self.end_process(node, Broker::kill));
     }
 }
 

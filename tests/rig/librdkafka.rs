@@ -21,14 +21,14 @@ use rdkafka::{
 };
 
 use super::{
-    client::{Done, Factory, Key, PolledKey, Reader, SendOutcome, Session, Start, Writer},
+    client::{CompletedWork, Factory, Key, PolledKey, Reader, SendOutcome, Session, Start, Writer},
     content::Content,
 };
-use crate::checker::{Kind, Polled, refusal};
+use crate::checker::{Kind, PolledRecord, refusal};
 
 /// The timeout for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Records of one poll.
+/// The most records in one poll.
 const POLL_RECORDS_MAX: usize = 2_000;
 
 /// Makes processes of librdkafka.
@@ -87,9 +87,9 @@ impl rdkafka::ClientContext for Outcomes {
 }
 
 impl ProducerContext for Outcomes {
-    type DeliveryOpaque = Box<Done>;
+    type DeliveryOpaque = Box<CompletedWork>;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, done: Box<Done>) {
+    fn delivery(&self, result: &DeliveryResult<'_>, done: Box<CompletedWork>) {
         done(match result {
             // The offset is -1 for a duplicate whose original offset is unknown.
             Ok(message) => {
@@ -125,7 +125,7 @@ struct RdWriter {
 }
 
 impl Writer for RdWriter {
-    fn send(&mut self, key: &Key, content: Content, done: Done) {
+    fn send(&mut self, key: &Key, content: Content, done: CompletedWork) {
         let headers = headers(&content);
         let mut record = BaseRecord::with_opaque_to(&key.topic, Box::new(done))
             .partition(key.partition)
@@ -158,7 +158,7 @@ struct RdReader {
     producer: Arc<BaseProducer<Outcomes>>,
 }
 
-fn polled(message: &BorrowedMessage<'_>) -> Polled {
+fn polled(message: &BorrowedMessage<'_>) -> PolledRecord {
     let headers = message.headers().map(|headers| {
         let header =
             |header: Header<'_, &[u8]>| (header.key.to_owned(), header.value.map(<[u8]>::to_vec).unwrap_or_default());
@@ -170,7 +170,7 @@ fn polled(message: &BorrowedMessage<'_>) -> Polled {
         headers: headers.unwrap_or_default(),
     };
     let (value, flaw) = content.judge();
-    Polled { offset: message.offset(), value, flaw }
+    PolledRecord { offset: message.offset(), value, flaw }
 }
 
 /// Whether an error only means that no broker is reachable at the moment.

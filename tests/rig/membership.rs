@@ -23,8 +23,8 @@ const REPLICAS: usize = 3;
 /// Partitions that move at once, at most.
 const MOVES_MAX: u64 = 4;
 /// The latest time after the start of a change at which a broker is killed.
-const STRUCK_AFTER_MS: u64 = 700;
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const FAULT_AFTER_MS: u64 = 700;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A change, decided before it is begun.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,15 +40,15 @@ pub(super) enum Change {
     Remove(i32),
 }
 
-fn told(moves: &[(Key, Vec<i32>)]) -> String {
+fn describe(moves: &[(Key, Vec<i32>)]) -> String {
     moves.iter().map(|(key, to)| format!("{key} to {to:?}")).collect::<Vec<_>>().join(", ")
 }
 
 impl std::fmt::Display for Change {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Move(moves) | Self::Factor(moves) => f.write_str(&told(moves)),
-            Self::Add(moves) => write!(f, "comes, {}", told(moves)),
+            Self::Move(moves) | Self::Factor(moves) => f.write_str(&describe(moves)),
+            Self::Add(moves) => write!(f, "comes, {}", describe(moves)),
             Self::Drain(id) => write!(f, "broker {id}"),
             Self::Remove(_) => f.write_str("goes"),
         }
@@ -88,7 +88,7 @@ impl Cluster {
             }
             Fault::Newcomer if grown => Change::Remove(*ids.last()?),
             Fault::Newcomer => {
-                let id = self.newcomer.as_ref()?.0;
+                let id = self.extra_broker.as_ref()?.0;
                 let given = keys.into_iter().filter(|_| random.one_in(2)).collect::<Vec<_>>();
                 let beside = |random: &mut Random| [vec![id], some_of(random, ids, REPLICAS - 1)].concat();
                 Change::Add(given.into_iter().map(|key| (key, beside(&mut random))).collect())
@@ -103,7 +103,7 @@ impl Cluster {
         match change {
             Change::Move(moves) | Change::Factor(moves) => self.order(moves),
             Change::Add(moves) => {
-                self.add_newcomer();
+                self.add_extra_broker();
                 self.order(moves);
             }
             Change::Drain(id) | Change::Remove(id) => {
@@ -111,7 +111,7 @@ impl Cluster {
             }
         }
         if let Some(victim) = victim {
-            std::thread::sleep(Duration::from_millis(Random::new(pick).below(STRUCK_AFTER_MS)));
+            std::thread::sleep(Duration::from_millis(Random::new(pick).below(FAULT_AFTER_MS)));
             self.fleet.kill(victim);
         }
     }
@@ -161,12 +161,12 @@ impl Cluster {
         }
         let end = Instant::now() + WHOLE_WITHIN;
         loop {
-            let answer = self.ask(async |client| client.admin().alter_partition_reassignments(&moves).await);
-            if answer.as_ref().is_some_and(|each| each.iter().all(|(.., outcome)| outcome.is_ok())) {
+            let response = self.ask(async |client| client.admin().alter_partition_reassignments(&moves).await);
+            if response.as_ref().is_some_and(|each| each.iter().all(|(.., outcome)| outcome.is_ok())) {
                 return;
             }
-            assert!(Instant::now() < end, "the reassignments did not start: {answer:?}");
-            std::thread::sleep(LOOK_EVERY);
+            assert!(Instant::now() < end, "the reassignments did not start: {response:?}");
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -182,7 +182,7 @@ impl Cluster {
         loop {
             let mut child = self.command.take().unwrap_or_else(|| self.begin_command(arguments));
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < end {
-                std::thread::sleep(LOOK_EVERY);
+                std::thread::sleep(POLL_INTERVAL);
             }
             let late = Instant::now() >= end;
             let _ = child.kill();
@@ -191,7 +191,7 @@ impl Cluster {
                 return;
             }
             assert!(!late, "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

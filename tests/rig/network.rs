@@ -34,9 +34,9 @@ pub enum Condition {
     /// Traffic passes normally.
     #[default]
     Open,
-    /// Nothing arrives; connections do not survive it.
+    /// No bytes arrive, and the connections close when the link heals.
     Cut,
-    /// Nothing arrives until it heals.
+    /// Bytes are held back until the link heals.
     Stalled,
     /// Traffic is delayed by this duration.
     Delayed(Duration),
@@ -85,7 +85,7 @@ impl Links {
     }
 }
 
-/// What proxies share.
+/// The state that all proxies share.
 #[derive(Debug)]
 struct Shared {
     links: watch::Sender<Links>,
@@ -100,14 +100,14 @@ pub struct Network {
     runtime: Runtime,
 }
 
-/// The address that stands for one listener of a broker.
+/// The address of the proxy for one listener of a broker.
 #[derive(Debug, Clone)]
-pub struct Front {
+pub struct ProxyAddress {
     address: SocketAddr,
     target: Arc<Mutex<Option<SocketAddr>>>,
 }
 
-impl Front {
+impl ProxyAddress {
     /// The address to advertise to other nodes.
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -144,11 +144,11 @@ impl Network {
     ///
     /// # Panics
     /// If no port is free.
-    pub fn front(&self, node: usize) -> Front {
+    pub fn front(&self, node: usize) -> ProxyAddress {
         let bound = self.runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
         let listener = bound.expect("a free port");
         let address = listener.local_addr().expect("a bound socket");
-        let front = Front { address, target: Arc::default() };
+        let front = ProxyAddress { address, target: Arc::default() };
         self.runtime.spawn(accept(Arc::clone(&self.shared), listener, node, front.clone()));
         front
     }
@@ -204,7 +204,7 @@ impl Network {
     }
 }
 
-async fn accept(shared: Arc<Shared>, listener: TcpListener, node: usize, front: Front) {
+async fn accept(shared: Arc<Shared>, listener: TcpListener, node: usize, front: ProxyAddress) {
     loop {
         let Ok((caller, peer)) = listener.accept().await else { continue };
         let call = Call::new(peer, node, shared.links.subscribe(), Arc::clone(&shared.carried));
@@ -214,7 +214,7 @@ async fn accept(shared: Arc<Shared>, listener: TcpListener, node: usize, front: 
 }
 
 /// Proxies a connection if both directions are open. Otherwise it waits, and is closed when a cut heals.
-async fn serve(caller: TcpStream, call: Call, front: Front) {
+async fn serve(caller: TcpStream, call: Call, front: ProxyAddress) {
     if !call.may_connect().await {
         return;
     }

@@ -16,10 +16,10 @@ use tidemark_client::{
 use tokio::runtime::Runtime;
 
 use super::{
-    client::{Done, Factory, Key, PolledKey, Reader, SendOutcome, Session, Start, Writer},
+    client::{CompletedWork, Factory, Key, PolledKey, Reader, SendOutcome, Session, Start, Writer},
     content::Content,
 };
-use crate::checker::{Kind, Polled, refusal};
+use crate::checker::{Kind, PolledRecord, refusal};
 
 /// How long a request is waited for; far below a fault's length.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,14 +30,14 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes processes of our own client.
 #[derive(Debug)]
-pub struct Own {
+pub struct OwnClient {
     bootstrap: Vec<String>,
     delivery_timeout: Duration,
     name: String,
     runtime: Arc<Runtime>,
 }
 
-impl Own {
+impl OwnClient {
     /// `bootstrap` is `host:port` of some brokers.
     pub fn new(bootstrap: &[String], delivery_timeout: Duration) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
@@ -47,7 +47,7 @@ impl Own {
     }
 }
 
-impl Factory for Own {
+impl Factory for OwnClient {
     fn name(&self) -> &str {
         &self.name
     }
@@ -85,7 +85,7 @@ fn refused(error: &ProduceError) -> SendOutcome {
     SendOutcome { kind, offset: None, error: Some(error.to_string()) }
 }
 
-async fn settle(delivery: Delivery, done: Done, settled: Sender<()>) {
+async fn settle(delivery: Delivery, done: CompletedWork, settled: Sender<()>) {
     done(match delivery.await {
         Ok(position) => SendOutcome { kind: Kind::Ok, offset: position.offset, error: None },
         Err(error) => refused(&error),
@@ -94,7 +94,7 @@ async fn settle(delivery: Delivery, done: Done, settled: Sender<()>) {
 }
 
 impl Writer for OwnWriter {
-    fn send(&mut self, key: &Key, content: Content, done: Done) {
+    fn send(&mut self, key: &Key, content: Content, done: CompletedWork) {
         let headers = content
             .headers
             .into_iter()
@@ -139,7 +139,7 @@ struct OwnReader {
     readers: VecDeque<tidemark_client::Reader>,
 }
 
-fn polled(record: &Record) -> Polled {
+fn polled(record: &Record) -> PolledRecord {
     let headers = record.headers.iter().map(|header| {
         (header.name_lossy().into_owned(), header.value.as_deref().map(<[u8]>::to_vec).unwrap_or_default())
     });
@@ -149,7 +149,7 @@ fn polled(record: &Record) -> Polled {
         headers: headers.collect(),
     };
     let (value, flaw) = content.judge();
-    Polled { offset: record.offset, value, flaw }
+    PolledRecord { offset: record.offset, value, flaw }
 }
 
 /// The next records of one key, if there are any.

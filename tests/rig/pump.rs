@@ -28,14 +28,14 @@ struct Chunk {
     read_at: Instant,
 }
 
-/// Carries both ways until both ended, one failed, or the connection lived through a cut that healed.
+/// Forwards bytes in both directions until both end, one fails, or a cut link heals.
 pub(super) async fn join(caller: TcpStream, callee: TcpStream, call: &Call) {
     let _ = (caller.set_nodelay(true), callee.set_nodelay(true));
     let (caller_in, caller_out) = caller.into_split();
     let (callee_in, callee_out) = callee.into_split();
     let both = async {
         tokio::try_join!(
-            carry(caller_in, callee_out, call, Direction::There),
+            carry(caller_in, callee_out, call, Direction::Forward),
             carry(callee_in, caller_out, call, Direction::Back)
         )
     };

@@ -114,7 +114,7 @@ impl Recorder {
         }))
     }
 
-    /// An operation ends: `what` is its process, function and the index of its begin.
+    /// Records the end of an operation. `what` holds its process, its function and the index of its first line.
     pub fn end(&self, what: (u32, Function, u64), kind: Kind, ops: Vec<MicroOp>, error: Option<String>) {
         self.end_amid(what, kind, ops, error, Vec::new());
     }

@@ -18,13 +18,13 @@ pub enum Fault {
     FollowerKill,
     /// kill -9 of the controller.
     ControllerKill,
-    /// kill -9 of all, started again in any order.
+    /// Kills all brokers and restarts them in a random order.
     AllKill,
     /// SIGSTOP, then SIGCONT.
     Stop,
-    /// No bytes between one broker and the others.
+    /// Isolates one broker from the others.
     Cut,
-    /// No bytes from one broker to another.
+    /// Blocks one direction between two brokers.
     CutOneWay,
     /// kill -9, and its data are gone.
     Wipe,
@@ -34,7 +34,7 @@ pub enum Fault {
     FullDisk,
     /// The wall clock of one broker jumps.
     ClockJump,
-    /// Power of one broker's machine fails: kill -9, and what was not synced is gone.
+    /// Kills one broker and discards its unsynced data.
     PowerCut,
     /// A power cut on all brokers.
     PowerCutAll,
@@ -97,7 +97,7 @@ impl Fault {
         }
     }
 
-    /// How long it lasts, in milliseconds: shortest and longest.
+    /// Returns the shortest and the longest duration of the fault in milliseconds.
     fn lasts_ms(self) -> (u64, u64) {
         match self {
             Self::LeaderKill
@@ -166,7 +166,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Draws a plan; a fault comes as often as its weight in the mix says.
+    /// Generates a random schedule in which each fault occurs according to its weight.
     pub fn draw(seed: u64, pace: Pace, mix: &[(Fault, u64)]) -> Self {
         let mut random = Random::new(seed);
         let weights: u64 = mix.iter().map(|(_, weight)| weight).sum();

@@ -29,10 +29,10 @@ const TRANSACTION_TIMEOUT_MS: &str = "10000";
 const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// The timeout for one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Records of one poll: as many transactions as possible should consume something.
+/// The most records in one poll. It is small, so that many transactions consume something.
 const POLL_RECORDS_MAX: usize = 20;
 
-/// Offsets of what was acknowledged, by value.
+/// The offset of each acknowledged value.
 #[derive(Default)]
 struct Offsets(Mutex<HashMap<u64, i64>>);
 
@@ -70,7 +70,7 @@ impl ConsumerContext for Rebalances {
     }
 }
 
-/// How a transaction ended, and what the client said.
+/// The outcome of a transaction and the client's error message.
 pub(super) type Ending = (Kind, Option<String>);
 
 /// A producer and a consumer. Dropping it leaves its transaction open, like a crash.
@@ -129,13 +129,13 @@ impl Transactional {
         for (key, next) in next {
             offsets.add_partition_offset(&key.topic, key.partition, Offset::Offset(*next)).map_err(words)?;
         }
-        let (producer, (told, answer)) = (Arc::clone(&self.producer), mpsc::channel());
+        let (producer, (reported, response)) = (Arc::clone(&self.producer), mpsc::channel());
         std::thread::spawn(move || {
             let send = || producer.send_offsets_to_transaction(&offsets, &group, Timeout::After(CALL_TIMEOUT));
             // The caller may have stopped waiting.
-            drop(told.send(retried(send).map_err(words)));
+            drop(reported.send(retried(send).map_err(words)));
         });
-        answer.recv_timeout(STEP_LIMIT + CALL_TIMEOUT * 2).unwrap_or_else(|_| {
+        response.recv_timeout(STEP_LIMIT + CALL_TIMEOUT * 2).unwrap_or_else(|_| {
             self.stuck.set(true);
             Err("send_offsets_to_transaction does not return".to_owned())
         })
@@ -165,7 +165,7 @@ impl Transactional {
         }
     }
 
-    /// Goes back to what the group has committed.
+    /// Seeks back to the group's committed offsets.
     pub(super) fn rewind(&self) -> Result<(), String> {
         let committed = retried(|| self.consumer.committed(Timeout::After(CALL_TIMEOUT))).map_err(words)?;
         let mut places = TopicPartitionList::new();
@@ -181,7 +181,7 @@ impl Transactional {
     }
 }
 
-/// A consumer of a group, which reads what is committed.
+/// Creates a group consumer with `read_committed`.
 pub(super) fn member(client: &Librdkafka, group: &str) -> Result<BaseConsumer, String> {
     configured(client, group).create().map_err(words)
 }

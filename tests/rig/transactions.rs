@@ -33,8 +33,8 @@ const SHARED_GROUP: &str = "shared";
 const POLL_WAIT: Duration = Duration::from_millis(20);
 const CONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// The interval between two fetches of the group's offsets.
-const ASK_EVERY: Duration = Duration::from_millis(200);
-const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+const QUERY_INTERVAL: Duration = Duration::from_millis(200);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Shared {
     recorder: Arc<Recorder>,
@@ -126,17 +126,17 @@ struct Process<'a> {
     session: Transactional,
 }
 
-/// What was done in a transaction before its end.
+/// The operations of a transaction before its commit or abort.
 #[derive(Default)]
-struct Done {
+struct CompletedWork {
     /// The polled records, with one entry per key.
     polled: Vec<PolledKey>,
     rebalances: Vec<String>,
-    /// Group offsets that are part of it, and the line that began their commit.
+    /// The transaction's group offsets, and the line that started their commit.
     offsets: Option<(Vec<(String, i64)>, u64)>,
 }
 
-impl Done {
+impl CompletedWork {
     fn take(&mut self, polled: Vec<PolledKey>) {
         for of in polled {
             match self.polled.iter_mut().find(|known| known.key == of.key) {
@@ -148,7 +148,7 @@ impl Done {
 }
 
 impl Process<'_> {
-    /// One transaction. False if the process ends with it.
+    /// Runs one transaction. Returns false if the process must stop.
     fn transact(&self, random: &mut Random) -> bool {
         let recorder = &self.shared.recorder;
         let steps = random.between(1, STEPS_MAX);
@@ -169,7 +169,7 @@ impl Process<'_> {
             steps.iter().flatten().map(sent).collect::<Vec<_>>()
         };
         let invoke = recorder.invoke(self.id, self.shared.client.name(), Function::Txn, sends(&|_| None));
-        let mut done = Done::default();
+        let mut done = CompletedWork::default();
         let crashes = random.one_in(CRASH_ONE_IN);
         let (kind, error) = self.run(&steps, random.one_in(ABORT_ONE_IN), crashes, &mut done);
         let mut ops = sends(&|value| self.session.offset_of(value).filter(|_| kind == Kind::Ok));
@@ -190,7 +190,7 @@ impl Process<'_> {
         }
     }
 
-    fn run(&self, steps: &[Option<(Key, u64)>], aborts: bool, crashes: bool, done: &mut Done) -> Ending {
+    fn run(&self, steps: &[Option<(Key, u64)>], aborts: bool, crashes: bool, done: &mut CompletedWork) -> Ending {
         if let Err(error) = self.session.begin() {
             return (Kind::Info, Some(error));
         }
@@ -215,7 +215,7 @@ impl Process<'_> {
         }
     }
 
-    fn send_offsets(&self, done: &mut Done) -> Result<(), String> {
+    fn send_offsets(&self, done: &mut CompletedWork) -> Result<(), String> {
         let next = |of: &PolledKey| Some((of.key.clone(), of.records.last()?.offset + 1));
         let next: Vec<_> = done.polled.iter().filter_map(next).collect();
         if next.is_empty() {
@@ -233,27 +233,27 @@ impl Process<'_> {
 fn ask(shared: &Shared) {
     let (recorder, process) = (&shared.recorder, shared.recorder.new_process());
     let Ok(consumer) = member(&shared.client, SHARED_GROUP) else { return };
-    let mut asked = TopicPartitionList::new();
+    let mut requested = TopicPartitionList::new();
     for key in shared.keys.all() {
-        asked.add_partition(&key.topic, key.partition);
+        requested.add_partition(&key.topic, key.partition);
     }
     while !shared.is_stopped() {
-        std::thread::sleep(ASK_EVERY);
-        let ops = |told: &TopicPartitionList| {
-            let told = told.elements().into_iter().map(|place| {
+        std::thread::sleep(QUERY_INTERVAL);
+        let ops = |reported: &TopicPartitionList| {
+            let reported = reported.elements().into_iter().map(|place| {
                 let offset = match place.offset() {
                     Offset::Offset(offset) => Some(offset),
                     _ => None,
                 };
                 (format!("{}-{}", place.topic(), place.partition()), offset)
             });
-            vec![MicroOp::Committed(SHARED_GROUP.to_owned(), told.collect())]
+            vec![MicroOp::Committed(SHARED_GROUP.to_owned(), reported.collect())]
         };
-        let invoke = recorder.invoke(process, shared.client.name(), Function::Offsets, ops(&asked));
+        let invoke = recorder.invoke(process, shared.client.name(), Function::Offsets, ops(&requested));
         let what = (process, Function::Offsets, invoke);
-        match consumer.committed_offsets(asked.clone(), Timeout::After(ASK_TIMEOUT)) {
-            Ok(told) if told.elements().iter().all(|place| place.error().is_ok()) => {
-                recorder.end(what, Kind::Ok, ops(&told), None);
+        match consumer.committed_offsets(requested.clone(), Timeout::After(QUERY_TIMEOUT)) {
+            Ok(reported) if reported.elements().iter().all(|place| place.error().is_ok()) => {
+                recorder.end(what, Kind::Ok, ops(&reported), None);
             }
             Ok(_) => recorder.end(
                 what,

@@ -50,7 +50,7 @@ const FLUSH_LIMIT: Duration = Duration::from_secs(30);
 /// Between attempts to connect.
 const CONNECT_PAUSE: Duration = Duration::from_millis(200);
 
-/// What all processes share.
+/// The state that all processes share.
 struct Shared {
     recorder: Arc<Recorder>,
     keys: Arc<LiveKeys>,
@@ -159,7 +159,7 @@ fn join(halves: Vec<JoinHandle<()>>) {
     }
 }
 
-/// A producer and a consumer under one number.
+/// A producer and a consumer that share a process number in the history.
 struct Process {
     shared: Arc<Shared>,
     id: u32,
@@ -171,7 +171,7 @@ struct Process {
 }
 
 impl Process {
-    fn goes_on(&self) -> bool {
+    fn continues(&self) -> bool {
         !self.shared.is_stopped() && !self.retired.load(Ordering::Relaxed) && Instant::now() < self.end
     }
 
@@ -180,10 +180,10 @@ impl Process {
         let load = self.shared.load;
         let began = Instant::now();
         let mut sent = 0;
-        while self.goes_on() {
+        while self.continues() {
             let due = began.elapsed().as_millis() as u64 * load.sends_per_s / 1000;
             sent = u64::max(sent, due.saturating_sub(BURST_MAX));
-            while sent < due && self.in_flight.load(Ordering::Relaxed) < load.in_flight_max && self.goes_on() {
+            while sent < due && self.in_flight.load(Ordering::Relaxed) < load.in_flight_max && self.continues() {
                 let key = self.shared.keys.any_live(&mut random);
                 self.send(&mut *writer, &key);
                 sent += 1;
@@ -226,7 +226,7 @@ impl Process {
     /// Polls as long as the process lives.
     fn consume(&self, mut reader: Box<dyn Reader>, mut random: Random) {
         let mut assigned = Vec::new();
-        while self.goes_on() {
+        while self.continues() {
             if assigned.is_empty() || random.one_in(ASSIGN_ONE_IN) {
                 assigned = self.assign(&mut *reader);
                 if assigned.is_empty() {
@@ -297,20 +297,20 @@ pub(super) fn poll(
     }
 }
 
-/// Asks for LATEST and writes it down.
+/// Queries the latest offset and records it.
 pub(super) fn latest(
     recorder: &Recorder,
     (process, client): (u32, &str),
     reader: &mut dyn Reader,
     key: &Key,
 ) -> Option<i64> {
-    let ops = |told| vec![MicroOp::Latest(vec![(key.to_string(), told)])];
+    let ops = |reported| vec![MicroOp::Latest(vec![(key.to_string(), reported)])];
     let invoke = recorder.invoke(process, client, Function::Offsets, ops(None));
     let what = (process, Function::Offsets, invoke);
     match reader.latest(key) {
-        Ok(told) => {
-            recorder.end(what, Kind::Ok, ops(Some(told)), None);
-            Some(told)
+        Ok(reported) => {
+            recorder.end(what, Kind::Ok, ops(Some(reported)), None);
+            Some(reported)
         }
         Err(error) => {
             recorder.end(what, Kind::Fail, ops(None), Some(error));

@@ -6,7 +6,7 @@ use std::{
 };
 
 use harness::{
-    Broker, BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, wait::PATIENCE,
+    Broker, BrokerOptions, Connection, connection::decode_response, encode_request, eventually, frame, wait::TIMEOUT,
 };
 use kafka_protocol::messages::*;
 use tidemark_client::wire::scram::Mechanism;
@@ -88,7 +88,7 @@ fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
     let home = tempfile::tempdir().unwrap();
     let brokers = three_brokers(home.path());
     let mut admins: Vec<_> = brokers.iter().map(|broker| log_in(broker.kafka(), "admin")).collect();
-    eventually("three brokers", PATIENCE, || {
+    eventually("three brokers", TIMEOUT, || {
         (admins[0].ask(&MetadataRequest::default(), 12).brokers.len() == 3).then_some(())
     });
     // Two of the brokers forward. Nothing below waits, because a confirmed change holds on every broker.
@@ -107,7 +107,7 @@ fn the_controller_applies_the_acls_and_quotas_of_the_original_client() {
     create_acls(&mut admins[0], vec![allow(CLIENT, READ, GROUP).with_principal(text("User:*"))]);
     let (mut alice, find) =
         (log_in(brokers[1].kafka(), "alice"), FindCoordinatorRequest::default().with_key(text(GROUP.1)));
-    eventually("a coordinator", PATIENCE, || (alice.ask(&find, 3).error_code == 0).then_some(()));
+    eventually("a coordinator", TIMEOUT, || (alice.ask(&find, 3).error_code == 0).then_some(()));
 
     set_quota(&mut admins[0], ("user", Some("admin")), "controller_mutation_rate", Some(0.001));
     for (admin, name) in admins.iter_mut().zip(["a", "b", "c"]) {
@@ -124,7 +124,7 @@ fn acls_and_users_survive_a_crash_and_a_snapshot() {
     create_acls(&mut admin, (0..100).map(|host| allow(Ipv4Addr::new(127, 0, 1, host), READ, GROUP)).collect());
     admin.ask(&new_topic(TOPIC.1), 7);
     let acls = admin.ask(&any_acl(), 3);
-    eventually("a snapshot", PATIENCE, || broker.printed().contains("snapshot").then_some(()));
+    eventually("a snapshot", TIMEOUT, || broker.printed().contains("snapshot").then_some(()));
     broker.kill();
     let broker = broker.restart();
     assert_eq!(log_in(broker.kafka(), "admin").ask(&any_acl(), 3), acls);
@@ -137,7 +137,7 @@ fn a_revocation_reaches_a_waiting_fetch() {
     let (mut admin, mut consumer) = (broker.connect(), Connection::open_from(CLIENT, broker.kafka()));
     create_acls(&mut admin, vec![allow(CLIENT, READ, TOPIC)]);
     consumer.send(&frame(&encode_request(&fetch(1), 12, 1))).unwrap();
-    eventually("the fetch waits", PATIENCE, || {
+    eventually("the fetch waits", TIMEOUT, || {
         broker.metrics().contains("requests_total{api=\"Fetch\"} 1").then_some(())
     });
     revoke(&mut admin);
@@ -175,7 +175,7 @@ fn a_regular_expression_finds_only_topics_that_the_consumer_may_describe() {
         (request.rebalance_timeout_ms, request.topic_partitions) = (60_000, Some(Vec::new()));
         request.subscribed_topic_regex = Some(text("o.*"));
     });
-    let assigned = eventually("an assignment", PATIENCE, || {
+    let assigned = eventually("an assignment", TIMEOUT, || {
         let response = consumer.ask(&heartbeat, 1);
         heartbeat.member_epoch = response.member_epoch;
         Some(response.assignment?.topic_partitions).filter(|topics| !topics.is_empty())
@@ -202,8 +202,7 @@ fn the_audit_log_names_principal_and_address_and_is_limited_in_rate() {
     alice.ask(&change, 1);
     revoke(&mut admin);
 
-    let log =
-        eventually("the last line", PATIENCE, || Some(broker.printed()).filter(|log| log.contains("ACL deleted")));
+    let log = eventually("the last line", TIMEOUT, || Some(broker.printed()).filter(|log| log.contains("ACL deleted")));
     for (event, user, subject) in [
         ("credential set", "admin", "SCRAM-SHA-256 of User:alice"),
         ("ACL created", "admin", "Allow User:alice All on Topic:Literal:orders"),

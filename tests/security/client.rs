@@ -12,7 +12,7 @@ use base64::{
     prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD},
 };
 use futures_util::future::join_all;
-use harness::{http::Http, wait::PATIENCE};
+use harness::{http::Http, wait::TIMEOUT};
 use kafka_protocol::messages::MetadataRequest;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::json;
@@ -159,7 +159,7 @@ async fn a_token_comes_from_the_provider_once_for_all_connections() {
     assert!(!error.retryable() && error.to_string().contains("401 Unauthorized"), "{error}");
     for status in [200, 401] {
         assert_eq!(
-            requests.recv_timeout(PATIENCE).unwrap(),
+            requests.recv_timeout(TIMEOUT).unwrap(),
             (status, "grant_type=client_credentials&scope=a%20b".to_owned())
         );
     }

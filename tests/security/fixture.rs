@@ -9,7 +9,7 @@ use std::{
     sync::Mutex,
 };
 
-use harness::{Process, wait::PATIENCE};
+use harness::{Process, wait::TIMEOUT};
 use serde_json::Value;
 use tempfile::TempDir;
 use tidemark_client::{ClientConfig, Login};
@@ -134,7 +134,7 @@ impl SecureBroker {
         workspace.write("certs/127.0.0.1/server.properties", &lines.join("\n"));
         let process =
             Process::start(workspace.command("server --config certs/127.0.0.1/server.properties --json --log debug"));
-        let banner = process.await_line(PATIENCE, |line| serde_json::from_str(line).ok()).unwrap();
+        let banner = process.await_line(TIMEOUT, |line| serde_json::from_str(line).ok()).unwrap();
         workspace.client_config = "certs/admin/client.properties";
         let broker = Self { process, workspace, banner };
         broker.point_at("SSL", broker.workspace.client_config);

@@ -1,6 +1,6 @@
 //! A mirror that logs in to a secured target.
 
-use harness::{BrokerOptions, Process, eventually, wait::PATIENCE};
+use harness::{BrokerOptions, Process, eventually, wait::TIMEOUT};
 
 use crate::fixture::{SecureBroker, Workspace};
 
@@ -17,10 +17,10 @@ fn a_mirror_names_each_missing_permission_and_continues_once_it_is_granted() {
         ("needs Create and Alter on topic plant.a", "create,alter,describe-configs,alter-configs plant. --prefix"),
         ("needs Write on topic plant.a", "write,read plant. --prefix"),
     ] {
-        mirror.await_line(PATIENCE, |line| line.contains(missing).then_some(())).expect(missing);
+        mirror.await_line(TIMEOUT, |line| line.contains(missing).then_some(())).expect(missing);
         core.run(&format!("acl allow plant {grant}")).success();
     }
-    eventually("the record is copied", PATIENCE, || (core.run("consume plant.a").success() == "21.5\n").then_some(()));
+    eventually("the record is copied", TIMEOUT, || (core.run("consume plant.a").success() == "21.5\n").then_some(()));
     assert_eq!(mirror.printed().matches("needs Create, Read and Write").count(), 1, "{}", mirror.printed());
     assert!(core.run(&format!("mirror verify {flow}")).success().starts_with("equal: 1 offsets"));
     assert!(core.run(&format!("mirror status {target}")).success().contains("mirroring"));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use harness::{
-    Broker, BrokerOptions, Connection, encode_request, eventually, frame, transactions::latest, wait::PATIENCE,
+    Broker, BrokerOptions, Connection, encode_request, eventually, frame, transactions::latest, wait::TIMEOUT,
 };
 use kafka_protocol::messages::*;
 use tidemark_client::wire::{
@@ -67,7 +67,7 @@ fn fetched_len(response: &FetchResponse) -> usize {
 
 /// Asserts that a connection with a throttle time of minutes gets no response.
 pub fn assert_muted(connection: &mut Connection) {
-    connection.set_patience(Duration::from_millis(200));
+    connection.set_timeout(Duration::from_millis(200));
     let response = connection.exchange(&encode_request(&ApiVersionsRequest::default(), 0, 1));
     assert!(response.is_err(), "the connection must stay open and unread: {response:?}");
 }
@@ -108,7 +108,7 @@ fn a_producer_without_acknowledgements_is_slowed_down_and_loses_nothing() {
         producer.send(&frame(&encode_request(&produce(value_len).with_acks(0), 9, 1))).unwrap();
     }
     drop(producer);
-    eventually("all records", PATIENCE, || (latest(&mut admin, TOPIC.1, false) == 3).then_some(()));
+    eventually("all records", TIMEOUT, || (latest(&mut admin, TOPIC.1, false) == 3).then_some(()));
     assert!(start.elapsed() >= Duration::from_secs(1));
 }
 
@@ -194,7 +194,7 @@ fn an_address_that_connects_too_often_is_disconnected() {
     };
     assert!((10..80).contains(&served(2, 80)));
     assert_eq!(served(3, 80), 80);
-    eventually("the address may connect again", PATIENCE, || (served(2, 1) == 1).then_some(()));
+    eventually("the address may connect again", TIMEOUT, || (served(2, 1) == 1).then_some(()));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Broker settings that Kafka lets change while it runs, and that act here without a restart.
+//! Tests the dynamic broker settings, which apply without a restart.
 
 use harness::{Broker, Connection};
 use kafka_protocol::{
@@ -15,7 +15,7 @@ use crate::{broker, requests};
 
 const BROKER: i8 = 4;
 
-/// Sets a key of this broker, or takes it back to what it was at the start.
+/// Sets a dynamic broker setting, or deletes it.
 fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(key))
@@ -25,8 +25,8 @@ fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
         .with_resource_type(BROKER)
         .with_resource_name(StrBytes::from_static_str("1"))
         .with_configs(vec![config]);
-    let answer = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
-    assert_eq!(answer.responses[0].error_code, 0, "{key}: {:?}", answer.responses[0].error_message);
+    let response = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+    assert_eq!(response.responses[0].error_code, 0, "{key}: {:?}", response.responses[0].error_message);
 }
 
 #[test]

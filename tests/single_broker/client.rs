@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tidemark_record::Compression;
 
-use crate::{librdkafka::Librdkafka, own::Own};
+use crate::{librdkafka::Librdkafka, own::OwnClient};
 
 /// A record as it was sent or read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl Record {
     }
 }
 
-/// A record's number, and the offset that it was stored at: None where the broker only says that it had it already.
+/// A record's number and its offset. The offset is `None` if the broker only reported a duplicate.
 pub type Outcome = (usize, Result<Option<i64>, String>);
 
 /// A client of partition 0.
@@ -40,7 +40,7 @@ pub trait Client {
     /// The offset of the first record at or after a time.
     fn offset_at(&self, topic: &str, timestamp_ms: i64) -> Option<i64>;
 
-    /// An idempotent producer that goes on when the broker is gone for a while.
+    /// An idempotent producer that continues when the broker is gone for a while.
     fn stream(&self, topic: &str) -> Box<dyn Stream>;
 }
 
@@ -52,11 +52,11 @@ pub trait Stream {
     /// How many have an outcome so far.
     fn settled(&self) -> usize;
 
-    /// Waits for all outcomes; by number.
+    /// Waits for all outcomes and sorts them by record number.
     fn finish(self: Box<Self>) -> Vec<Outcome>;
 }
 
 /// Both clients.
 pub fn clients(bootstrap: SocketAddr) -> [Box<dyn Client>; 2] {
-    [Box::new(Librdkafka(bootstrap)), Box::new(Own::connect(bootstrap))]
+    [Box::new(Librdkafka(bootstrap)), Box::new(OwnClient::connect(bootstrap))]
 }

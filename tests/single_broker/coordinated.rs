@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use harness::{
     Broker, eventually,
     transactions::{batch, latest, produce},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use kafka_protocol::messages::{DescribeTransactionsRequest, TransactionalId};
 use rdkafka::{
@@ -37,7 +37,7 @@ impl Transactional {
             .set("linger.ms", "0")
             .create()
             .expect("a producer");
-        producer.init_transactions(PATIENCE).expect("the transactional id");
+        producer.init_transactions(TIMEOUT).expect("the transactional id");
         Self(producer)
     }
 
@@ -46,15 +46,15 @@ impl Transactional {
         for value in values {
             self.0.send(BaseRecord::<(), str>::to(TOPIC).partition(0).payload(value)).expect("the queue has space");
         }
-        self.0.flush(PATIENCE).expect("all records are written");
+        self.0.flush(TIMEOUT).expect("all records are written");
     }
 
     fn commit(&self) -> Result<(), KafkaError> {
-        self.0.commit_transaction(PATIENCE)
+        self.0.commit_transaction(TIMEOUT)
     }
 
     fn abort(&self) {
-        self.0.abort_transaction(PATIENCE).expect("the transaction is aborted");
+        self.0.abort_transaction(TIMEOUT).expect("the transaction is aborted");
     }
 }
 
@@ -121,7 +121,7 @@ fn a_transaction_that_takes_too_long_holds_readers_back_no_longer() {
     slow.write(&["late"]);
     plain(&broker, "end");
     let mut connection = broker.connect();
-    eventually("the transaction is aborted", PATIENCE, || (latest(&mut connection, TOPIC, true) == 3).then_some(()));
+    eventually("the transaction is aborted", TIMEOUT, || (latest(&mut connection, TOPIC, true) == 3).then_some(()));
     assert!(slow.commit().is_err());
     assert_eq!(read(&broker, "read_committed", "end"), ["end"]);
 }
@@ -136,9 +136,9 @@ fn an_unused_transactional_id_expires() {
     idle.write(&["a"]);
     idle.commit().unwrap();
     let mut connection = broker.connect();
-    let asked = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId("x".into())]);
-    eventually("the transactional id has expired", PATIENCE, || {
-        (connection.ask(&asked, 0).transaction_states[0].error_code == NOT_FOUND).then_some(())
+    let requested = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId("x".into())]);
+    eventually("the transactional id has expired", TIMEOUT, || {
+        (connection.ask(&requested, 0).transaction_states[0].error_code == NOT_FOUND).then_some(())
     });
     idle.0.begin_transaction().unwrap();
     idle.0.send(BaseRecord::<(), str>::to(TOPIC).partition(0).payload("lost")).unwrap();

@@ -1,4 +1,4 @@
-//! kill -9 at any moment, SIGTERM, restarts: what was acknowledged is there, in order, once.
+//! Acknowledged records survive kill -9, SIGTERM and restarts, in order and without duplicates.
 
 use std::time::Duration;
 
@@ -70,8 +70,7 @@ fn ended_while_writing(client: usize) {
     assert_eq!(requests::lookup(&mut broker.connect(), "kills", LATEST).0, sent as i64, "a record is duplicated");
 }
 
-/// An idempotent producer goes on through kills on the same port; nothing it was told is stored may be missing, nothing
-/// may be there twice, and nothing out of order.
+/// An idempotent producer keeps writing while the broker is killed and restarted on the same port.
 #[test]
 fn acknowledged_records_survive_kills_in_order_and_once() {
     ended_while_writing(0);
@@ -97,7 +96,7 @@ fn replayed_bytes_count_towards_the_next_checkpoint() {
         }
         broker = broker.restart();
     }
-    harness::eventually("there is a checkpoint", harness::wait::PATIENCE, || {
+    harness::eventually("there is a checkpoint", harness::wait::TIMEOUT, || {
         let mut files = std::fs::read_dir(broker.data().join("journal")).unwrap();
         files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("checkpoint")).then_some(())
     });
@@ -153,8 +152,8 @@ fn a_directory_in_use_is_refused_and_the_first_continues() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let first = broker().data(&data).start();
-    let said = broker().data(&data).try_start().expect_err("a second broker over the same data");
-    assert!(said.contains("in use"), "{said}");
-    assert!(said.contains(&*data.to_string_lossy()), "the message names the directory: {said}");
+    let output = broker().data(&data).try_start().expect_err("a second broker over the same data");
+    assert!(output.contains("in use"), "{output}");
+    assert!(output.contains(&*data.to_string_lossy()), "the message names the directory: {output}");
     requests::create(&mut first.connect(), "still-here", 1, &[]);
 }

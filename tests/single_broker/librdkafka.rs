@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
@@ -21,13 +21,13 @@ use crate::client::{Client, Outcome, Record, Stream};
 /// Holds the bootstrap address.
 pub struct Librdkafka(pub SocketAddr);
 
-/// Outcomes as they come.
+/// Collects delivery reports as they arrive.
 #[derive(Debug, Clone, Default)]
-struct Delivered(Arc<Mutex<Vec<Outcome>>>);
+struct DeliveryReports(Arc<Mutex<Vec<Outcome>>>);
 
-impl rdkafka::ClientContext for Delivered {}
+impl rdkafka::ClientContext for DeliveryReports {}
 
-impl ProducerContext for Delivered {
+impl ProducerContext for DeliveryReports {
     type DeliveryOpaque = Box<usize>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, number: Box<usize>) {
@@ -41,8 +41,8 @@ impl ProducerContext for Delivered {
 }
 
 struct LibrdkafkaStream {
-    producer: BaseProducer<Delivered>,
-    delivered: Delivered,
+    producer: BaseProducer<DeliveryReports>,
+    delivered: DeliveryReports,
     topic: String,
 }
 
@@ -53,7 +53,7 @@ impl Librdkafka {
         settings.iter().for_each(|(key, value)| {
             config.set(*key, *value);
         });
-        let delivered = Delivered::default();
+        let delivered = DeliveryReports::default();
         let producer = config.create_with_context(delivered.clone()).expect("a producer");
         LibrdkafkaStream { producer, delivered, topic: topic.to_owned() }
     }
@@ -92,7 +92,7 @@ impl Stream for LibrdkafkaStream {
     }
 
     fn finish(self: Box<Self>) -> Vec<Outcome> {
-        self.producer.flush(Timeout::After(2 * PATIENCE)).expect("all delivered in the end");
+        self.producer.flush(Timeout::After(2 * TIMEOUT)).expect("all delivered in the end");
         let mut outcomes = self.delivered.0.lock().unwrap().clone();
         outcomes.sort_by_key(|(number, _)| *number);
         outcomes
@@ -123,7 +123,7 @@ impl Client for Librdkafka {
         assignment.add_partition_offset(topic, 0, Offset::Offset(from)).expect("an offset");
         consumer.assign(&assignment).expect("an assignment");
         let mut out = Vec::new();
-        harness::eventually("all records are read", PATIENCE, || {
+        harness::eventually("all records are read", TIMEOUT, || {
             while let Some(message) = consumer.poll(Duration::from_millis(100)) {
                 let message = message.expect("a record");
                 let headers = message.headers().map(|headers| {
@@ -149,9 +149,9 @@ impl Client for Librdkafka {
     }
 
     fn offset_at(&self, topic: &str, timestamp_ms: i64) -> Option<i64> {
-        let mut asked = TopicPartitionList::new();
-        asked.add_partition_offset(topic, 0, Offset::Offset(timestamp_ms)).expect("a time");
-        let found = self.consumer().offsets_for_times(asked, Timeout::After(PATIENCE)).expect("an answer");
+        let mut requested = TopicPartitionList::new();
+        requested.add_partition_offset(topic, 0, Offset::Offset(timestamp_ms)).expect("a time");
+        let found = self.consumer().offsets_for_times(requested, Timeout::After(TIMEOUT)).expect("an answer");
         match found.elements()[0].offset() {
             Offset::Offset(offset) => Some(offset),
             Offset::End => None,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use tidemark_client::{
     Client as TidemarkClient, ClientConfig, Compression, Delivery, Header, Producer, ProducerConfig, ProducerRecord,
     Reader, ReaderConfig, Start, admin::OffsetSpec,
@@ -16,12 +16,12 @@ use tokio::{runtime::Runtime, task::JoinSet};
 use crate::client::{Client, Outcome, Record, Stream};
 
 /// Our client, and the runtime that its tasks live on.
-pub struct Own {
+pub struct OwnClient {
     client: TidemarkClient,
     runtime: Arc<Runtime>,
 }
 
-impl Own {
+impl OwnClient {
     /// Connects.
     pub fn connect(bootstrap: SocketAddr) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
@@ -65,7 +65,7 @@ fn incoming(record: &tidemark_client::Record) -> (i64, Record) {
     (record.offset, record_read)
 }
 
-impl Client for Own {
+impl Client for OwnClient {
     fn name(&self) -> &'static str {
         "own"
     }
@@ -103,7 +103,7 @@ impl Client for Own {
             out.truncate(count);
             out
         };
-        self.runtime.block_on(async { tokio::time::timeout(PATIENCE, all).await.expect("all records are read") })
+        self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, all).await.expect("all records are read") })
     }
 
     fn offset_at(&self, topic: &str, timestamp_ms: i64) -> Option<i64> {
@@ -154,7 +154,7 @@ impl Stream for OwnStream {
             producer.flush().await;
             waiting.join_all().await;
         };
-        runtime.block_on(async { tokio::time::timeout(2 * PATIENCE, all).await.expect("all delivered in the end") });
+        runtime.block_on(async { tokio::time::timeout(2 * TIMEOUT, all).await.expect("all delivered in the end") });
         let mut outcomes = outcomes.lock().unwrap().clone();
         outcomes.sort_by_key(|(number, _)| *number);
         outcomes

@@ -90,8 +90,8 @@ fn a_batch_is_stored_as_it_was_sent() {
         let stored = requests::produce(&mut connection, "exact", -1, batch.clone());
         assert_eq!((stored.error_code, stored.base_offset), (0, 20 * at as i64));
     }
-    let answer = requests::fetch(&mut connection, "exact", 0);
-    let found = requests::batches(&answer.records.unwrap());
+    let response = requests::fetch(&mut connection, "exact", 0);
+    let found = requests::batches(&response.records.unwrap());
     assert_eq!(found.len(), sent.len());
     for ((header, found), sent) in found.iter().zip(&sent) {
         // The broker sets the base offset and leader epoch. All other bytes are the client's.

@@ -90,7 +90,7 @@ pub fn delete_records(connection: &mut Connection, topic: &str, offset: i64) -> 
     deleted.low_watermark
 }
 
-/// The batches of an answer.
+/// The batches of a response.
 pub fn batches(mut records: &[u8]) -> Vec<(BatchHeader, Bytes)> {
     let mut out = Vec::new();
     while !records.is_empty() {

@@ -1,6 +1,6 @@
 //! Record deletion by DeleteRecords, size, time, topic deletion, and a restart for volatile topics.
 
-use harness::{Connection, wait::PATIENCE};
+use harness::{Connection, wait::TIMEOUT};
 use kafka_protocol::{
     error::ResponseError,
     messages::{DeleteTopicsRequest, TopicName},
@@ -63,7 +63,7 @@ fn size_and_time_retention_move_the_start() {
         fill(&mut connection, topic, 400);
     }
     for topic in ["by-size", "by-time"] {
-        harness::eventually("the start moves", PATIENCE, || {
+        harness::eventually("the start moves", TIMEOUT, || {
             (requests::lookup(&mut connection, topic, EARLIEST).0 > 50).then_some(())
         });
         let start = requests::lookup(&mut connection, topic, EARLIEST).0;

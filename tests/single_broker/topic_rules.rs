@@ -1,4 +1,4 @@
-//! Topic configs that act on what is written: the clock, the codec, the size.
+//! Tests the topic configs for timestamps, compression and batch size.
 
 use kafka_protocol::error::ResponseError;
 use tidemark_record::{BatchBuilder, Compression, TimestampType};
@@ -34,8 +34,8 @@ fn log_append_time_is_the_brokers_clock() {
         assert_eq!(stored.error_code, 0);
         assert!((before..=now_ms()).contains(&stored.log_append_time_ms), "{}", stored.log_append_time_ms);
     }
-    let answer = requests::fetch(&mut connection, "stamped", 0);
-    for (header, _) in requests::batches(&answer.records.unwrap()) {
+    let response = requests::fetch(&mut connection, "stamped", 0);
+    for (header, _) in requests::batches(&response.records.unwrap()) {
         assert_eq!(header.attributes.timestamp_type(), TimestampType::LogAppend);
         assert!((before..=now_ms()).contains(&header.max_timestamp));
     }

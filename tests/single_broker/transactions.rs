@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use harness::{
     Broker, Connection, eventually,
     transactions::{UNVERIFIED, aborted, batch, end, fetch, latest, produce, producers, within},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use rdkafka::{
     ClientConfig, Message, Offset, TopicPartitionList,
@@ -37,7 +37,7 @@ pub fn read(broker: &Broker, isolation: &str, last: &str) -> Vec<String> {
     list.add_partition_offset(TOPIC, 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut values: Vec<String> = Vec::new();
-    eventually("all records are read", PATIENCE, || {
+    eventually("all records are read", TIMEOUT, || {
         if let Some(message) = consumer.poll(Duration::from_millis(100)) {
             values.push(String::from_utf8(message.expect("a record").payload().unwrap().to_vec()).unwrap());
         }

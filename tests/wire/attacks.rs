@@ -13,7 +13,7 @@ use crate::{
     frames::request,
 };
 
-/// Seeded, so that a failure comes again.
+/// A seeded generator, so that a failure can be reproduced.
 struct Random(u64);
 
 impl Random {
@@ -35,7 +35,7 @@ fn served(connection: &mut Connection) -> Vec<(i16, i16)> {
         .collect()
 }
 
-/// Four 0x7f or 0xff bytes at each of the first places of each request: a count wherever there is one.
+/// Writes four 0x7f or 0xff bytes at each early position of each request, which hits every count field there.
 #[test]
 fn hostile_counts_cost_nothing_at_any_place() {
     let mut attacked = TargetBroker::start(&[]);

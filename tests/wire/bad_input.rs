@@ -1,7 +1,7 @@
 //! Rows K11–K23: requests that are well formed and wrong. Each has its exact error.
 
 use bytes::Bytes;
-use harness::{Connection, eventually, wait::PATIENCE};
+use harness::{Connection, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     error::ResponseError::{
         self, CorruptMessage, InvalidConfig, InvalidPartitions, InvalidProducerEpoch, InvalidRecord,
@@ -151,22 +151,22 @@ fn sequences_and_acks() {
         request("plain", -1, 1000, begun.clone()).with_transactional_id(id.map(|id| TransactionalId(text(id))))
     };
     let unknown = ResponseError::NotEnoughReplicas.code();
-    let answer = connection.ask(&transactional(Some("t")), 9);
-    assert_eq!(answer.responses[0].partition_responses[0].error_code, unknown, "K14 no transaction coordinator yet");
+    let response = connection.ask(&transactional(Some("t")), 9);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, unknown, "K14 no transaction coordinator yet");
     // The coordinator exists after the first lookup, and then reports the id as unknown.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text("t")]);
     assert_eq!(connection.ask(&find, 4).coordinators[0].error_code, 0);
-    eventually("a coordinator of transactions", PATIENCE, || {
-        let answer = connection.ask(&transactional(Some("t")), 9);
-        (answer.responses[0].partition_responses[0].error_code != unknown).then_some(())
+    eventually("a coordinator of transactions", TIMEOUT, || {
+        let response = connection.ask(&transactional(Some("t")), 9);
+        (response.responses[0].partition_responses[0].error_code != unknown).then_some(())
     });
     for (id, code) in [
         (None, ResponseError::TransactionalIdAuthorizationFailed),
         (Some(""), ResponseError::InvalidRequest),
         (Some("t"), ResponseError::InvalidProducerIdMapping),
     ] {
-        let answer = connection.ask(&transactional(id), 9);
-        let found = answer.responses[0].partition_responses[0].error_code;
+        let response = connection.ask(&transactional(id), 9);
+        let found = response.responses[0].partition_responses[0].error_code;
         assert_eq!(found, code.code(), "K14 a transactional batch under {id:?}");
     }
     let refused = ResponseError::InvalidRequiredAcks.code();
@@ -257,13 +257,13 @@ fn fetches_out_of_bounds() {
     }
     for max_bytes in [0, 1, i32::MAX] {
         let request = fetch("plain", vec![from(0, 0).with_partition_max_bytes(max_bytes)]).with_max_bytes(max_bytes);
-        let answer = connection.ask(&request, 11);
-        assert_eq!(answer.responses[0].partitions[0].error_code, 0, "K22 max bytes {max_bytes}");
+        let response = connection.ask(&request, 11);
+        assert_eq!(response.responses[0].partitions[0].error_code, 0, "K22 max bytes {max_bytes}");
     }
     let many = (0..100_000).map(|index| from(index, 0)).collect();
-    let answer = connection.ask(&fetch("plain", many), 11);
+    let response = connection.ask(&fetch("plain", many), 11);
     assert_eq!(
-        answer.responses.iter().map(|topic| topic.partitions.len()).sum::<usize>(),
+        response.responses.iter().map(|topic| topic.partitions.len()).sum::<usize>(),
         100_000,
         "K22 10^5 partitions"
     );

@@ -13,7 +13,7 @@ use crate::{bystander::TargetBroker, frames::request};
 /// A frame that has begun may take 30 s; with time to spare for a loaded machine.
 const SLOW_MAX: Duration = Duration::from_secs(60);
 
-/// Waits until the socket is closed; what is sent meanwhile keeps it busy.
+/// Waits until the socket is closed. With `trickle`, it keeps sending single bytes.
 fn closes(mut stream: TcpStream, trickle: bool) -> bool {
     stream.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
     let end = Instant::now() + SLOW_MAX;
@@ -54,7 +54,7 @@ fn slow_senders_and_peers_that_do_not_read_are_closed() {
     attacked.assert_unharmed_by("K2, K26");
 }
 
-/// Pipelines requests and reads no answer: the broker must stop reading, then close.
+/// Pipelines requests and reads no response: the broker must stop reading, then close.
 fn never_reads(address: std::net::SocketAddr) -> bool {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_write_timeout(Some(Duration::from_secs(2))).unwrap();

@@ -68,9 +68,9 @@ fn a_malformed_request_closes_its_connection() {
         let mut connection = attacked.broker.connect();
         // The broker may close before the last byte is sent.
         let _ = connection.send(&bytes);
-        let answer =
+        let response =
             connection.read_frame().unwrap_or_else(|error| panic!("{case}: neither closed nor answered: {error}"));
-        assert!(answer.is_none(), "{case}: answered {answer:?}");
+        assert!(response.is_none(), "{case}: answered {response:?}");
         attacked.assert_unharmed_by(case);
     }
 }
@@ -80,8 +80,8 @@ fn unusual_but_valid_requests_are_answered() {
     let mut attacked = TargetBroker::start(&[]);
     // K4: too high a version of ApiVersions is answered in version 0.
     let mut connection = attacked.broker.connect();
-    let answer = connection.exchange(&request(18, 99, &[1, 2, 3])[4..]).unwrap().expect("an answer");
-    let (response, rest) = harness::connection::decode_response::<ApiVersionsRequest>(answer, 0).unwrap();
+    let result = connection.exchange(&request(18, 99, &[1, 2, 3])[4..]).unwrap().expect("an answer");
+    let (response, rest) = harness::connection::decode_response::<ApiVersionsRequest>(result, 0).unwrap();
     assert_eq!((response.error_code, rest.len()), (kafka_protocol::error::ResponseError::UnsupportedVersion.code(), 0));
     assert_eq!(response.api_keys.iter().map(|key| key.api_key).collect::<Vec<_>>(), [18]);
     // K6: unknown tags are skipped, in the header and in the body, and so are very many of them.
@@ -90,8 +90,8 @@ fn unusual_but_valid_requests_are_answered() {
         ("K6 an unknown tag in the header", vec![1, 99, 1, 7, 1, 1, 0, 0, 0]),
         ("K6 100,000 tags", many_tags(100_000)),
     ] {
-        let answer = connection.exchange(&flexible(&body)[4..]).unwrap().unwrap_or_else(|| panic!("{case}: closed"));
-        let decoded = harness::connection::decode_response::<MetadataRequest>(answer, 9);
+        let result = connection.exchange(&flexible(&body)[4..]).unwrap().unwrap_or_else(|| panic!("{case}: closed"));
+        let decoded = harness::connection::decode_response::<MetadataRequest>(result, 9);
         assert!(decoded.is_ok(), "{case}: {decoded:?}");
         attacked.assert_unharmed_by(case);
     }

@@ -1,7 +1,7 @@
 //! Rows K24 and K25: invalid or oversized member data in groups of either protocol.
 
 use bytes::Bytes;
-use harness::{Connection, eventually, wait::PATIENCE};
+use harness::{Connection, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     error::ResponseError::{self, *},
     messages::{
@@ -25,7 +25,7 @@ fn id(group: &str) -> GroupId {
 /// A connection to the coordinator, once there is one.
 fn coordinator(attacked: &TargetBroker) -> Connection {
     let mut connection = attacked.broker.connect();
-    eventually("a coordinator of groups", PATIENCE, || {
+    eventually("a coordinator of groups", TIMEOUT, || {
         let found = connection.ask(&FindCoordinatorRequest::default().with_key(text("g")), 3);
         let known = connection.ask(&consumer("none", "m", 1), 1).error_code == GroupIdNotFound.code();
         (found.error_code == 0 && known).then_some(())
@@ -97,14 +97,15 @@ fn oversized_member_metadata_is_rejected() {
     }
     // Joins block, so each needs its own connection. Those over the limit fail immediately.
     let mut waiting = Vec::new();
-    let refused = eventually("the group is full", PATIENCE, || {
+    let refused = eventually("the group is full", TIMEOUT, || {
         let mut member = attacked.broker.connect();
         let request = harness::encode_request(&join("large", vec![7; MIB]), 3, 1);
         member.send(&harness::frame(&request)).unwrap();
-        member.set_patience(std::time::Duration::from_millis(500));
-        let answer = member.read_frame().ok().flatten();
+        member.set_timeout(std::time::Duration::from_millis(500));
+        let response = member.read_frame().ok().flatten();
         waiting.push(member);
-        answer.map(|answer| harness::connection::decode_response::<JoinGroupRequest>(answer, 3).unwrap().0.error_code)
+        response
+            .map(|response| harness::connection::decode_response::<JoinGroupRequest>(response, 3).unwrap().0.error_code)
     });
     assert_eq!((refused, waiting.len()), (GroupMaxSizeReached.code(), 8), "K24 members of 1 MiB");
     attacked.assert_unharmed_by("K24 members of 1 MiB");
@@ -128,8 +129,8 @@ fn invalid_consumer_requests() {
         ("a million partitions", good("m").with_topic_partitions(owned((0..1_000_000).collect()))),
     ];
     for (case, request) in too_much {
-        let answer = attacked.broker.connect().exchange(&harness::encode_request(&request, 1, 1));
-        assert_eq!(answer.unwrap(), None, "{case} closes the connection");
+        let response = attacked.broker.connect().exchange(&harness::encode_request(&request, 1, 1));
+        assert_eq!(response.unwrap(), None, "{case} closes the connection");
         attacked.assert_unharmed_by(case);
     }
     let rows: [(&str, ConsumerGroupHeartbeatRequest, ResponseError); 7] = [
@@ -150,8 +151,8 @@ fn invalid_consumer_requests() {
         ("an epoch of 2^31 - 1", consumer("g", "known", i32::MAX), FencedMemberEpoch),
     ];
     for (case, request, expected) in rows {
-        let answer = connection.ask(&request, 1);
-        assert_eq!(answer.error_code, expected.code(), "{case}: {answer:?}");
+        let response = connection.ask(&request, 1);
+        assert_eq!(response.error_code, expected.code(), "{case}: {response:?}");
         attacked.assert_unharmed_by(case);
     }
     let lives = connection.ask(&consumer("g", "known", known.member_epoch), 1);
@@ -189,8 +190,8 @@ fn commits_from_unknown_members_and_oversized_metadata() {
         ("a consumer's long note", commit("new", "m", 2, 4097), OffsetMetadataTooLarge),
     ];
     for (case, request, expected) in rows {
-        let answer = connection.ask(&request, 9);
-        assert_eq!(answer.topics[0].partitions[0].error_code, expected.code(), "K25 {case}");
+        let response = connection.ask(&request, 9);
+        assert_eq!(response.topics[0].partitions[0].error_code, expected.code(), "K25 {case}");
         attacked.assert_unharmed_by(case);
     }
 }

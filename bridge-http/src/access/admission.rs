@@ -18,6 +18,7 @@ use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
     route::BoxedHandler,
+    timestamp::now_ms,
 };
 
 /// `Retry-After` counts whole seconds, so a request waits out a shorter throttle instead of failing.
@@ -118,7 +119,7 @@ impl Expiry {
 }
 
 fn time_until(time_ms: i64) -> Duration {
-    Duration::from_millis(time_ms.saturating_sub(jiff::Timestamp::now().as_millisecond()).try_into().unwrap_or(0))
+    Duration::from_millis(time_ms.saturating_sub(now_ms()).try_into().unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -128,7 +129,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_endless_response_fails_when_the_credential_expires() {
         let events = stream::iter([io::Result::Ok("event")]).chain(stream::pending());
-        let in_an_hour = jiff::Timestamp::now().as_millisecond() + 3_600_000;
+        let in_an_hour = now_ms() + 3_600_000;
         let mut body =
             end_at_expiry(Response::new(Body::from_stream(events)), Some(in_an_hour)).into_body().into_data_stream();
         assert_eq!(body.next().await.unwrap().unwrap(), "event");

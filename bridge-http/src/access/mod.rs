@@ -1,7 +1,7 @@
 //! Decides in whose name a request runs.
 //!
-//! `credential` reads the credential, `admission` has it checked and applies quotas, and `sessions` keeps one client for
-//! each caller. `passthrough` implements the logins of a bridge that runs without a broker.
+//! `credential` reads the credential, `admission` has it checked and applies quotas, and `sessions` keeps one client
+//! for each caller. `passthrough` implements the logins of a bridge that runs without a broker.
 
 mod admission;
 mod credential;

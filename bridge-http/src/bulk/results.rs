@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use crate::{bridge::Bridge, error::Problem, format::write_number, identity::Stored, memory_budget::Reservation};
+use crate::{bridge::Bridge, error::Problem, format::write_number, identity::StoredRecord, memory_budget::Reservation};
 
 /// The upload pauses when its unread results take this much memory.
 const BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -52,9 +52,9 @@ impl Results {
         Self { sender, backlog, text_bytes: 0, memory, minimal, line: 0, written: 0, repeated: 0, failed: 0 }
     }
 
-    pub(super) fn push(&mut self, line: u64, result: Result<Stored, Problem>) {
+    pub(super) fn push(&mut self, line: u64, result: Result<StoredRecord, Problem>) {
         self.line = line;
-        let Stored { position, is_repeat } = match result {
+        let StoredRecord { position, is_repeat } = match result {
             Ok(stored) => stored,
             Err(problem) => {
                 self.failed += 1;

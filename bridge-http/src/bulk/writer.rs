@@ -12,7 +12,7 @@ use super::reader::Line;
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
-    identity::{self, Identity, Name, Stored},
+    identity::{self, Identity, Name, StoredRecord},
     input::{Input, ItemFormat},
     produce::{check_partition, write_failed},
     producers::{CONCURRENT_PARTITIONS, Progress},
@@ -26,7 +26,7 @@ const RECORD_ERROR_CODES: [i16; 4] = [10, 18, 32, 87];
 /// What became of one record.
 pub(super) enum Outcome {
     /// The upload continues.
-    Done(Result<Stored, Problem>),
+    Done(Result<StoredRecord, Problem>),
     /// The upload ends here. This record and later ones may or may not be in the log.
     Fatal(Problem),
 }
@@ -202,7 +202,7 @@ impl Writer {
                 self.bridge.idempotent.append(&self.topic, partition, std::slice::from_ref(record), Gaps::Allow);
             verdict = Box::pin(again).await.ok().and_then(|mut verdicts| verdicts.pop()).unwrap_or(verdict);
         }
-        match Stored::of(verdict, partition) {
+        match StoredRecord::of(verdict, partition) {
             Err(problem) if is_numbered && verdict.stops_producer() => Outcome::Fatal(problem),
             result => Outcome::Done(result),
         }
@@ -211,7 +211,7 @@ impl Writer {
 
 fn produced(result: Result<RecordPosition, ProduceError>) -> Outcome {
     match result {
-        Ok(position) => Outcome::Done(Ok(Stored { position, is_repeat: false })),
+        Ok(position) => Outcome::Done(Ok(StoredRecord { position, is_repeat: false })),
         Err(error @ ProduceError::RecordTooLarge { .. }) => Outcome::Done(Err(error.into())),
         Err(error) if is_about_records(error.kafka_error()) => Outcome::Done(Err(error.into())),
         Err(error) => Outcome::Fatal(error.into()),

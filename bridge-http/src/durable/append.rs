@@ -9,17 +9,17 @@ use bytes::Bytes;
 
 use super::{
     content,
-    protocol::{self, conflict, invalid_header, now_ms, position_headers},
+    protocol::{self, conflict, invalid_header, position_headers},
     state::{ProducerPosition, Status},
     stream::Stream,
 };
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
+    headers::PRODUCER_EPOCH,
     metrics::add,
+    timestamp::now_ms,
 };
-
-const PRODUCER_EPOCH: HeaderName = HeaderName::from_static("producer-epoch");
 
 pub(super) async fn append(
     State(bridge): State<Bridge>,

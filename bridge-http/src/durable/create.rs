@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     content, fork,
-    protocol::{self, PATH_PREFIX, conflict, invalid_header, now_ms, status_headers},
+    protocol::{self, PATH_PREFIX, conflict, invalid_header, status_headers},
     remove,
     state::{Expiry, STATE_BYTES_MAX, Settings, Status},
     stream::{Stream, contended, has_code},
 };
-use crate::{bridge::Bridge, error::Problem, proxy::BaseUrl};
+use crate::{bridge::Bridge, error::Problem, proxy::BaseUrl, timestamp::now_ms};
 
 /// The broker's upper limit for `max.message.bytes`.
 const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use super::{
     chunk::Chunk,
     content,
-    protocol::{self, PATH_PREFIX, conflict, invalid_header, now_ms},
+    protocol::{self, PATH_PREFIX, conflict, invalid_header},
     state::{FORKS_MAX, ForkPoint, Settings, Status},
     stream::{Snapshot, Stream, not_found},
 };
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
+    timestamp::now_ms,
 };
 
 const FORK_OFFSET: &str = "Stream-Fork-Offset";

@@ -5,7 +5,9 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use super::state::{Expiry, Status};
 use crate::{
     error::{Kind, Problem},
+    identity::NUMBER_MAX,
     path,
+    timestamp::now_ms,
 };
 
 pub(super) const CLOSED: HeaderName = HeaderName::from_static("stream-closed");
@@ -18,16 +20,10 @@ pub(super) const TOPIC_PREFIX: &str = "ds.";
 
 /// Header values are stored with every write, so they must be short.
 const HEADER_BYTES_MAX: usize = 256;
-/// The largest integer that JavaScript represents exactly.
-const NUMBER_MAX: i64 = (1 << 53) - 1;
 /// The protocol counts cursors in intervals of 20 seconds since 2024-10-09.
 const CURSOR_EPOCH_MS: i64 = 1_728_432_000_000;
 const CURSOR_INTERVAL_MS: i64 = 20_000;
 const CURSOR_JITTER_INTERVALS: i64 = 180;
-
-pub(super) fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
-}
 
 pub(super) fn topic_of(stream: &str) -> Result<String, Problem> {
     let topic = format!("{TOPIC_PREFIX}{stream}");

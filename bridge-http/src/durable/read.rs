@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::{
     chunk::Chunk,
     content, events,
-    protocol::{self, TRUE, next_cursor, now_ms, position_headers, status_headers},
+    protocol::{self, TRUE, next_cursor, position_headers, status_headers},
     state::{Expiry, Status},
     stream::{Snapshot, Stream, fetch, not_found},
 };
@@ -24,9 +24,11 @@ use crate::{
     bridge::Bridge,
     coding,
     error::Problem,
+    etag,
     poll_deadline::PollDeadline,
     preferences,
     query::{Query, invalid},
+    timestamp::now_ms,
 };
 
 const PARAMETERS: [&str; 3] = ["offset", "live", "cursor"];
@@ -91,7 +93,7 @@ pub(super) async fn read(
         let caching = if is_up_to_date { "private, no-cache" } else { "private, max-age=60" };
         headers.insert(CACHE_CONTROL, HeaderValue::from_static(caching));
         headers.insert(ETAG, protocol::value(&tag));
-        if head.headers.get(IF_NONE_MATCH).is_some_and(|tags| tags.to_str().is_ok_and(|tags| tags.contains(&tag))) {
+        if etag::is_listed(&head.headers, IF_NONE_MATCH, tag.trim_matches('"')) {
             return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
         }
     }
@@ -127,7 +129,7 @@ async fn start_offset(bridge: &Bridge, stream: &Snapshot, query: &Query) -> Resu
 async fn open_and_renew(bridge: &Bridge, topic: &str) -> Result<Snapshot, Problem> {
     let mut stream = Stream::open(bridge, topic).await?;
     let (status, used_ms) = (stream.live_status()?, now_ms());
-    // The read goes on if the write fails, for example because the principal may only read.
+    // The read continues if the write fails, for example because the principal may only read.
     if status.needs_renewal(used_ms)
         && let Err(problem) = stream.write(&[], Status { used_ms, ..status }, None).await
     {

@@ -9,13 +9,14 @@ use axum::{
 
 use super::{
     fork,
-    protocol::{self, TOPIC_PREFIX, now_ms},
+    protocol::{self, TOPIC_PREFIX},
     state::Status,
     stream::Stream,
 };
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
+    timestamp::now_ms,
 };
 
 const SWEEP_INTERVAL_MS: i64 = 5 * 60 * 1000;
@@ -91,7 +92,8 @@ async fn sweep_stream(bridge: &Bridge, topic: &str) -> Result<(), Problem> {
     let ended =
         stream.and_then(|stream| Some((stream.state.status.as_ref()?.used_ms, stream.state.tables.forks.clone())));
     let Some((used_ms, forks)) = ended else { return Ok(()) };
-    // A bridge that crashed can leave a fork in the list. A recent entry may belong to a creation that is still running.
+    // A bridge that crashed can leave a fork in the list. A recent entry may belong to a creation that is still
+    // running.
     if now_ms().saturating_sub(used_ms) >= SWEEP_INTERVAL_MS {
         for fork in &forks {
             let source = Stream::find(bridge, fork).await?.and_then(|fork| fork.state.status.clone()?.settings.source);

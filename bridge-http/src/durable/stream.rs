@@ -16,13 +16,11 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{
-    protocol::now_ms,
-    state::{Status, StoredState, StreamState, Tables},
-};
+use super::state::{Status, StoredState, StreamState, Tables};
 use crate::{
     bridge::Bridge,
     error::{Kind, Problem},
+    timestamp::now_ms,
 };
 
 /// The cache drops the streams that no request is using when it reaches this size.

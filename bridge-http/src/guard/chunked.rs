@@ -7,9 +7,9 @@ const EXTENSION_BYTES_MAX: u32 = 256;
 /// The maximum size of all trailers, which are ignored.
 const TRAILER_BYTES_MAX: u32 = 4096;
 
-/// Where in a chunked body the next byte lies.
+/// The position of the parser in a chunked body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Chunked {
+pub(super) enum ChunkState {
     Size { bytes: u64, digits: u8 },
     Extension { bytes: u64, length: u32 },
     SizeLf { bytes: u64 },
@@ -23,7 +23,7 @@ pub(super) enum Chunked {
     End,
 }
 
-impl Chunked {
+impl ChunkState {
     pub(super) const START: Self = Self::Size { bytes: 0, digits: 0 };
 
     /// Returns how many of the bytes belong to the body.
@@ -85,12 +85,12 @@ mod tests {
     use super::*;
 
     fn walk(bytes: &[u8], step: usize) -> Result<(usize, bool), &'static str> {
-        let mut state = Chunked::START;
+        let mut state = ChunkState::START;
         let mut taken = 0;
         for piece in bytes.chunks(step) {
             taken += state.advance(piece)?;
         }
-        Ok((taken, state == Chunked::End))
+        Ok((taken, state == ChunkState::End))
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Validates a request head, which is the request line and the headers (RFC 9112), and rejects anything ambiguous.
 
-use super::chunked::Chunked;
+use super::chunked::ChunkState;
 
 /// The reason why a request is rejected before routing. The connection is closed after the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -9,7 +9,7 @@ pub(crate) enum Refusal {
     Malformed(&'static str),
     /// A method that is never served: TRACE, CONNECT.
     Method,
-    /// The head did not come in time.
+    /// The request line and headers did not arrive in time.
     Slow,
     /// The target is too long.
     TargetTooLong,
@@ -33,7 +33,7 @@ pub(super) enum Framing {
     /// A POST, PUT or PATCH without a length. According to RFC 9112 it has no body, but the client may still send one.
     Unspecified,
     Length(u64),
-    Chunked(Chunked),
+    Chunked(ChunkState),
 }
 
 /// Returns the length of the head, or `None` if it is incomplete. The first `seen` bytes have already been searched.
@@ -96,7 +96,7 @@ pub(super) fn validate(head: &[u8], limits: HeadLimits) -> Result<Framing, Refus
     }
     match (length, chunked) {
         (Some(_), true) => Err(Refusal::Malformed("both content-length and transfer-encoding are given")),
-        (None, true) => Ok(Framing::Chunked(Chunked::START)),
+        (None, true) => Ok(Framing::Chunked(ChunkState::START)),
         (Some(length), false) => Ok(Framing::Length(length)),
         (None, false) if matches!(method, b"POST" | b"PUT" | b"PATCH") => Ok(Framing::Unspecified),
         (None, false) => Ok(Framing::Length(0)),

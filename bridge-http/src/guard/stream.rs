@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     Exchange, Refusal,
-    chunked::Chunked,
+    chunked::ChunkState,
     head::{self, Framing, HeadLimits},
 };
 use crate::{BridgeConfig, keep_alive::GRACE};
@@ -35,7 +35,7 @@ const LINGER_PAUSE: Duration = Duration::from_secs(1);
 /// The part of a request that the next bytes belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// A head, of which this many bytes were looked at.
+    /// The request line and headers are being read, and `seen` bytes have been scanned.
     Head {
         seen: usize,
     },
@@ -127,7 +127,7 @@ impl<S> GuardedStream<S> {
         }
         let found = match head::end(&self.buffer, seen, self.limits) {
             Ok(None) => {
-                // a CR may still become an empty line
+                // A CR may still become an empty line.
                 self.phase = Phase::Head { seen: if self.buffer.len() > 1 { self.buffer.len() } else { 0 } };
                 return;
             }
@@ -192,7 +192,7 @@ impl<S> GuardedStream<S> {
         self.buffer.advance(bytes);
         self.cleared -= bytes;
         if self.buffer.is_empty() && self.cleared == 0 && matches!(self.phase, Phase::Head { .. }) {
-            // an idle connection holds no buffer
+            // An idle connection holds no buffer.
             self.buffer = BytesMut::new();
         }
     }
@@ -262,7 +262,7 @@ fn empty_line(bytes: &[u8]) -> Option<usize> {
 
 fn next_phase(framing: Framing) -> Phase {
     match framing {
-        Framing::Unspecified | Framing::Length(0) | Framing::Chunked(Chunked::End) => Phase::Head { seen: 0 },
+        Framing::Unspecified | Framing::Length(0) | Framing::Chunked(ChunkState::End) => Phase::Head { seen: 0 },
         framing => Phase::Body(framing),
     }
 }

@@ -108,7 +108,7 @@ proptest! {
             prop_assert!(all.ends_with(REFUSED));
             all.truncate(all.len() - REFUSED.len());
         }
-        // empty lines before a request are left out
+        // Empty lines before a request are left out.
         let without = |bytes: &[u8]| bytes.iter().copied().filter(|byte| !b"\r\n".contains(byte)).collect::<Vec<_>>();
         prop_assert!(without(&bytes).starts_with(&without(&all)));
     }

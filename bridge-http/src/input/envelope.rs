@@ -1,4 +1,5 @@
-//! Reads an envelope: a record with its key, value, headers, timestamp and partition, in the form that a replay returns.
+//! Reads an envelope: a record with its key, value, headers, timestamp and partition, in the form that a replay
+//! returns.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! An undecoded JSON or CBOR value, so that envelopes in both syntaxes share one reader and nested values keep their bytes.
+//! An undecoded JSON or CBOR value, so that envelopes in both syntaxes share one reader and nested values keep their
+//! bytes.
 
 use std::collections::BTreeMap;
 

@@ -22,10 +22,10 @@ use tokio::{
 use crate::{BridgeConfig, serve};
 
 /// A timeout that no passing test comes near.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A bridge under test.
-struct Running {
+struct TestBridge {
     address: SocketAddr,
     /// Whether the stub answers.
     broker_up: Arc<AtomicBool>,
@@ -33,12 +33,12 @@ struct Running {
     served: JoinHandle<std::io::Result<()>>,
 }
 
-async fn start(config: BridgeConfig) -> Running {
+async fn start(config: BridgeConfig) -> TestBridge {
     start_with_page(config, "process_counter 1\n".to_owned()).await
 }
 
 #[allow(clippy::disallowed_methods, reason = "a test is outside the simulation")]
-async fn start_with_page(config: BridgeConfig, page: String) -> Running {
+async fn start_with_page(config: BridgeConfig, page: String) -> TestBridge {
     let broker_up = Arc::new(AtomicBool::new(true));
     let up = Arc::clone(&broker_up);
     let connector = Connector::new(move |_| {
@@ -61,7 +61,7 @@ async fn start_with_page(config: BridgeConfig, page: String) -> Running {
     let (stop, stopped) = oneshot::channel();
     let page = Arc::new(move || page.clone());
     let served = tokio::spawn(serve(listener, client, config, page, async { drop(stopped.await) }));
-    Running { address, broker_up, stop: Some(stop), served }
+    TestBridge { address, broker_up, stop: Some(stop), served }
 }
 
 /// Answers ApiVersions (only version 0 is known) and Metadata version 1, without brokers and topics.
@@ -72,30 +72,30 @@ async fn stub_broker(mut stream: DuplexStream, up: Arc<AtomicBool>) {
         if stream.read_exact(&mut frame).await.is_err() || !up.load(Ordering::Relaxed) {
             return;
         }
-        let mut answer = frame[4..8].to_vec();
+        let mut response = frame[4..8].to_vec();
         match (frame[1], frame[3]) {
             (18, version) => {
                 let refused = if version > 0 { 35_u16 } else { 0 };
-                answer.extend(refused.to_be_bytes());
-                answer.extend([0, 0, 0, 2, 0, 18, 0, 0, 0, 0, 0, 3, 0, 1, 0, 1]);
+                response.extend(refused.to_be_bytes());
+                response.extend([0, 0, 0, 2, 0, 18, 0, 0, 0, 0, 0, 3, 0, 1, 0, 1]);
             }
-            (3, 1) => answer.extend([0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0]),
+            (3, 1) => response.extend([0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0]),
             other => panic!("unexpected request {other:?}"),
         }
-        stream.write_u32(u32::try_from(answer.len()).unwrap()).await.unwrap();
-        stream.write_all(&answer).await.unwrap();
+        stream.write_u32(u32::try_from(response.len()).unwrap()).await.unwrap();
+        stream.write_all(&response).await.unwrap();
     }
 }
 
 /// A received response.
 #[derive(Debug)]
-struct Answer {
+struct TestResponse {
     status: u16,
     head: String,
     body: String,
 }
 
-impl Answer {
+impl TestResponse {
     fn header(&self, name: &str) -> Option<&str> {
         let lines = self.head.lines().skip(1).filter_map(|line| line.split_once(':'));
         lines.into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
@@ -112,7 +112,7 @@ impl Answer {
     }
 }
 
-impl Running {
+impl TestBridge {
     #[allow(clippy::disallowed_methods, reason = "a test is outside the simulation")]
     async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address).await.unwrap()
@@ -120,12 +120,12 @@ impl Running {
 
     async fn stop(mut self) {
         self.stop.take().unwrap().send(()).unwrap();
-        timeout(PATIENCE, &mut self.served).await.unwrap().unwrap().unwrap();
+        timeout(TIMEOUT, &mut self.served).await.unwrap().unwrap().unwrap();
     }
 }
 
 /// Reads one response, or returns `None` if the connection ends first.
-async fn read_answer(stream: &mut TcpStream) -> Option<Answer> {
+async fn read_response(stream: &mut TcpStream) -> Option<TestResponse> {
     let reading = async {
         let mut bytes = Vec::new();
         while !bytes.ends_with(b"\r\n\r\n") {
@@ -136,38 +136,38 @@ async fn read_answer(stream: &mut TcpStream) -> Option<Answer> {
         }
         let head = String::from_utf8(bytes).unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-        let mut answer = Answer { status, head, body: String::new() };
-        let length = answer.header("content-length").unwrap_or("0").parse().unwrap();
+        let mut response = TestResponse { status, head, body: String::new() };
+        let length = response.header("content-length").unwrap_or("0").parse().unwrap();
         let mut body = vec![0; length];
         stream.read_exact(&mut body).await.unwrap();
-        answer.body = String::from_utf8(body).unwrap();
-        assert!(answer.header("date").is_some(), "{answer:?}");
-        Some(answer)
+        response.body = String::from_utf8(body).unwrap();
+        assert!(response.header("date").is_some(), "{response:?}");
+        Some(response)
     };
-    timeout(PATIENCE, reading).await.unwrap()
+    timeout(TIMEOUT, reading).await.unwrap()
 }
 
 /// Sends bytes on a new connection. Returns the response, and whether the bridge then closed the connection.
-async fn exchange(bridge: &Running, bytes: &[u8]) -> (Option<Answer>, bool) {
+async fn exchange(bridge: &TestBridge, bytes: &[u8]) -> (Option<TestResponse>, bool) {
     let mut stream = bridge.connect().await;
-    // the bridge may well refuse before it has read all
+    // The bridge may reject the request before it has read all of it.
     let (mut read, mut write) = stream.split();
     let _ = &mut read;
-    let _ = timeout(PATIENCE, write.write_all(bytes)).await.unwrap();
-    let answer = read_answer(&mut stream).await;
-    let closes = answer.as_ref().is_none_or(|answer| answer.header("connection") == Some("close"));
+    let _ = timeout(TIMEOUT, write.write_all(bytes)).await.unwrap();
+    let response = read_response(&mut stream).await;
+    let closes = response.as_ref().is_none_or(|response| response.header("connection") == Some("close"));
     if closes {
         let mut rest = Vec::new();
-        let _ = timeout(PATIENCE, stream.read_to_end(&mut rest)).await.unwrap();
+        let _ = timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.unwrap();
         assert!(rest.is_empty(), "{}", rest.escape_ascii());
     }
-    (answer, closes)
+    (response, closes)
 }
 
 /// Checks that another connection still works.
 async fn unaffected(stream: &mut TcpStream) {
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    assert_eq!(read_answer(stream).await.unwrap().status, 200);
+    assert_eq!(read_response(stream).await.unwrap().status, 200);
 }
 
 const POST: &str = "POST /v1/streams/t/records HTTP/1.1\r\nHost: x\r\n";
@@ -225,11 +225,11 @@ async fn hostile_heads_are_refused_and_their_connection_ends() {
     let bridge = start(BridgeConfig::default()).await;
     let mut other = bridge.connect().await;
     for (bytes, status, _) in &cases {
-        let (answer, closes) = exchange(&bridge, bytes.as_bytes()).await;
+        let (response, closes) = exchange(&bridge, bytes.as_bytes()).await;
         let shown = &bytes[..bytes.len().min(120)];
-        let answer = answer.unwrap_or_else(|| panic!("{shown:?}: no answer"));
-        assert_eq!((answer.status, closes), (*status, true), "{shown:?}: {answer:?}");
-        answer.problem();
+        let response = response.unwrap_or_else(|| panic!("{shown:?}: no answer"));
+        assert_eq!((response.status, closes), (*status, true), "{shown:?}: {response:?}");
+        response.problem();
         unaffected(&mut other).await;
     }
     bridge.stop().await;
@@ -272,9 +272,9 @@ async fn hostile_paths_and_names_are_refused() {
     ];
     for (path, status) in cases {
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes()).await.unwrap();
-        let answer = read_answer(&mut stream).await.unwrap();
-        assert_eq!(answer.status, status, "{path}: {answer:?}");
-        answer.problem();
+        let response = read_response(&mut stream).await.unwrap();
+        assert_eq!(response.status, status, "{path}: {response:?}");
+        response.problem();
     }
     bridge.stop().await;
 }
@@ -318,15 +318,15 @@ async fn bodies_are_validated_before_anything_is_stored() {
         (format!("{POST}Transfer-Encoding: chunked\r\n\r\n1\nx\r\n0\r\n\r\n").into_bytes(), 400, true),
         (format!("{POST}Transfer-Encoding: chunked\r\n\r\nx\r\n").into_bytes(), 400, true),
         (format!("{POST}Transfer-Encoding: chunked\r\n\r\nfffffffff\r\n").into_bytes(), 400, true),
-        // the stub knows no topic
+        // The stub knows no topic.
         (body("", b"x"), 404, false),
     ];
     for (bytes, status, closes) in cases {
         let shown = bytes[..bytes.len().min(160)].escape_ascii().to_string();
-        let (answer, closed) = exchange(&bridge, &bytes).await;
-        let answer = answer.unwrap_or_else(|| panic!("{shown}: no answer"));
-        assert_eq!((answer.status, closed), (status, closes), "{shown}: {answer:?}");
-        answer.problem();
+        let (response, closed) = exchange(&bridge, &bytes).await;
+        let response = response.unwrap_or_else(|| panic!("{shown}: no answer"));
+        assert_eq!((response.status, closed), (status, closes), "{shown}: {response:?}");
+        response.problem();
         unaffected(&mut other).await;
     }
     bridge.stop().await;
@@ -338,7 +338,7 @@ async fn a_client_can_finish_sending_an_oversized_body_before_it_reads_the_413()
     let (mut stream, body) = (bridge.connect().await, vec![b'x'; 20 << 20]);
     stream.write_all(format!("{POST}Content-Length: {}\r\n\r\n", body.len()).as_bytes()).await.unwrap();
     stream.write_all(&body).await.unwrap();
-    assert_eq!(read_answer(&mut stream).await.unwrap().status, 413);
+    assert_eq!(read_response(&mut stream).await.unwrap().status, 413);
     bridge.stop().await;
 }
 
@@ -352,20 +352,20 @@ async fn slow_senders_are_disconnected() {
     };
     let bridge = start(config).await;
     // H7: half a head, half a body, nothing at all, nothing after a response
-    let (answer, closed) = exchange(&bridge, b"GET / HTTP/1.1\r\nHo").await;
-    assert_eq!((answer.unwrap().status, closed), (408, true));
-    let (answer, closed) = exchange(&bridge, format!("{POST}Content-Length: 5\r\n\r\nabc").as_bytes()).await;
-    let answer = answer.unwrap();
-    assert_eq!((answer.status, closed), (408, true));
-    assert_eq!(answer.problem()["type"], "/problems/slow-request");
+    let (response, closed) = exchange(&bridge, b"GET / HTTP/1.1\r\nHo").await;
+    assert_eq!((response.unwrap().status, closed), (408, true));
+    let (response, closed) = exchange(&bridge, format!("{POST}Content-Length: 5\r\n\r\nabc").as_bytes()).await;
+    let response = response.unwrap();
+    assert_eq!((response.status, closed), (408, true));
+    assert_eq!(response.problem()["type"], "/problems/slow-request");
     assert!(exchange(&bridge, b"").await.0.is_none());
     let mut stream = bridge.connect().await;
     unaffected(&mut stream).await;
-    assert!(read_answer(&mut stream).await.is_none());
-    // a byte now and then does not help
+    assert!(read_response(&mut stream).await.is_none());
+    // Occasional bytes do not extend the timeout.
     let mut stream = bridge.connect().await;
     let (mut read, mut write) = stream.split();
-    let dripping = async {
+    let slow_sender = async {
         loop {
             if write.write_all(b"GET / HTTP/1.1\r\n".split_at(1).0).await.is_err() {
                 return;
@@ -375,8 +375,8 @@ async fn slow_senders_are_disconnected() {
     };
     let mut first = [0; 12];
     tokio::select! {
-        () = dripping => panic!("the connection closes without a response"),
-        answered = timeout(PATIENCE, read.read_exact(&mut first)) => drop(answered.unwrap().unwrap()),
+        () = slow_sender => panic!("the connection closes without a response"),
+        answered = timeout(TIMEOUT, read.read_exact(&mut first)) => drop(answered.unwrap().unwrap()),
     }
     assert_eq!(&first, b"HTTP/1.1 408");
     bridge.stop().await;
@@ -390,12 +390,12 @@ async fn pipelined_requests_are_answered_in_order() {
         "\r\nGET /healthy HTTP/1.1\r\nHost: x\r\n\r\n{POST}Transfer-Encoding: chunked\r\n\r\n3;a=b\r\nabc\r\n0\r\nt: r\r\n\r\n\
          GET http://x/healthy HTTP/1.1\r\nHost: x\r\n\r\nHEAD /healthy HTTP/1.1\r\nHost: x\r\n\r\n"
     );
-    // one byte at a time must do as well
+    // The requests must also work when they arrive in small pieces.
     for byte in requests.as_bytes().chunks(7) {
         stream.write_all(byte).await.unwrap();
     }
     for status in [200, 404, 200] {
-        assert_eq!(read_answer(&mut stream).await.unwrap().status, status);
+        assert_eq!(read_response(&mut stream).await.unwrap().status, status);
     }
     let mut head = [0; 15];
     stream.read_exact(&mut head).await.unwrap();
@@ -408,9 +408,9 @@ async fn a_refusal_waits_for_the_responses_before_it() {
     let bridge = start(BridgeConfig::default()).await;
     let mut stream = bridge.connect().await;
     stream.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\nGET / HTTP/1.1\nHost: x\n\n").await.unwrap();
-    assert_eq!(read_answer(&mut stream).await.unwrap().status, 200);
-    assert_eq!(read_answer(&mut stream).await.unwrap().status, 400);
-    assert!(read_answer(&mut stream).await.is_none());
+    assert_eq!(read_response(&mut stream).await.unwrap().status, 200);
+    assert_eq!(read_response(&mut stream).await.unwrap().status, 400);
+    assert!(read_response(&mut stream).await.is_none());
     bridge.stop().await;
 }
 
@@ -426,10 +426,10 @@ async fn methods_that_are_not_served_are_named() {
         ("BREW /", "GET,HEAD"),
     ];
     for (line, allow) in cases {
-        let (answer, _) = exchange(&bridge, format!("{line} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes()).await;
-        let answer = answer.unwrap();
-        assert_eq!((answer.status, answer.header("allow")), (405, Some(allow)), "{line}: {answer:?}");
-        answer.problem();
+        let (response, _) = exchange(&bridge, format!("{line} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes()).await;
+        let response = response.unwrap();
+        assert_eq!((response.status, response.header("allow")), (405, Some(allow)), "{line}: {response:?}");
+        response.problem();
     }
     bridge.stop().await;
 }
@@ -461,13 +461,13 @@ async fn connections_beyond_the_limit_get_a_503() {
     unaffected(&mut first).await;
     unaffected(&mut second).await;
     let mut third = bridge.connect().await;
-    let mut said = Vec::new();
-    timeout(PATIENCE, third.read_to_end(&mut said)).await.unwrap().unwrap();
-    assert!(said.starts_with(b"HTTP/1.1 503 "), "{}", said.escape_ascii());
+    let mut received = Vec::new();
+    timeout(TIMEOUT, third.read_to_end(&mut received)).await.unwrap().unwrap();
+    assert!(received.starts_with(b"HTTP/1.1 503 "), "{}", received.escape_ascii());
     unaffected(&mut first).await;
     drop(second);
     // The slot is free once the bridge has noticed the disconnect.
-    timeout(PATIENCE, async {
+    timeout(TIMEOUT, async {
         loop {
             let mut again = bridge.connect().await;
             again.write_all(b"GET /healthy HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
@@ -484,25 +484,25 @@ async fn connections_beyond_the_limit_get_a_503() {
 
 #[tokio::test]
 async fn stopping_ends_idle_connections_at_once() {
-    let bridge = start(BridgeConfig { shutdown_timeout: PATIENCE * 2, ..BridgeConfig::default() }).await;
+    let bridge = start(BridgeConfig { shutdown_timeout: TIMEOUT * 2, ..BridgeConfig::default() }).await;
     let mut idle = bridge.connect().await;
     unaffected(&mut idle).await;
     bridge.stop().await;
-    assert!(read_answer(&mut idle).await.is_none());
+    assert!(read_response(&mut idle).await.is_none());
 }
 
 #[tokio::test]
 async fn a_client_that_reads_nothing_is_disconnected() {
     let write_timeout = Duration::from_millis(100);
-    let config = BridgeConfig { write_timeout, shutdown_timeout: PATIENCE * 2, ..BridgeConfig::default() };
+    let config = BridgeConfig { write_timeout, shutdown_timeout: TIMEOUT * 2, ..BridgeConfig::default() };
     let bridge = start_with_page(config, "x 1\n".repeat(8 << 20)).await;
     // H14: the response exceeds the socket buffers, and the client does not read it.
-    let mut deaf = bridge.connect().await;
-    deaf.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    timeout(PATIENCE, deaf.readable()).await.unwrap().unwrap();
+    let mut non_reader = bridge.connect().await;
+    non_reader.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    timeout(TIMEOUT, non_reader.readable()).await.unwrap().unwrap();
     bridge.stop().await;
     let mut taken = Vec::new();
-    let _ = timeout(PATIENCE, deaf.read_to_end(&mut taken)).await.unwrap();
+    let _ = timeout(TIMEOUT, non_reader.read_to_end(&mut taken)).await.unwrap();
     assert!(taken.len() < 32 << 20, "{} bytes arrived anyway", taken.len());
 }
 
@@ -511,14 +511,14 @@ async fn expect_100_continue_is_honoured() {
     let bridge = start(BridgeConfig { body_bytes_max: 1000, ..BridgeConfig::default() }).await;
     let mut stream = bridge.connect().await;
     stream.write_all(format!("{POST}Content-Length: 5\r\nExpect: 100-continue\r\n\r\n").as_bytes()).await.unwrap();
-    let mut said = [0; 25];
-    timeout(PATIENCE, stream.read_exact(&mut said)).await.unwrap().unwrap();
-    assert_eq!(&said, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut received = [0; 25];
+    timeout(TIMEOUT, stream.read_exact(&mut received)).await.unwrap().unwrap();
+    assert_eq!(&received, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"hello").await.unwrap();
-    assert_eq!(read_answer(&mut stream).await.unwrap().status, 404);
+    assert_eq!(read_response(&mut stream).await.unwrap().status, 404);
     // An oversized body is rejected before it is sent.
     let head = format!("{POST}Content-Length: 1001\r\nExpect: 100-continue\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
-    assert_eq!(read_answer(&mut stream).await.unwrap().status, 413);
+    assert_eq!(read_response(&mut stream).await.unwrap().status, 413);
     bridge.stop().await;
 }

@@ -139,8 +139,8 @@ With --json, a line per folder:
 
 /// Replaces keys and certificates with new ones from the same CAs
 ///
-/// Copy the new .pem files over the old ones; brokers load them without a restart. The old certificates stay valid until
-/// they expire.
+/// Copy the new .pem files over the old ones; brokers load them without a restart. The old certificates stay valid
+/// until they expire.
 #[derive(Debug, Args)]
 #[command(after_help = RENEW_EXAMPLES)]
 pub(crate) struct Renew {

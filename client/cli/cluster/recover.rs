@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_server::{
-    node::recover::{Fate, Found, RaftGroupReport, RecoverError, Recovery},
+    node::recover::{RaftGroupReport, RecoverError, Recovery, RecoveryAction, SurvivingLog},
     os::{
         disk::{RealDisk, SharedDisk},
         random::Random,
@@ -74,7 +74,7 @@ impl Recover {
         let mut out = output::stdout();
         let groups: Vec<&RaftGroupReport> = std::iter::once(&recovery.metadata).chain(&recovery.partitions).collect();
         if self.json {
-            let shown = groups.iter().filter(|group| self.all || group.fate != Fate::Well);
+            let shown = groups.iter().filter(|group| self.all || group.action != RecoveryAction::Well);
             shown.map(|group| line(group)).try_for_each(|line| writeln!(out, "{line}"))?;
         } else {
             self.print(&mut out, &recovery, &groups)?;
@@ -120,15 +120,18 @@ impl Recover {
         }
         let heads = ["GROUP", "BROKERS", "LOG", "LAST", "OFFSETS", "COMMITTED", "OUTCOME"];
         let mut rows = vec![heads.map(str::to_owned).to_vec()];
-        for group in groups.iter().filter(|group| self.all || group.fate != Fate::Well) {
+        for group in groups.iter().filter(|group| self.all || group.action != RecoveryAction::Well) {
             rows.extend(rows_of(group));
         }
         if rows.len() > 1 {
             table(out, &rows)?;
         }
-        let count = |fate: fn(&Fate) -> bool| groups.iter().filter(|group| fate(&group.fate)).count();
-        let well = count(|fate| *fate == Fate::Well);
-        let (alone, gone) = (count(|fate| matches!(fate, Fate::Survives { .. })), count(|fate| *fate == Fate::Gone));
+        let count = |action: fn(&RecoveryAction) -> bool| groups.iter().filter(|group| action(&group.action)).count();
+        let well = count(|action| *action == RecoveryAction::Well);
+        let (alone, gone) = (
+            count(|action| matches!(action, RecoveryAction::Survives { .. })),
+            count(|action| *action == RecoveryAction::Gone),
+        );
         writeln!(out, "{well} Raft groups are healthy, {alone} continue from one log, {gone} have no surviving log")?;
         if alone > 0 {
             writeln!(out, "  acknowledged records beyond the end of such a log are lost, if there were any")?;
@@ -198,12 +201,12 @@ fn name(group: &RaftGroupReport) -> String {
     format!("{}-{}", group.topic, group.key.1)
 }
 
-fn outcome(group: &RaftGroupReport, found: Option<&Found>) -> &'static str {
-    match (group.fate, found) {
-        (Fate::Gone, _) => "no log is left",
-        (Fate::Well, _) => "unchanged",
-        (Fate::Survives { broker_id, .. }, Some(found)) if found.broker_id == broker_id => "continues alone",
-        (Fate::Survives { .. }, _) => "will be copied again",
+fn outcome(group: &RaftGroupReport, found: Option<&SurvivingLog>) -> &'static str {
+    match (group.action, found) {
+        (RecoveryAction::Gone, _) => "no log is left",
+        (RecoveryAction::Well, _) => "unchanged",
+        (RecoveryAction::Survives { broker_id, .. }, Some(found)) if found.broker_id == broker_id => "continues alone",
+        (RecoveryAction::Survives { .. }, _) => "will be copied again",
     }
 }
 
@@ -214,7 +217,7 @@ fn rows_of(group: &RaftGroupReport) -> Vec<Vec<String>> {
         let cells = [name(group), ids(&group.brokers), dash(), dash(), dash(), dash(), outcome(group, None).to_owned()];
         return vec![cells.to_vec()];
     }
-    let row = |found: &Found| {
+    let row = |found: &SurvivingLog| {
         let remains = &found.remains;
         let last = remains.last.map_or_else(dash, |(epoch, index)| format!("{epoch}/{index}"));
         let offsets = format!("{} to {}", remains.log_start_offset, remains.log_end_offset);
@@ -230,7 +233,7 @@ fn rows_of(group: &RaftGroupReport) -> Vec<Vec<String>> {
 }
 
 fn line(group: &RaftGroupReport) -> Value {
-    let log = |found: &Found| {
+    let log = |found: &SurvivingLog| {
         let remains = &found.remains;
         json!({
             "broker": found.broker_id,
@@ -244,19 +247,19 @@ fn line(group: &RaftGroupReport) -> Value {
             "failure": remains.failure,
         })
     };
-    let (fate, survivor) = match group.fate {
-        Fate::Well => ("well", None),
-        Fate::Survives { broker_id, .. } => ("survives", Some(broker_id)),
-        Fate::Gone => ("gone", None),
+    let (action, survivor) = match group.action {
+        RecoveryAction::Well => ("well", None),
+        RecoveryAction::Survives { broker_id, .. } => ("survives", Some(broker_id)),
+        RecoveryAction::Gone => ("gone", None),
     };
     json!({
         "topic": group.topic,
         "partition": group.key.1,
         "brokers": group.brokers,
         "logs": group.found.iter().map(log).collect::<Vec<_>>(),
-        "fate": fate,
+        "fate": action,
         "survivor": survivor,
-        "may_lack_records": fate == "survives",
+        "may_lack_records": action == "survives",
         "lost_offsets": group.lost().map(|(from, to)| json!([from, to - 1])),
     })
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{drain::all_topics, target::Target};
 use crate::{
-    connect::ANSWER_MAX,
+    connect::BROKER_TIMEOUT,
     failure::Failure,
     output::{self, ids, table},
 };
@@ -103,12 +103,12 @@ async fn query_cluster(admin: &Admin) -> Result<ClusterState, Failure> {
     let fenced = admin.fenced_brokers().await?;
     // These requests are optional, so that brokers and partitions are still shown for a cluster that does not support
     // them.
-    let quorum = tokio::time::timeout(ANSWER_MAX, admin.describe_quorum()).await.ok().and_then(Result::ok);
-    let moves = tokio::time::timeout(ANSWER_MAX, admin.list_partition_reassignments()).await;
+    let quorum = tokio::time::timeout(BROKER_TIMEOUT, admin.describe_quorum()).await.ok().and_then(Result::ok);
+    let moves = tokio::time::timeout(BROKER_TIMEOUT, admin.list_partition_reassignments()).await;
     let moves = moves.ok().and_then(Result::ok).unwrap_or_default();
     let topics = all_topics(admin).await?;
     let (mut damaged, mut lags, mut reached) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
-    for (broker, dirs) in admin.describe_all_log_dirs(ANSWER_MAX).await? {
+    for (broker, dirs) in admin.describe_all_log_dirs(BROKER_TIMEOUT).await? {
         let Ok(dirs) = dirs else { continue };
         reached.push(broker);
         for replica in dirs.into_iter().flat_map(|LogDir { replicas, .. }| replicas) {

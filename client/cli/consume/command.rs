@@ -9,7 +9,7 @@ use super::{
     cursor::Cursor,
     empty,
     fetching::{Source, limits},
-    follow::{FollowedPartition, Until, follow},
+    follow::{EndCondition, FollowedPartition, follow},
     group::{Membership, share},
     merge::{last, merge},
     new_partitions::NewPartitions,
@@ -155,7 +155,7 @@ impl Consume {
         let merged = merge(ranges.into_iter().map(cursor).collect(), self.reverse, &mut printer).await;
         printer.finish()?;
         merged?;
-        tracing::debug!(records = printer.printed(), "done");
+        tracing::debug!(records = printer.printed(), "finished consuming");
         Ok(())
     }
 
@@ -170,9 +170,9 @@ impl Consume {
         let mut printer = self.printer(self.max);
         let limits = limits(ranges.len(), MEMORY_BYTES, Duration::ZERO, self.isolation());
         let until = match self.to {
-            Some(Position::Offset(offset)) => Until::Offset(offset),
-            Some(Position::Time(moment)) => Until::Time(moment.resolve(now_ms)),
-            _ => Until::Forever,
+            Some(Position::Offset(offset)) => EndCondition::Offset(offset),
+            Some(Position::Time(moment)) => EndCondition::Time(moment.resolve(now_ms)),
+            _ => EndCondition::Forever,
         };
         let open = async |partition: i32, start: Start, from: i64| {
             let config = ReaderConfig { limits: limits.clone() };
@@ -228,10 +228,9 @@ impl Consume {
                 ));
             } else if range.from > range.latest {
                 let looks_like_time = crate::position::looks_like_time(range.from);
-                let meant =
-                    if looks_like_time { format!("; a time is written @{}", range.from) } else { String::new() };
+                let hint = if looks_like_time { format!("; a time is written @{}", range.from) } else { String::new() };
                 if !self.follow || looks_like_time {
-                    output::note(&format!("partition {} ends at offset {}{meant}", range.partition, range.latest));
+                    output::note(&format!("partition {} ends at offset {}{hint}", range.partition, range.latest));
                 }
             }
         }

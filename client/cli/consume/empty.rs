@@ -17,9 +17,9 @@ pub(super) async fn explain(admin: &Admin, topic: &str, ranges: &[Range], span: 
     if from.is_none() && to.is_none() {
         return;
     }
-    let asked: Vec<_> = ranges.iter().map(|range| (topic, range.partition, OffsetSpec::MaxTimestamp)).collect();
-    let answers = admin.list_offsets(&asked).await;
-    let newest = answers.into_iter().filter_map(|(_, _, found)| found.ok()?.timestamp_ms).max();
+    let requested: Vec<_> = ranges.iter().map(|range| (topic, range.partition, OffsetSpec::MaxTimestamp)).collect();
+    let responses = admin.list_offsets(&requested).await;
+    let newest = responses.into_iter().filter_map(|(_, _, found)| found.ok()?.timestamp_ms).max();
     let bound = |word: &str, ms: Option<i64>| ms.map(|ms| format!(" {word} {}", time::format(ms))).unwrap_or_default();
     // Older brokers cannot report the newest timestamp.
     let newest = match newest {

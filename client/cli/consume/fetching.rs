@@ -38,18 +38,18 @@ pub(super) struct Prefetch(Option<Pin<Box<MaybeDone<PendingFetch>>>>);
 
 impl Prefetch {
     pub(super) async fn start(&mut self, source: &Source, offset: i64) {
-        let mut asked = Box::pin(maybe_done(source.fetch(offset)));
+        let mut requested = Box::pin(maybe_done(source.fetch(offset)));
         // Polling once sends the request without waiting for the response.
-        let _ = poll!(asked.as_mut());
-        self.0 = Some(asked);
+        let _ = poll!(requested.as_mut());
+        self.0 = Some(requested);
     }
 
     /// Returns the prefetched response, or fetches from `offset` if there is none.
     pub(super) async fn take(&mut self, source: &Source, offset: i64) -> Result<Fetched, ReadError> {
-        let Some(mut asked) = self.0.take() else { return source.fetch(offset).await };
-        asked.as_mut().await;
-        match asked.as_mut().take_output() {
-            Some(answer) => answer,
+        let Some(mut requested) = self.0.take() else { return source.fetch(offset).await };
+        requested.as_mut().await;
+        match requested.as_mut().take_output() {
+            Some(response) => response,
             None => source.fetch(offset).await,
         }
     }

@@ -16,12 +16,12 @@ pub(super) struct FollowedPartition {
     pub reader: Reader,
     /// Records below this offset are skipped.
     pub from: i64,
-    pub until: Until,
+    pub until: EndCondition,
 }
 
 /// Where following a partition ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Until {
+pub(super) enum EndCondition {
     Forever,
     /// At this offset.
     Offset(i64),
@@ -29,7 +29,7 @@ pub(super) enum Until {
     Time(i64),
 }
 
-impl Until {
+impl EndCondition {
     fn is_reached(self, next: i64) -> bool {
         matches!(self, Self::Offset(offset) if next >= offset)
     }
@@ -100,9 +100,11 @@ mod tests {
     fn the_end_is_exclusive() {
         let record =
             |offset, timestamp_ms| Record { offset, timestamp_ms, key: None, value: None, headers: Vec::new() };
-        assert!(!Until::Offset(5).ends_before(&record(4, 0)) && Until::Offset(5).ends_before(&record(5, 0)));
-        assert!(Until::Offset(5).is_reached(5) && !Until::Offset(5).is_reached(4));
-        assert!(!Until::Time(9).ends_before(&record(0, 8)) && Until::Time(9).ends_before(&record(0, 9)));
-        assert!(!Until::Forever.is_reached(i64::MAX));
+        assert!(
+            !EndCondition::Offset(5).ends_before(&record(4, 0)) && EndCondition::Offset(5).ends_before(&record(5, 0))
+        );
+        assert!(EndCondition::Offset(5).is_reached(5) && !EndCondition::Offset(5).is_reached(4));
+        assert!(!EndCondition::Time(9).ends_before(&record(0, 8)) && EndCondition::Time(9).ends_before(&record(0, 9)));
+        assert!(!EndCondition::Forever.is_reached(i64::MAX));
     }
 }

@@ -63,9 +63,9 @@ pub(super) async fn resolve(
     isolation: Isolation,
 ) -> Result<Vec<Range>, Failure> {
     let ask = async |spec: OffsetSpec| -> Result<Vec<ListedOffset>, Failure> {
-        let asked: Vec<_> = partitions.iter().map(|partition| (topic, *partition, spec)).collect();
-        let answers = admin.list_offsets_for(&asked, isolation).await;
-        answers.into_iter().map(|(_, _, offset)| offset.map_err(Failure::from)).collect()
+        let requested: Vec<_> = partitions.iter().map(|partition| (topic, *partition, spec)).collect();
+        let responses = admin.list_offsets_for(&requested, isolation).await;
+        responses.into_iter().map(|(_, _, offset)| offset.map_err(Failure::from)).collect()
     };
     let earliest = ask(OffsetSpec::Earliest).await?;
     let latest = ask(OffsetSpec::Latest).await?;

@@ -115,8 +115,8 @@ async fn group_progress(admin: &Admin, group: GroupDescription) -> Result<GroupP
         .map(|(topic, partition)| (topic.as_str(), *partition))
         .chain(readers.keys().map(|(topic, partition)| (topic.as_str(), *partition)))
         .collect();
-    let asked: Vec<_> = all.iter().map(|(topic, partition)| (*topic, *partition, OffsetSpec::Latest)).collect();
-    let ends = admin.list_offsets(&asked).await;
+    let requested: Vec<_> = all.iter().map(|(topic, partition)| (*topic, *partition, OffsetSpec::Latest)).collect();
+    let ends = admin.list_offsets(&requested).await;
     let progress = ends.into_iter().map(|(topic, partition, end)| Progress {
         offset: committed.get(&(&topic, partition)).copied(),
         end: end.ok().and_then(|end| end.offset),
@@ -191,16 +191,16 @@ impl GroupProgress {
         let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
         for progress in &self.partitions {
             let member = progress.member.and_then(|index| members.get(index));
-            let said = |text: fn(&GroupMember) -> &str| member.map_or("-", text).to_owned();
+            let cell = |text: fn(&GroupMember) -> &str| member.map_or("-", text).to_owned();
             rows.push(vec![
                 format!("  {}", progress.topic),
                 progress.partition.to_string(),
                 known(progress.offset),
                 known(progress.end),
                 known(progress.lag()),
-                said(|member| &member.id),
-                said(|member| &member.host),
-                said(|member| &member.client_id),
+                cell(|member| &member.id),
+                cell(|member| &member.host),
+                cell(|member| &member.client_id),
             ]);
         }
         if rows.len() > 1 {

@@ -32,11 +32,11 @@ pub(super) async fn partitions(
     let names: Vec<_> = topics.iter().map(String::as_str).collect();
     let mut found = BTreeMap::new();
     for (name, described) in admin.describe_topics(&names).await? {
-        let there: BTreeSet<i32> = described?.partitions.iter().map(|partition| partition.partition).collect();
-        if let Some(missing) = only.iter().find(|partition| !there.contains(partition)) {
+        let existing: BTreeSet<i32> = described?.partitions.iter().map(|partition| partition.partition).collect();
+        if let Some(missing) = only.iter().find(|partition| !existing.contains(partition)) {
             return Err(Failure::new(format!("topic {name} has no partition {missing}")));
         }
-        for partition in there.into_iter().filter(|partition| only.is_empty() || only.contains(partition)) {
+        for partition in existing.into_iter().filter(|partition| only.is_empty() || only.contains(partition)) {
             let place = (name.clone(), partition);
             let offset = committed.get(&place).copied().flatten();
             found.insert(place, offset);
@@ -53,9 +53,10 @@ pub(super) async fn plan(
     now_ms: i64,
 ) -> Result<Vec<Change>, Failure> {
     let ask = async |spec: OffsetSpec| -> Result<Vec<Option<i64>>, Failure> {
-        let asked: Vec<_> = partitions.keys().map(|(topic, partition)| (topic.as_str(), *partition, spec)).collect();
-        let answers = admin.list_offsets(&asked).await;
-        answers.into_iter().map(|(_, _, found)| Ok(found?.offset)).collect()
+        let requested: Vec<_> =
+            partitions.keys().map(|(topic, partition)| (topic.as_str(), *partition, spec)).collect();
+        let responses = admin.list_offsets(&requested).await;
+        responses.into_iter().map(|(_, _, found)| Ok(found?.offset)).collect()
     };
     let (earliest, latest) = (ask(OffsetSpec::Earliest).await?, ask(OffsetSpec::Latest).await?);
     let wanted = match to {

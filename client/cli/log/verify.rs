@@ -50,19 +50,19 @@ impl Verify {
         let mut out = output::stdout();
         let recovered = read_journal(&directory);
         let mut good = true;
-        let mut tell = |verdict: Verdict| {
+        let mut print_verdict = |verdict: Verdict| {
             good &= verdict.ok;
             let line = if self.json { verdict.object.to_string() } else { verdict.text };
             writeln!(out, "{line}").and_then(|()| out.flush())
         };
         if let Some(recovered) = &recovered {
-            tell(journal(recovered))?;
+            print_verdict(journal(recovered))?;
         }
         if directory.whole {
-            tell(meta(directory.node_id()))?;
+            print_verdict(meta(directory.node_id()))?;
         }
         for dir in &directory.partitions {
-            tell(partition(&audit(&directory, dir, coverage(recovered.as_ref(), dir))?))?;
+            print_verdict(partition(&audit(&directory, dir, coverage(recovered.as_ref(), dir))?))?;
         }
         if good {
             return Ok(());

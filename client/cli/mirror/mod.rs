@@ -3,7 +3,6 @@
 mod adopt;
 mod check;
 mod command;
-mod ends;
 mod file;
 mod limit;
 mod options;
@@ -13,10 +12,11 @@ mod resume;
 mod reverse;
 mod run;
 mod seek;
+mod selection;
 mod spinner;
 mod status;
 mod verify;
 
 pub(crate) use command::MirrorCommand;
-pub(crate) use ends::selection;
 pub(crate) use options::bytes_per_second;
+pub(crate) use selection::selection;

@@ -61,7 +61,7 @@ pub(super) async fn connect_to(config: ClientConfig, option: &str) -> Result<Cli
 }
 
 #[derive(Debug, Clone, Args)]
-pub(super) struct Tuning {
+pub(super) struct TuningOptions {
     /// Limit on the bytes sent per second, such as 500kB, 2MiB or 10Mbit; `tidemark mirror limit` changes it later
     #[arg(long, value_name = "RATE", value_parser = bytes_per_second)]
     bandwidth: Option<u64>,
@@ -70,7 +70,7 @@ pub(super) struct Tuning {
     metrics: Option<SocketAddr>,
 }
 
-impl Tuning {
+impl TuningOptions {
     /// Sets the bandwidth limit, and starts to serve the metrics if that was requested.
     pub async fn apply(&self, bandwidth: &Bandwidth, metrics: &Metrics) -> Result<(), Failure> {
         bandwidth.set(self.bandwidth);

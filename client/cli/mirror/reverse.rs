@@ -8,7 +8,7 @@ use tidemark_client::{Client, admin::MirrorState};
 use tidemark_mirror::{MirrorConfig, Reversal, reverse};
 
 use super::{
-    options::{Security, Tuning, connect_to},
+    options::{Security, TuningOptions, connect_to},
     spinner::with_spinner,
 };
 use crate::{
@@ -52,7 +52,7 @@ pub(crate) struct Reverse {
     #[arg(long)]
     prepare_only: bool,
     #[command(flatten)]
-    tuning: Tuning,
+    tuning: TuningOptions,
     /// Print the result of the preparation as a JSON object
     #[arg(long)]
     json: bool,

@@ -6,9 +6,9 @@ use clap::{Args, ValueEnum};
 use tidemark_mirror::{Bandwidth, Metrics, MirrorConfig, Mode, run_file, run_with_mode};
 
 use super::{
-    ends::selection,
     file::{failed, load},
-    options::{Security, Tuning},
+    options::{Security, TuningOptions},
+    selection::selection,
 };
 use crate::{
     address,
@@ -70,7 +70,7 @@ pub(crate) struct Run {
     #[arg(long)]
     name: Option<String>,
     #[command(flatten)]
-    tuning: Tuning,
+    tuning: TuningOptions,
     /// How events are written to stderr
     #[arg(long, value_enum, default_value_t)]
     log_format: LogFormat,

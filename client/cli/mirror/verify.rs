@@ -2,11 +2,11 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemark_mirror::{Difference, Verified, verify};
+use tidemark_mirror::{Difference, VerifyReport, verify};
 
 use super::{
-    ends::Topics,
     options::{Security, connect_to},
+    selection::Topics,
     spinner::with_spinner,
 };
 use crate::{address, failure::Failure, output};
@@ -66,7 +66,7 @@ impl Verify {
     }
 }
 
-fn print(verified: &Verified) -> Result<(), Failure> {
+fn print(verified: &VerifyReport) -> Result<(), Failure> {
     for (topic, partition, gap) in &verified.gaps {
         let last = gap.to - 1;
         output::print_line(&format!(
@@ -79,13 +79,13 @@ fn print(verified: &Verified) -> Result<(), Failure> {
         let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
         output::print_line(&format!("{place} differs{at}: {what}"))?;
     }
-    let Verified { topics, partitions, offsets, to_come, differences, .. } = verified;
+    let VerifyReport { topics, partitions, offsets, to_come, differences, .. } = verified;
     let found = if differences.is_empty() { "equal" } else { "different" };
     let compared = format!("{found}: {offsets} offsets in {partitions} partitions of {topics} topics were compared");
     Ok(output::print_line(&format!("{compared}, {to_come} are not copied yet"))?)
 }
 
-fn line(verified: &Verified) -> serde_json::Value {
+fn line(verified: &VerifyReport) -> serde_json::Value {
     let differences: Vec<_> = verified
         .differences
         .iter()

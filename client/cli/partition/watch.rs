@@ -10,7 +10,7 @@ use tidemark_client::{
 use tokio::time::Instant;
 
 use crate::{
-    connect::ANSWER_MAX,
+    connect::BROKER_TIMEOUT,
     failure::Failure,
     output::{self, LinePrinter, ids},
 };
@@ -96,7 +96,7 @@ async fn print_progress(
     print_line: LinePrinter,
 ) -> Result<(), Failure> {
     // A broker may be restarting. The next report tries again.
-    let Ok(dirs) = admin.describe_all_log_dirs(ANSWER_MAX).await else { return Ok(()) };
+    let Ok(dirs) = admin.describe_all_log_dirs(BROKER_TIMEOUT).await else { return Ok(()) };
     let held: BTreeMap<i32, Option<Vec<LogDir>>> = dirs.into_iter().map(|(broker, dirs)| (broker, dirs.ok())).collect();
     let mine =
         |one: &&OngoingMove| open.iter().any(|other| other.topic == one.topic && other.partition == one.partition);
@@ -117,8 +117,8 @@ async fn print_progress(
             Some(_) => None,
         });
         let gone = (!one.removing.is_empty()).then(|| format!("{} will be removed", ids(&one.removing)));
-        let said: Vec<String> = progress.chain(gone).collect();
-        print_line(&format!("partition {}-{}: {}", one.topic, one.partition, said.join(", ")))?;
+        let parts: Vec<String> = progress.chain(gone).collect();
+        print_line(&format!("partition {}-{}: {}", one.topic, one.partition, parts.join(", ")))?;
     }
     Ok(())
 }

@@ -102,7 +102,7 @@ impl Produce {
     async fn produce(self, source: Source) -> Result<(), Failure> {
         let begun = Instant::now();
         let client = self.bootstrap.client().await?;
-        self.look_for_topic(&client).await?;
+        self.note_missing_topic(&client).await?;
         let mut retention = Retention::new(client.clone(), &self.topic);
         let producer = Producer::new(client, self.config());
         let (typed, is_message) = (source.typed, source.whole);
@@ -122,7 +122,7 @@ impl Produce {
             if self.json_result { deliveries.json().to_string() } else { deliveries.summary(self.acks != Acks::None) };
         output::print_line(&result)?;
         retention.check(deliveries.oldest_ms()).await;
-        tracing::debug!(records = deliveries.records(), seconds = took, "done");
+        tracing::debug!(records = deliveries.records(), seconds = took, "finished producing");
         if let Some(failure) = if is_message { deliveries.failure_of_message() } else { deliveries.failure() } {
             return Err(failure);
         }
@@ -132,7 +132,7 @@ impl Produce {
 
     /// Prints a note if the topic does not exist, so that a typing error is noticed. The broker's
     /// `auto.create.topics.enable` decides whether it is created.
-    async fn look_for_topic(&self, client: &Client) -> Result<(), Failure> {
+    async fn note_missing_topic(&self, client: &Client) -> Result<(), Failure> {
         let unknown = |error: &ClientError| {
             error.kafka_error().is_some_and(|error| error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
         };

@@ -248,9 +248,9 @@ mod tests {
         }
         deliveries.note(13, 1, at(0, Some(1)));
         deliveries.last = 13;
-        let told = deliveries.failure().unwrap().to_string();
-        assert!(told.contains("lines 2, 5 to 7, 12: topic t has no partition 2"), "{told}");
-        assert!(told.contains("after line 13; all others"), "{told}");
+        let message = deliveries.failure().unwrap().to_string();
+        assert!(message.contains("lines 2, 5 to 7, 12: topic t has no partition 2"), "{message}");
+        assert!(message.contains("after line 13; all others"), "{message}");
     }
 
     #[test]
@@ -266,14 +266,17 @@ mod tests {
         deliveries.last = 200_000;
         (1..72_121).for_each(|line| deliveries.note(line, 1, at(0, None)));
         (72_121..=200_000).for_each(|line| deliveries.note(line, 1, Err(timeout(0))));
-        let told = deliveries.failure().unwrap().to_string();
-        assert!(told.contains("lines 72121 to 200000: ") && told.contains("continue from line 72121, "), "{told}");
+        let message = deliveries.failure().unwrap().to_string();
+        assert!(
+            message.contains("lines 72121 to 200000: ") && message.contains("continue from line 72121, "),
+            "{message}"
+        );
         // Every second line went to a partition without a leader.
         let mut deliveries = Deliveries::new("t");
         (1..=1000).for_each(|line| deliveries.note(line, 1, if line % 2 == 0 { Err(timeout(1)) } else { at(0, None) }));
-        let told = deliveries.failure().unwrap().to_string();
-        assert!(told.contains("lines 2, 4, 6, 8, 10, 12, 14, 16 and 492 more: "), "{told}");
-        assert!(told.contains("continue from line 2, ") && told.contains("duplicated"), "{told}");
+        let message = deliveries.failure().unwrap().to_string();
+        assert!(message.contains("lines 2, 4, 6, 8, 10, 12, 14, 16 and 492 more: "), "{message}");
+        assert!(message.contains("continue from line 2, ") && message.contains("duplicated"), "{message}");
     }
 
     #[test]
@@ -283,9 +286,9 @@ mod tests {
         let mut deliveries = Deliveries::new("t");
         deliveries.note(1, 2_000_000, Err(refused));
         let command = "`tidemark topic config set t max.message.bytes=2000896`";
-        for told in [deliveries.failure(), deliveries.failure_of_message()] {
-            let told = told.unwrap().to_string();
-            assert!(told.contains(command), "{told}");
+        for message in [deliveries.failure(), deliveries.failure_of_message()] {
+            let message = message.unwrap().to_string();
+            assert!(message.contains(command), "{message}");
         }
     }
 }

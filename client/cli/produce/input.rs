@@ -145,7 +145,7 @@ mod tests {
                     records.extend(chunk.records);
                     total += chunk.bytes;
                 }
-                Err(said) => failure = Some(said.to_string()),
+                Err(message) => failure = Some(message.to_string()),
             }
         }
         (records, total, failure)

@@ -43,8 +43,8 @@ fn object(line: &[u8]) -> Result<Fields<'_>, String> {
         _ if cause.is_data() => "not a JSON object".to_owned(),
         _ => {
             // The parser sees one line at a time, so its line number is always 1.
-            let said = cause.to_string();
-            let why = said.rsplit_once(" at line ").map_or(said.as_str(), |(why, _)| why);
+            let message = cause.to_string();
+            let why = message.rsplit_once(" at line ").map_or(message.as_str(), |(why, _)| why);
             format!("invalid JSON: {why} at column {}", cause.column())
         }
     })
@@ -250,7 +250,7 @@ mod tests {
                 r#"{"topic":"x","key":"k","value":"v","headers":[{"key":"a","value":"1"}],"timestamp":1795428000000}"#.into(),
                 vec![headers[0].clone()],
             ),
-            // the HTTP bridge
+            // The HTTP bridge.
             (
                 r#"{"offset":3,"timestamp":1795428000000,"key":"aw==","key_encoding":"base64","value":"v","value_encoding":"text","headers":[]}"#
                     .into(),
@@ -285,8 +285,8 @@ mod tests {
             (r#"{"value":"","timestamp":"noon"}"#, "not a time"),
         ];
         for (line, reason) in cases {
-            let said = read(line).expect_err(line);
-            assert!(said.contains(reason), "{line}: {said}");
+            let message = read(line).expect_err(line);
+            assert!(message.contains(reason), "{line}: {message}");
         }
     }
 }

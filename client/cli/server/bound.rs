@@ -14,7 +14,7 @@ use crate::failure::Failure;
 
 /// Open ports.
 #[derive(Debug)]
-pub(super) struct Bound {
+pub(super) struct BoundPorts {
     /// One socket for each configured listener, and the address that it is bound to.
     pub kafka: Vec<(Listener, SocketAddr)>,
     pub http: Option<(Listener, SocketAddr)>,
@@ -22,7 +22,7 @@ pub(super) struct Bound {
 }
 
 /// Binds all configured ports.
-pub(super) fn bind(config: &Config) -> Result<Bound, Failure> {
+pub(super) fn bind(config: &Config) -> Result<BoundPorts, Failure> {
     check_advertised(config)?;
     // Kafka ports refuse connections until the broker is ready, so that clients use another broker in the meantime.
     let flag = if config.security.has_only_default_listener() { "--listen" } else { "the setting `listeners`" };
@@ -33,7 +33,7 @@ pub(super) fn bind(config: &Config) -> Result<Bound, Failure> {
     let raft = config.cluster.as_ref().map(|cluster| cluster.raft_listener);
     let raft = raft.map(|address| open(Listener::bind, address, "other brokers", "--raft")).transpose()?;
     let http = http.transpose()?;
-    Ok(Bound { kafka, http, raft: raft.map(|(listener, _)| listener) })
+    Ok(BoundPorts { kafka, http, raft: raft.map(|(listener, _)| listener) })
 }
 
 pub(super) fn open(

@@ -120,8 +120,8 @@ mod tests {
             ("tidemark.http.rest.dialect", "karapace"),
             ("tidemark.http.trusted.proxies", "proxy"),
         ] {
-            let said = resolve(&[(key, value)]).unwrap_err().to_string();
-            assert!(said.contains(key) && said.contains(value), "{said}");
+            let message = resolve(&[(key, value)]).unwrap_err().to_string();
+            assert!(message.contains(key) && message.contains(value), "{message}");
         }
     }
 }

@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use super::{
     banner::Banner,
-    bound::{self, Bound},
+    bound::{self, BoundPorts},
     connector::connector,
     http, http_host,
-    mirror::{self, Mirroring},
+    mirror::{self, EmbeddedMirror},
     settings::{self, key_value},
     signals,
 };
@@ -125,8 +125,8 @@ impl Server {
         for key in &config.unknown {
             tracing::warn!(key, "ignoring an unknown setting");
         }
-        let mirroring = Mirroring::resolve(config.mirror.as_ref())?;
-        let Bound { kafka, http, raft } = bound::bind(&config)?;
+        let mirroring = EmbeddedMirror::resolve(config.mirror.as_ref())?;
+        let BoundPorts { kafka, http, raft } = bound::bind(&config)?;
         let (kafka, addresses): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
         let stopped = signals::watch()?;
         let disk = disk::for_broker(&config.storage.dir).map_err(Failure::new)?;
@@ -140,8 +140,8 @@ impl Server {
         let banner = Banner::new(&config, &addresses, http.as_ref().map(|(_, address)| *address), begun.elapsed());
         // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
-        let said = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
-        let _ = said.and_then(|()| out.flush());
+        let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
+        let _ = printed.and_then(|()| out.flush());
         drop(out);
         let brokers = |principal| connector(&node.local_connector(), principal, Ipv4Addr::LOCALHOST.into());
         let metrics_page = mirror::metrics_page(mirroring.as_ref(), node.metrics_page());

@@ -4,7 +4,7 @@ use std::{io, net::IpAddr, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use tidemark_bridge_http::{
-    Accepted, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls,
+    AcceptedConnection, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls,
 };
 use tidemark_server::{
     auth::{Login, Principal},
@@ -60,10 +60,10 @@ fn identity(login: &Login) -> Identity {
 struct BrokerTls(TlsAcceptor);
 
 impl Tls for BrokerTls {
-    fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<Accepted>> {
+    fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
         Box::pin(async move {
             let (stream, login) = self.0.accept(stream).await?;
-            Ok(Accepted { stream: Box::new(stream), address, identity: login.as_ref().map(identity) })
+            Ok(AcceptedConnection { stream: Box::new(stream), address, identity: login.as_ref().map(identity) })
         })
     }
 }
@@ -143,10 +143,10 @@ impl Peers for BrokerPeers {
         })
     }
 
-    fn accept(&self) -> BoxFuture<'_, Option<Accepted>> {
+    fn accept(&self) -> BoxFuture<'_, Option<AcceptedConnection>> {
         Box::pin(async {
             let (stream, principal, address) = self.incoming.lock().await.recv().await?;
-            Some(Accepted {
+            Some(AcceptedConnection {
                 stream: Box::new(stream),
                 address,
                 identity: Some(identity(&Login { principal, expires_ms: None })),

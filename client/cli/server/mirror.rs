@@ -22,14 +22,14 @@ use crate::{
 const CLIENT_ID: &str = "tidemark-mirror";
 
 /// The mirror that a broker is configured to run.
-pub(super) struct Mirroring {
+pub(super) struct EmbeddedMirror {
     target: ClientConfig,
     config: MirrorConfig,
 }
 
 /// Appends the mirror's metrics, if there is a mirror, to the broker's page.
 pub(super) fn metrics_page(
-    mirroring: Option<&Mirroring>,
+    mirroring: Option<&EmbeddedMirror>,
     page: impl Fn() -> String + Send + Sync + 'static,
 ) -> MetricsPage {
     match mirroring.map(|mirroring| mirroring.config.metrics.clone()) {
@@ -38,7 +38,7 @@ pub(super) fn metrics_page(
     }
 }
 
-impl Mirroring {
+impl EmbeddedMirror {
     /// Checks the settings. Returns `None` if they name no target.
     pub fn resolve(settings: Option<&MirrorSettings>) -> Result<Option<Self>, Failure> {
         let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth }) = settings else { return Ok(None) };

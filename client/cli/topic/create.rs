@@ -81,12 +81,12 @@ impl Create {
 
     /// `topic` is `None` if the topic already existed.
     fn object(&self, name: &str, topic: Option<&CreatedTopic>) -> Value {
-        let said = |number: i32| Some(number).filter(|number| *number >= 0);
+        let if_known = |number: i32| Some(number).filter(|number| *number >= 0);
         json!({
             "topic": name,
             "created": topic.is_some() && !self.dry_run,
-            "partitions": topic.and_then(|topic| said(topic.partitions)),
-            "replication_factor": topic.and_then(|topic| said(topic.replication_factor.into())),
+            "partitions": topic.and_then(|topic| if_known(topic.partitions)),
+            "replication_factor": topic.and_then(|topic| if_known(topic.replication_factor.into())),
         })
     }
 

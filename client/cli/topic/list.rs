@@ -8,7 +8,7 @@ use serde_json::json;
 use tidemark_client::{Admin, admin::TopicListing};
 
 use crate::{
-    connect::{ANSWER_MAX, Bootstrap},
+    connect::{BROKER_TIMEOUT, Bootstrap},
     failure::Failure,
     output::{self, table},
 };
@@ -82,7 +82,7 @@ async fn sizes(admin: &Admin) -> Result<BTreeMap<String, u64>, Failure> {
         output::note(&format!("warning: broker {} is down: its replicas are not counted", broker.id));
     }
     let mut sizes = BTreeMap::new();
-    for (broker, dirs) in admin.describe_all_log_dirs(ANSWER_MAX).await? {
+    for (broker, dirs) in admin.describe_all_log_dirs(BROKER_TIMEOUT).await? {
         match dirs {
             Ok(dirs) => dirs.into_iter().flat_map(|dir| dir.replicas).for_each(|replica| {
                 *sizes.entry(replica.topic).or_default() += u64::try_from(replica.size_bytes).unwrap_or(0);

@@ -92,7 +92,7 @@ impl Abort {
                         writeln!(out, "{line}")?;
                     } else {
                         describe::print(&mut out, &transaction)?;
-                        let said = if done {
+                        let message = if done {
                             "aborted"
                         } else if is_open {
                             "open"
@@ -101,7 +101,7 @@ impl Abort {
                         } else {
                             "nothing is open"
                         };
-                        writeln!(out, "  {said}")?;
+                        writeln!(out, "  {message}")?;
                     }
                     ended.unwrap_or(Ok(()))
                 }
@@ -155,15 +155,15 @@ impl Abort {
     }
 
     async fn partitions(&self, admin: &Admin, topic: &str) -> Result<Vec<i32>, Failure> {
-        let mut there = Vec::new();
+        let mut existing = Vec::new();
         for (_, described) in admin.describe_topics(&[topic]).await? {
-            there.extend(described?.partitions.iter().map(|partition| partition.partition));
+            existing.extend(described?.partitions.iter().map(|partition| partition.partition));
         }
-        if let Some(missing) = self.partition.iter().find(|partition| !there.contains(partition)) {
+        if let Some(missing) = self.partition.iter().find(|partition| !existing.contains(partition)) {
             return Err(Failure::new(format!("topic {topic} has no partition {missing}")));
         }
-        there.retain(|partition| self.partition.is_empty() || self.partition.contains(partition));
-        Ok(there)
+        existing.retain(|partition| self.partition.is_empty() || self.partition.contains(partition));
+        Ok(existing)
     }
 
     fn verdict(&self, open: &OpenTransaction, now_ms: i64) -> Verdict {
@@ -172,7 +172,7 @@ impl Abort {
             Some(offset) if offset == open.start_offset => Verdict::End,
             Some(_) => Verdict::Leave,
             None if open.transactional_id.is_some() => Verdict::Leave,
-            None if u128::try_from(idle_ms).unwrap_or(0) < self.older_than.as_millis() => Verdict::Young,
+            None if u128::try_from(idle_ms).unwrap_or(0) < self.older_than.as_millis() => Verdict::TooRecent,
             None => Verdict::End,
         }
     }
@@ -191,16 +191,16 @@ impl Abort {
                     "producer_epoch": producer.producer_epoch,
                     "last_timestamp": producer.last_timestamp_ms,
                     "transactional_id": transactional_id,
-                    "hangs": transactional_id.is_none() && *verdict != Verdict::Young,
+                    "hangs": transactional_id.is_none() && *verdict != Verdict::TooRecent,
                     "done": done,
                 });
                 writeln!(out, "{line}")?;
                 continue;
             }
-            let who = match (verdict, transactional_id) {
+            let actor = match (verdict, transactional_id) {
                 _ if *done => "aborted".to_owned(),
                 (Verdict::End, _) => "this command, with --yes".to_owned(),
-                (Verdict::Young, _) => "nobody yet: it is younger than --older-than".to_owned(),
+                (Verdict::TooRecent, _) => "nobody yet: it is younger than --older-than".to_owned(),
                 (Verdict::Leave, Some(id)) => format!("the coordinator of {id}"),
                 (Verdict::Leave, None) => "nobody".to_owned(),
             };
@@ -211,7 +211,7 @@ impl Abort {
                 producer.producer_id.to_string(),
                 producer.producer_epoch.to_string(),
                 time::format(producer.last_timestamp_ms),
-                who,
+                actor,
             ]);
         }
         if rows.len() > 1 {
@@ -226,6 +226,6 @@ impl Abort {
 enum Verdict {
     End,
     /// No coordinator tracks the transaction, but it is too recent to be sure that it hangs.
-    Young,
+    TooRecent,
     Leave,
 }

@@ -83,8 +83,8 @@ fn an_escape_that_names_no_character_is_refused_with_its_line() {
         let refused = parse(format!("ok=1\n{text}").as_bytes()).expect_err(text);
         assert_eq!(refused.line, 2, "{text}");
     }
-    let said = parse(br"a=C:\users").unwrap_err().to_string();
-    assert_eq!(said, r"line 1: \us is not the code of a character; write a literal backslash as \\");
+    let message = parse(br"a=C:\users").unwrap_err().to_string();
+    assert_eq!(message, r"line 1: \us is not the code of a character; write a literal backslash as \\");
 }
 
 proptest! {

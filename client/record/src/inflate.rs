@@ -63,9 +63,9 @@ impl<'a> Inflater<'a> {
     /// The data is corrupt, or the output exceeds the limit.
     pub fn read(&mut self, buf: &mut [u8]) -> Result<usize, CompressionError> {
         // Reading one byte beyond the limit detects that it is exceeded.
-        let room = buf.len().min(self.left.saturating_add(1));
+        let len_max = buf.len().min(self.left.saturating_add(1));
         let codec = self.codec;
-        let buf = &mut buf[..room];
+        let buf = &mut buf[..len_max];
         let read = match &mut self.source {
             Source::Plain(rest) => rest.read(buf),
             Source::Gzip(decoder) => decoder.read(buf),
@@ -207,13 +207,13 @@ mod tests {
         let text: Vec<u8> = (0..300_000_u32).map(|n| (n / 50) as u8).collect();
         for mode in [BlockMode::Independent, BlockMode::Linked] {
             for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB] {
-                for (checked, told) in [(false, None), (true, Some(text.len() as u64))] {
+                for (checked, declared_size) in [(false, None), (true, Some(text.len() as u64))] {
                     let info = FrameInfo::new()
                         .block_mode(mode)
                         .block_size(size)
                         .block_checksums(checked)
                         .content_checksum(checked)
-                        .content_size(told);
+                        .content_size(declared_size);
                     let mut writer = FrameEncoder::with_frame_info(info, Vec::new());
                     writer.write_all(&text).unwrap();
                     let mut bytes = writer.finish().unwrap();
@@ -234,15 +234,15 @@ mod tests {
     fn zstd_frames_are_read_with_and_without_a_size_and_at_every_level() {
         let text = b"some text that comes again and again ".repeat(3000);
         for level in [-7, 1, 3, 19, 20, 22] {
-            for told in [Some(text.len() as u64), None] {
+            for declared_size in [Some(text.len() as u64), None] {
                 let mut encoder = zstd::stream::write::Encoder::new(Vec::new(), level).unwrap();
-                encoder.set_pledged_src_size(told).unwrap();
+                encoder.set_pledged_src_size(declared_size).unwrap();
                 encoder.write_all(&text).unwrap();
                 let bytes = encoder.finish().unwrap();
                 assert_eq!(all(Compression::Zstd, &bytes).unwrap(), text, "level {level}");
             }
         }
-        // a frame that asks for a window of 1 TiB
+        // A frame that asks for a window of 1 TiB.
         let greedy = [0x28, 0xb5, 0x2f, 0xfd, 0x00, 0xf0, 1, 0, 0];
         assert!(all(Compression::Zstd, &greedy).is_err());
     }

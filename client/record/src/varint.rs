@@ -17,7 +17,8 @@ pub fn read_i64(bytes: &mut &[u8]) -> Option<i64> {
     Some((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }
 
-/// Reads a plain unsigned 32-bit integer, as flexible request versions use; `None` if the bytes end, after 5 bytes or above 32 bits.
+/// Reads a plain unsigned 32-bit integer, as flexible request versions use; `None` if the bytes end, after 5 bytes or
+/// above 32 bits.
 #[inline]
 pub fn read_u32(bytes: &mut &[u8]) -> Option<u32> {
     match read_short(bytes) {

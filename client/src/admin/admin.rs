@@ -47,23 +47,23 @@ impl Admin {
         F: Future<Output = Result<Answers<T>, ClientError>>,
     {
         let mut backoff = Backoff::new(self.cluster().retry());
-        let mut answers = ask(owned(names)).await?;
+        let mut responses = ask(owned(names)).await?;
         loop {
             let refused: Vec<&String> =
-                answers.iter().filter(|answer| is_over_quota(answer)).map(|(name, _)| name).collect();
+                responses.iter().filter(|response| is_over_quota(response)).map(|(name, _)| name).collect();
             let open: Vec<&str> = names.iter().copied().filter(|name| refused.iter().any(|one| *one == name)).collect();
             if open.is_empty() || backoff.pause(()).await.is_err() {
-                return Ok(answers);
+                return Ok(responses);
             }
             // If the retry fails as a whole, the earlier results remain valid.
-            let Ok(again) = ask(owned(&open)).await else { return Ok(answers) };
-            answers.retain(|answer| !is_over_quota(answer));
-            answers.extend(again);
+            let Ok(again) = ask(owned(&open)).await else { return Ok(responses) };
+            responses.retain(|response| !is_over_quota(response));
+            responses.extend(again);
         }
     }
 
     /// Runs a read-only operation and retries it after retriable errors.
-    pub(super) async fn repeated<T, F>(&self, ask: impl Fn() -> F) -> Result<T, ClientError>
+    pub(super) async fn with_retries<T, F>(&self, ask: impl Fn() -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<T, ClientError>>,
     {
@@ -78,7 +78,7 @@ impl Admin {
 
     /// Sends a read-only request to any broker, with retries.
     pub(super) async fn query<C: Call + Clone>(&self, request: &C) -> Result<C::Response, ClientError> {
-        self.repeated(|| async { self.cluster().any().await?.call(|_| request.clone()).await }).await
+        self.with_retries(|| async { self.cluster().any().await?.call(|_| request.clone()).await }).await
     }
 
     /// The timeout that the broker is given for a change.
@@ -92,8 +92,8 @@ fn owned(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-fn is_over_quota<T>((_, answer): &(String, Result<T, KafkaError>)) -> bool {
-    answer.as_ref().is_err_and(|error| error.code == KafkaError::THROTTLING_QUOTA_EXCEEDED)
+fn is_over_quota<T>((_, response): &(String, Result<T, KafkaError>)) -> bool {
+    response.as_ref().is_err_and(|error| error.code == KafkaError::THROTTLING_QUOTA_EXCEEDED)
 }
 
 /// Converts the error code of a request about one broker.
@@ -123,13 +123,13 @@ where
 /// Sorts results into request order. A missing result becomes an error, and a repeated name gets its result again.
 pub(super) fn in_order<'a, T: Clone>(
     names: impl Iterator<Item = &'a str>,
-    answers: Answers<T>,
+    responses: Answers<T>,
     subject: impl Fn(&str) -> Subject,
 ) -> Outcomes<T> {
-    let answers: HashMap<String, Result<T, KafkaError>> = answers.into_iter().collect();
+    let responses: HashMap<String, Result<T, KafkaError>> = responses.into_iter().collect();
     let find = |name: &str| {
-        let answer = answers.get(name).cloned().unwrap_or_else(|| Err(left_out()));
-        (name.to_owned(), answer.map_err(|error| ClientError::kafka(subject(name), error)))
+        let response = responses.get(name).cloned().unwrap_or_else(|| Err(left_out()));
+        (name.to_owned(), response.map_err(|error| ClientError::kafka(subject(name), error)))
     };
     names.map(find).collect()
 }
@@ -165,11 +165,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_throttled_items_are_retried() {
         let admin = Client::connect(FakeCluster::new().config()).await.unwrap().admin();
-        let asked = Mutex::new(Vec::new());
-        let answers = admin.within_quota(&["a", "b", "c"], |names: Vec<String>| {
-            let mut asked = asked.lock().unwrap();
-            asked.push(names.join(" "));
-            let refuse = |name: &String| match (name.as_str(), asked.len()) {
+        let requested = Mutex::new(Vec::new());
+        let responses = admin.within_quota(&["a", "b", "c"], |names: Vec<String>| {
+            let mut requested = requested.lock().unwrap();
+            requested.push(names.join(" "));
+            let refuse = |name: &String| match (name.as_str(), requested.len()) {
                 ("a", _) => Ok(()),
                 ("b", 1) => Err(KafkaError::new(KafkaError::TOPIC_ALREADY_EXISTS)),
                 (_, 3) => Ok(()),
@@ -177,17 +177,17 @@ mod tests {
             };
             std::future::ready(Ok(names.iter().map(|name| (name.clone(), refuse(name))).collect()))
         });
-        let mut answers = answers.await.unwrap();
-        answers.sort_by(|one, other| one.0.cmp(&other.0));
-        let fine: Vec<bool> = answers.iter().map(|(_, answer)| answer.is_ok()).collect();
-        assert_eq!(fine, [true, false, true]);
-        assert_eq!(*asked.lock().unwrap(), ["a b c", "c", "c"]);
+        let mut responses = responses.await.unwrap();
+        responses.sort_by(|one, other| one.0.cmp(&other.0));
+        let succeeded: Vec<bool> = responses.iter().map(|(_, response)| response.is_ok()).collect();
+        assert_eq!(succeeded, [true, false, true]);
+        assert_eq!(*requested.lock().unwrap(), ["a b c", "c", "c"]);
     }
 
     #[test]
     fn a_duplicate_name_gets_two_results() {
-        let answers = vec![("a".to_owned(), Ok(1)), ("b".to_owned(), Err(KafkaError::new(3)))];
-        let found = in_order(["b", "a", "a", "c"].into_iter(), answers, |name| Subject::Topic(name.to_owned()));
+        let responses = vec![("a".to_owned(), Ok(1)), ("b".to_owned(), Err(KafkaError::new(3)))];
+        let found = in_order(["b", "a", "a", "c"].into_iter(), responses, |name| Subject::Topic(name.to_owned()));
         let found: Vec<_> = found.into_iter().map(|(_, found)| found.ok()).collect();
         assert_eq!(found, [None, Some(1), Some(1), None]);
     }

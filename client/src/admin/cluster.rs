@@ -35,7 +35,7 @@ pub type LogDirOutcomes = Vec<(i32, Result<Vec<LogDir>, ClientError>)>;
 /// A log directory of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDir {
-    /// Its path on the broker.
+    /// The path of the directory on the broker.
     pub path: String,
     /// The size of the volume, if the broker reports it.
     pub total_bytes: Option<i64>,
@@ -67,11 +67,11 @@ impl Admin {
     /// The request failed.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
         // Metadata has the same information as DescribeCluster, and every broker supports it.
-        let answer = self.repeated(|| async { self.cluster().describe(Some(&[])).await }).await?;
-        let mut brokers = answer.brokers;
+        let response = self.with_retries(|| async { self.cluster().describe(Some(&[])).await }).await?;
+        let mut brokers = response.brokers;
         brokers.sort_by_key(|broker| broker.id);
-        let cluster_id = answer.cluster_id.unwrap_or_default();
-        Ok(ClusterDescription { cluster_id, controller_id: answer.controller, brokers })
+        let cluster_id = response.cluster_id.unwrap_or_default();
+        Ok(ClusterDescription { cluster_id, controller_id: response.controller, brokers })
     }
 
     /// Describes the log directories of all live brokers concurrently. A broker that takes longer than `wait_max` times
@@ -81,7 +81,7 @@ impl Admin {
     /// The brokers could not be listed. Each broker also has its own result.
     pub async fn describe_all_log_dirs(&self, wait_max: Duration) -> Result<LogDirOutcomes, ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
-        let asked = brokers.into_iter().map(|broker| async move {
+        let calls = brokers.into_iter().map(|broker| async move {
             let dirs = timeout(wait_max, self.describe_log_dirs(broker.id)).await;
             let late = |_| ClientError::Timeout {
                 address: broker.address(),
@@ -90,7 +90,7 @@ impl Admin {
             };
             (broker.id, dirs.map_err(late).and_then(|dirs| dirs))
         });
-        Ok(join_all(asked).await)
+        Ok(join_all(calls).await)
     }
 
     /// The log directories of one broker with all they hold.
@@ -100,11 +100,11 @@ impl Admin {
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, ClientError> {
         let subject = || Subject::Named(format!("broker {broker}"));
         let build = |_| DescribeLogDirsRequest::default().with_topics(None);
-        let answer = self.repeated(|| async { self.cluster().broker(broker).await?.call(build).await }).await?;
-        if let Some(error) = KafkaError::from_code(answer.error_code) {
+        let response = self.with_retries(|| async { self.cluster().broker(broker).await?.call(build).await }).await?;
+        if let Some(error) = KafkaError::from_code(response.error_code) {
             return Err(ClientError::kafka(subject(), error));
         }
-        answer.results.into_iter().map(|dir| read_dir(dir, subject)).collect()
+        response.results.into_iter().map(|dir| read_dir(dir, subject)).collect()
     }
 }
 

@@ -138,13 +138,13 @@ impl Admin {
                 .with_configuration_keys(None);
             DescribeConfigsRequest::default().with_resources(vec![wanted])
         };
-        let answer = self.repeated(|| async { self.connection_for(resource).await?.call(build).await }).await?;
-        let answers = answer.results.into_iter().map(|result| {
+        let response = self.with_retries(|| async { self.connection_for(resource).await?.call(build).await }).await?;
+        let responses = response.results.into_iter().map(|result| {
             let entries = result.configs.into_iter().map(entry).collect();
             (result.resource_name.to_string(), outcome(result.error_code, result.error_message, entries))
         });
         let name = resource.name();
-        Ok(in_order(std::iter::once(name.as_str()), answers.collect(), |_| resource.subject()))
+        Ok(in_order(std::iter::once(name.as_str()), responses.collect(), |_| resource.subject()))
     }
 
     /// Changes configs of one resource, all or none; others stay as they are.
@@ -164,13 +164,13 @@ impl Admin {
                 .with_configs(changes.iter().map(alterable).collect());
             IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only)
         };
-        let answer = unless_done(self.cluster(), || self.connection_for(resource), build).await?;
-        let answers = answer
+        let response = unless_done(self.cluster(), || self.connection_for(resource), build).await?;
+        let responses = response
             .responses
             .into_iter()
             .map(|result| (result.resource_name.to_string(), outcome(result.error_code, result.error_message, ())));
         let name = resource.name();
-        let outcomes = in_order(std::iter::once(name.as_str()), answers.collect(), |_| resource.subject());
+        let outcomes = in_order(std::iter::once(name.as_str()), responses.collect(), |_| resource.subject());
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 use super::{
     Admin, PartitionOutcomes,
     admin::{outcome, topic_name},
-    offsets::{Asked, from_leaders},
+    offsets::{PartitionQueries, from_leaders},
 };
 
 /// The end of an epoch in a log.
@@ -26,21 +26,21 @@ pub struct EpochEnd {
 impl Admin {
     /// Asks each partition's leader for the end of an epoch. The result is `None` for an epoch outside its log.
     pub async fn end_offsets_of_epochs(&self, epochs: &[(&str, i32, i32)]) -> PartitionOutcomes<Option<EpochEnd>> {
-        let topic = |name: &str, asked: &BTreeMap<i32, i32>| {
+        let topic = |name: &str, requested: &BTreeMap<i32, i32>| {
             let partition = |(&partition, &epoch): (&i32, &i32)| {
                 OffsetForLeaderPartition::default().with_partition(partition).with_leader_epoch(epoch)
             };
-            let partitions = asked.iter().map(partition).collect();
+            let partitions = requested.iter().map(partition).collect();
             OffsetForLeaderTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
         };
-        let build = |asked: &Asked<'_, i32>| {
+        let build = |requested: &PartitionQueries<'_, i32>| {
             // Replica id -1 identifies a consumer.
             OffsetForLeaderEpochRequest::default()
                 .with_replica_id(BrokerId(-1))
-                .with_topics(asked.iter().map(|(name, asked)| topic(name, asked)).collect())
+                .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
         };
-        let read = |answer: OffsetForLeaderEpochResponse| {
-            let results = answer.topics.into_iter().flat_map(|topic| {
+        let read = |response: OffsetForLeaderEpochResponse| {
+            let results = response.topics.into_iter().flat_map(|topic| {
                 let name = topic.topic.to_string();
                 topic.partitions.into_iter().map(move |partition| {
                     (name.clone(), (partition.partition, outcome(partition.error_code, None, end(&partition))))

@@ -21,11 +21,11 @@ use super::{
 };
 use crate::{
     ClientError, KafkaError,
-    coordinator::{Again, Coordinator},
+    coordinator::{Coordinator, RetryPolicy},
     error::Subject,
 };
 
-/// First version of OffsetFetch that asks for groups.
+/// The first version of OffsetFetch that takes a list of groups.
 const GROUPS_SINCE: i16 = 8;
 /// First version of OffsetFetch that can wait for open transactions.
 const STABLE_SINCE: i16 = 7;
@@ -106,9 +106,9 @@ impl Admin {
             });
             OffsetDeleteRequest::default().with_group_id(group_id(group)).with_topics(topics.collect())
         };
-        let answers = self.of_group(group, Again::Always, build, |_, answer| {
-            outcome(answer.error_code, None, ())?;
-            let topics = answer.topics.iter().flat_map(|topic| {
+        let responses = self.of_group(group, RetryPolicy::Always, build, |_, response| {
+            outcome(response.error_code, None, ())?;
+            let topics = response.topics.iter().flat_map(|topic| {
                 let code = |one: &OffsetDeleteResponsePartition| {
                     ((topic.name.to_string(), one.partition_index), one.error_code)
                 };
@@ -116,7 +116,7 @@ impl Admin {
             });
             unless_moving(topics.collect())
         });
-        Ok(in_order(partitions.iter().copied(), &answers.await?))
+        Ok(in_order(partitions.iter().copied(), &responses.await?))
     }
 }
 
@@ -130,13 +130,13 @@ pub(crate) async fn committed_offsets(
         let request = OffsetFetchRequest::default().with_require_stable(stable && version >= STABLE_SINCE);
         match version {
             GROUPS_SINCE.. => {
-                let asked = OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
-                request.with_groups(vec![asked])
+                let requested = OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
+                request.with_groups(vec![requested])
             }
             _ => request.with_group_id(group_id(group)).with_topics(None),
         }
     };
-    let mut offsets = coordinator.ask(Again::Always, build, |_, answer| committed(answer)).await?;
+    let mut offsets = coordinator.ask(RetryPolicy::Always, build, |_, response| committed(response)).await?;
     offsets.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     Ok(offsets)
 }
@@ -145,7 +145,7 @@ pub(crate) async fn committed_offsets(
 pub(crate) async fn commit_offsets(
     coordinator: &Coordinator,
     group: &str,
-    who: &Committer,
+    committer: &Committer,
     offsets: &[CommittedOffset],
 ) -> Result<PartitionOutcomes<()>, ClientError> {
     let build = |_| {
@@ -162,20 +162,20 @@ pub(crate) async fn commit_offsets(
         });
         OffsetCommitRequest::default()
             .with_group_id(group_id(group))
-            .with_generation_id_or_member_epoch(who.generation)
-            .with_member_id(text(&who.member_id))
-            .with_group_instance_id(who.instance_id.as_deref().map(text))
+            .with_generation_id_or_member_epoch(committer.generation)
+            .with_member_id(text(&committer.member_id))
+            .with_group_instance_id(committer.instance_id.as_deref().map(text))
             .with_topics(topics.collect())
     };
-    let answers = coordinator.ask(Again::Always, build, |_, answer| {
-        let topics = answer.topics.iter().flat_map(|topic| {
+    let responses = coordinator.ask(RetryPolicy::Always, build, |_, response| {
+        let topics = response.topics.iter().flat_map(|topic| {
             let code =
                 |one: &OffsetCommitResponsePartition| ((topic.name.to_string(), one.partition_index), one.error_code);
             topic.partitions.iter().map(code).collect::<Vec<_>>()
         });
         unless_moving(topics.collect())
     });
-    Ok(in_order(offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition)), &answers.await?))
+    Ok(in_order(offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition)), &responses.await?))
 }
 
 /// Error codes by topic and partition.
@@ -190,14 +190,14 @@ fn unless_moving(codes: Codes) -> Result<Codes, KafkaError> {
     }
 }
 
-fn in_order<'a>(asked: impl Iterator<Item = (&'a str, i32)>, codes: &Codes) -> PartitionOutcomes<()> {
+fn in_order<'a>(requested: impl Iterator<Item = (&'a str, i32)>, codes: &Codes) -> PartitionOutcomes<()> {
     let result = |(topic, partition): (&str, i32)| {
-        let said = codes.get(&(topic.to_owned(), partition));
-        let result = said.map_or_else(|| Err(left_out()), |code| outcome(*code, None, ()));
+        let reported = codes.get(&(topic.to_owned(), partition));
+        let result = reported.map_or_else(|| Err(left_out()), |code| outcome(*code, None, ()));
         let subject = || Subject::Partition(topic.to_owned(), partition);
         (topic.to_owned(), partition, result.map_err(|error| ClientError::kafka(subject(), error)))
     };
-    asked.map(result).collect()
+    requested.map(result).collect()
 }
 
 pub(crate) fn by_topic<'a, T>(partitions: impl Iterator<Item = (&'a str, T)>) -> BTreeMap<&'a str, Vec<T>> {
@@ -206,8 +206,8 @@ pub(crate) fn by_topic<'a, T>(partitions: impl Iterator<Item = (&'a str, T)>) ->
     topics
 }
 
-fn committed(answer: OffsetFetchResponse) -> Result<Vec<CommittedOffset>, KafkaError> {
-    outcome(answer.error_code, None, ())?;
+fn committed(response: OffsetFetchResponse) -> Result<Vec<CommittedOffset>, KafkaError> {
+    outcome(response.error_code, None, ())?;
     let mut offsets = Vec::new();
     let mut take = |topic: &str, partition: i32, offset: i64, epoch: i32, metadata: Option<StrBytes>| {
         offsets.push(CommittedOffset {
@@ -218,13 +218,13 @@ fn committed(answer: OffsetFetchResponse) -> Result<Vec<CommittedOffset>, KafkaE
             metadata: metadata.unwrap_or_default().to_string(),
         });
     };
-    for topic in answer.topics {
+    for topic in response.topics {
         for one in topic.partitions {
             outcome(one.error_code, None, ())?;
             take(&topic.name, one.partition_index, one.committed_offset, one.committed_leader_epoch, one.metadata);
         }
     }
-    for group in answer.groups {
+    for group in response.groups {
         outcome(group.error_code, None, ())?;
         for topic in group.topics {
             for one in topic.partitions {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     ClientError, KafkaError,
-    coordinator::{Again, Coordinator},
+    coordinator::{Coordinator, RetryPolicy},
     error::Subject,
     wire::{
         Call,
@@ -35,7 +35,7 @@ pub struct GroupListing {
     pub state: Option<String>,
     /// The type, such as `classic` or `consumer`, if the broker reports it.
     pub group_type: Option<String>,
-    /// Node id of the broker that coordinates it.
+    /// The node id of the group coordinator.
     pub coordinator: i32,
 }
 
@@ -51,7 +51,7 @@ pub struct GroupDescription {
     /// The assignor, such as `range`, or empty without an assignment. With the consumer protocol it is the broker's
     /// assignor.
     pub protocol: String,
-    /// Node id of the broker that coordinates it.
+    /// The node id of the group coordinator.
     pub coordinator: i32,
     /// The members, sorted by id.
     pub members: Vec<GroupMember>,
@@ -73,15 +73,15 @@ pub struct GroupMember {
 }
 
 impl Admin {
-    /// Returns the node id of a group's coordinator, once that broker has confirmed that this client may read the group.
-    /// The group need not exist, and the call does not create it.
+    /// Returns the node id of a group's coordinator, once that broker has confirmed that this client may read the
+    /// group. The group need not exist, and the call does not create it.
     ///
     /// # Errors
     /// GROUP_AUTHORIZATION_FAILED (30), or an error that any request can have.
     pub async fn group_coordinator(&self, group: &str) -> Result<i32, ClientError> {
         // A heartbeat without a member id needs the same permission as a join, and changes nothing.
         let build = |_| HeartbeatRequest::default().with_group_id(group_id(group)).with_generation_id(-1);
-        self.of_group(group, Again::Always, build, |node_id, response| match response.error_code {
+        self.of_group(group, RetryPolicy::Always, build, |node_id, response| match response.error_code {
             KafkaError::UNKNOWN_MEMBER_ID | KafkaError::GROUP_ID_NOT_FOUND => Ok(node_id),
             code => outcome(code, None, node_id),
         })
@@ -96,7 +96,7 @@ impl Admin {
         let brokers = self.describe_cluster().await?.brokers;
         let mut groups = Vec::new();
         for broker in brokers {
-            groups.extend(self.repeated(|| self.groups_of(broker.id)).await?);
+            groups.extend(self.with_retries(|| self.groups_of(broker.id)).await?);
         }
         groups.sort_by(|one: &GroupListing, other| one.group.cmp(&other.group));
         Ok(groups)
@@ -104,8 +104,8 @@ impl Admin {
 
     async fn groups_of(&self, broker: i32) -> Result<Vec<GroupListing>, ClientError> {
         let connection = self.cluster().broker(broker).await?;
-        let answer = connection.call(|_| ListGroupsRequest::default()).await?;
-        listed(answer, broker).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
+        let response = connection.call(|_| ListGroupsRequest::default()).await?;
+        listed(response, broker).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
     }
 
     /// Describes groups of any type. An unknown group is GROUP_ID_NOT_FOUND (69), or has the state `Dead` on older
@@ -114,8 +114,8 @@ impl Admin {
         let mut outcomes = Vec::with_capacity(groups.len());
         for group in groups {
             let build = |_| DescribeGroupsRequest::default().with_groups(vec![group_id(group)]);
-            let described = self.of_group(group, Again::Always, build, |coordinator, answer| {
-                let described = answer.groups.into_iter().next().ok_or_else(left_out)?;
+            let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
+                let described = response.groups.into_iter().next().ok_or_else(left_out)?;
                 outcome(described.error_code, described.error_message.clone(), describe(described, coordinator))
             });
             let described = match described.await {
@@ -135,11 +135,11 @@ impl Admin {
             return Some(Ok(described));
         }
         let build = |_| ListGroupsRequest::default();
-        let find = |coordinator, answer| {
-            let found = listed(answer, coordinator)?.into_iter().find(|listed| listed.group == group);
+        let find = |coordinator, response| {
+            let found = listed(response, coordinator)?.into_iter().find(|listed| listed.group == group);
             found.ok_or_else(|| KafkaError::new(KafkaError::GROUP_ID_NOT_FOUND))
         };
-        let listed = self.of_group(group, Again::Always, build, find).await.ok()?;
+        let listed = self.of_group(group, RetryPolicy::Always, build, find).await.ok()?;
         if listed.protocol_type == share_groups::PROTOCOL_TYPE {
             return Some(self.describe_share_group(group).await);
         }
@@ -156,8 +156,8 @@ impl Admin {
     /// Describes a group that uses the consumer protocol (KIP-848).
     async fn describe_consumers(&self, group: &str) -> Result<GroupDescription, ClientError> {
         let build = |_| ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
-        let described = self.of_group(group, Again::Always, build, |coordinator, answer| {
-            let described = answer.groups.into_iter().next().ok_or_else(left_out)?;
+        let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
+            let described = response.groups.into_iter().next().ok_or_else(left_out)?;
             outcome(described.error_code, described.error_message.clone(), describe_consumers(described, coordinator))
         });
         described.await
@@ -168,8 +168,8 @@ impl Admin {
         let mut outcomes = Vec::with_capacity(groups.len());
         for group in groups {
             let build = |_| DeleteGroupsRequest::default().with_groups_names(vec![group_id(group)]);
-            let deleted = self.of_group(group, Again::IfRefused, build, |_, answer| {
-                let deleted = answer.results.into_iter().next().ok_or_else(left_out)?;
+            let deleted = self.of_group(group, RetryPolicy::IfRefused, build, |_, response| {
+                let deleted = response.results.into_iter().next().ok_or_else(left_out)?;
                 outcome(deleted.error_code, None, ())
             });
             outcomes.push(((*group).to_owned(), deleted.await));
@@ -181,7 +181,7 @@ impl Admin {
     pub(super) async fn of_group<C: Call, T>(
         &self,
         group: &str,
-        again: Again,
+        again: RetryPolicy,
         build: impl Fn(i16) -> C,
         read: impl Fn(i32, C::Response) -> Result<T, KafkaError>,
     ) -> Result<T, ClientError> {
@@ -198,14 +198,14 @@ fn is_not_found(error: &ClientError) -> bool {
 }
 
 /// The groups that a broker coordinates.
-fn listed(answer: ListGroupsResponse, coordinator: i32) -> Result<Vec<GroupListing>, KafkaError> {
-    outcome(answer.error_code, None, ())?;
-    let said = |text: String| Some(text).filter(|text| !text.is_empty());
-    let listing = answer.groups.into_iter().map(|group| GroupListing {
+fn listed(response: ListGroupsResponse, coordinator: i32) -> Result<Vec<GroupListing>, KafkaError> {
+    outcome(response.error_code, None, ())?;
+    let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
+    let listing = response.groups.into_iter().map(|group| GroupListing {
         group: group.group_id.to_string(),
         protocol_type: group.protocol_type.to_string(),
-        state: said(group.group_state.to_string()),
-        group_type: said(group.group_type.to_string()),
+        state: non_empty(group.group_state.to_string()),
+        group_type: non_empty(group.group_type.to_string()),
         coordinator,
     });
     Ok(listing.collect())

@@ -133,8 +133,8 @@ impl Admin {
     /// The request failed, with [`ClientError::UnsupportedVersion`] if the cluster does not support copies.
     pub async fn describe_mirrors(&self, topics: &[&str]) -> Result<Vec<MirroredTopic>, ClientError> {
         let build = || DescribeMirrorsRequest { topics: topics.iter().map(|name| named(name)).collect() };
-        let answer = self.repeated(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
-        Ok(answer.topics.into_iter().map(read).collect())
+        let response = self.with_retries(|| async { call(&self.cluster().any().await?, &build()).await }).await?;
+        Ok(response.topics.into_iter().map(read).collect())
     }
 
     /// Makes a writable topic a read-only copy of `source`. Mirrors leave it alone until [`Self::end_reversal`].
@@ -178,7 +178,7 @@ impl Admin {
             let partitions = offsets.iter().map(|&next_offset| MirroredOffset { next_offset }).collect();
             let request = ReportMirroredRequest { topic_id: *topic_id, partitions };
             let response =
-                self.repeated(|| async { call(&self.cluster().controller().await?, &request).await }).await?;
+                self.with_retries(|| async { call(&self.cluster().controller().await?, &request).await }).await?;
             outcome(response.error_code, None, ())
                 .map_err(|error| ClientError::kafka(Subject::Named(format!("topic with id {topic_id}")), error))?;
         }
@@ -201,8 +201,8 @@ impl Admin {
                 connected => break connected?,
             }
         };
-        let answer = call(&connection, &request).await?;
-        let outcomes = answer.topics.into_iter().map(|topic| {
+        let response = call(&connection, &request).await?;
+        let outcomes = response.topics.into_iter().map(|topic| {
             let message = topic.error_message.clone().map(Into::into);
             let (name, error_code) = (topic.topic.clone(), topic.error_code);
             let read = outcome(error_code, message, ()).map(|()| read(topic));

@@ -23,7 +23,7 @@ use crate::{
     wire::Call,
 };
 
-/// Which offset is asked for.
+/// The offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// The log start offset.
@@ -47,7 +47,7 @@ pub struct ListedOffset {
     pub leader_epoch: Option<i32>,
 }
 
-/// One result per partition asked for, in the order asked.
+/// One result per requested partition, in the order of the request.
 pub type PartitionOutcomes<T> = Vec<(String, i32, Result<T, ClientError>)>;
 
 impl OffsetSpec {
@@ -80,19 +80,19 @@ impl Admin {
 
     /// Deletes the records below an offset in each partition, or all for -1. Returns the new log start offsets.
     pub async fn delete_records(&self, partitions: &[(&str, i32, i64)]) -> PartitionOutcomes<i64> {
-        let topic = |name: &str, asked: &BTreeMap<i32, i64>| {
+        let topic = |name: &str, requested: &BTreeMap<i32, i64>| {
             let partition = |(&partition, &offset): (&i32, &i64)| {
                 DeleteRecordsPartition::default().with_partition_index(partition).with_offset(offset)
             };
-            let partitions = asked.iter().map(partition).collect();
+            let partitions = requested.iter().map(partition).collect();
             DeleteRecordsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
         };
-        let build = |asked: &Asked<'_, i64>| {
-            let topics = asked.iter().map(|(name, asked)| topic(name, asked)).collect();
+        let build = |requested: &PartitionQueries<'_, i64>| {
+            let topics = requested.iter().map(|(name, requested)| topic(name, requested)).collect();
             DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(self.timeout_ms())
         };
-        let read = |answer: DeleteRecordsResponse| {
-            let results = answer.topics.into_iter().flat_map(|topic| {
+        let read = |response: DeleteRecordsResponse| {
+            let results = response.topics.into_iter().flat_map(|topic| {
                 let result = |partition: DeleteRecordsPartitionResult| {
                     (partition.partition_index, outcome(partition.error_code, None, partition.low_watermark))
                 };
@@ -105,7 +105,7 @@ impl Admin {
     }
 }
 
-/// One offset of one partition.
+/// Looks up one offset of one partition.
 pub(crate) async fn list_offset(
     cluster: &Cluster,
     topic: &str,
@@ -123,21 +123,21 @@ pub(crate) async fn list_offsets(
     partitions: &[(&str, i32, OffsetSpec)],
     isolation: Isolation,
 ) -> PartitionOutcomes<ListedOffset> {
-    let topic = |name: &str, asked: &BTreeMap<i32, OffsetSpec>| {
+    let topic = |name: &str, requested: &BTreeMap<i32, OffsetSpec>| {
         let partition = |(&partition, spec): (&i32, &OffsetSpec)| {
             ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(spec.code())
         };
-        let partitions = asked.iter().map(partition).collect();
+        let partitions = requested.iter().map(partition).collect();
         ListOffsetsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
     };
-    let build = |asked: &Asked<'_, OffsetSpec>| {
+    let build = |requested: &PartitionQueries<'_, OffsetSpec>| {
         ListOffsetsRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
-            .with_topics(asked.iter().map(|(name, asked)| topic(name, asked)).collect())
+            .with_topics(requested.iter().map(|(name, requested)| topic(name, requested)).collect())
     };
-    let read = |answer: ListOffsetsResponse| {
-        let results = answer.topics.into_iter().flat_map(|topic| {
+    let read = |response: ListOffsetsResponse| {
+        let results = response.topics.into_iter().flat_map(|topic| {
             let name = topic.name.to_string();
             topic.partitions.into_iter().map(move |partition| (name.clone(), listed(&partition)))
         });
@@ -156,14 +156,14 @@ fn listed(partition: &ListOffsetsPartitionResponse) -> (i32, Result<ListedOffset
 }
 
 /// The arguments of one request by topic and partition. Brokers reject a request that repeats a partition.
-pub(super) type Asked<'a, Q> = BTreeMap<&'a str, BTreeMap<i32, Q>>;
+pub(super) type PartitionQueries<'a, Q> = BTreeMap<&'a str, BTreeMap<i32, Q>>;
 pub(super) type Answers<T> = Vec<(String, (i32, Result<T, KafkaError>))>;
 
 /// Sends a request to each partition's leader, and retries the partitions with retriable errors.
 pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
     cluster: &Cluster,
     questions: &[(&'a str, i32, Q)],
-    build: impl Fn(&Asked<'a, Q>) -> C,
+    build: impl Fn(&PartitionQueries<'a, Q>) -> C,
     read: impl Fn(C::Response) -> Answers<T>,
 ) -> PartitionOutcomes<T> {
     let mut results: Vec<_> = questions.iter().map(|(topic, partition, _)| Err(missing(topic, *partition))).collect();
@@ -171,15 +171,15 @@ pub(super) async fn from_leaders<'a, Q: Copy, T, C: Call>(
     let mut open: Vec<usize> = (0..questions.len()).collect();
     while !open.is_empty() {
         for ((leader, _), places) in rounds(cluster, questions, &open, &mut results).await {
-            let mut asked = Asked::new();
+            let mut requested = PartitionQueries::new();
             for &(topic, partition, question) in places.iter().filter_map(|at| questions.get(*at)) {
-                asked.entry(topic).or_default().insert(partition, question);
+                requested.entry(topic).or_default().insert(partition, question);
             }
-            let answers = async { cluster.broker(leader).await?.call(|_| build(&asked)).await };
-            let mut answers = answers.await.map(&read);
+            let responses = async { cluster.broker(leader).await?.call(|_| build(&requested)).await };
+            let mut responses = responses.await.map(&read);
             for at in places {
                 if let (Some((topic, partition, _)), Some(result)) = (questions.get(at), results.get_mut(at)) {
-                    *result = pick(&mut answers, topic, *partition);
+                    *result = pick(&mut responses, topic, *partition);
                 }
             }
         }
@@ -218,10 +218,10 @@ async fn rounds<Q, T>(
 }
 
 /// Takes one partition's result out of a response.
-fn pick<T>(answers: &mut Result<Answers<T>, ClientError>, topic: &str, partition: i32) -> Result<T, ClientError> {
-    let answers = answers.as_mut().map_err(|error| error.clone())?;
-    let at = answers.iter().position(|(answered, (number, _))| answered == topic && *number == partition);
-    let (_, (_, result)) = at.map(|at| answers.swap_remove(at)).ok_or_else(|| missing(topic, partition))?;
+fn pick<T>(responses: &mut Result<Answers<T>, ClientError>, topic: &str, partition: i32) -> Result<T, ClientError> {
+    let responses = responses.as_mut().map_err(|error| error.clone())?;
+    let at = responses.iter().position(|(results, (number, _))| results == topic && *number == partition);
+    let (_, (_, result)) = at.map(|at| responses.swap_remove(at)).ok_or_else(|| missing(topic, partition))?;
     result.map_err(|error| ClientError::kafka(Subject::Partition(topic.to_owned(), partition), error))
 }
 

@@ -3,7 +3,7 @@
 use kafka_protocol::messages::{
     AddRaftVoterRequest, BrokerId, DescribeClusterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest,
     UnregisterBrokerRequest,
-    describe_quorum_request::{PartitionData as AskedPartition, TopicData as AskedTopic},
+    describe_quorum_request::{PartitionData as RequestedPartition, TopicData as RequestedTopic},
     describe_quorum_response::{DescribeQuorumResponse, PartitionData, ReplicaState},
 };
 
@@ -56,16 +56,16 @@ impl Admin {
     /// # Errors
     /// The request failed or the broker rejected it.
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
-        self.repeated(|| self.quorum_of_leader()).await
+        self.with_retries(|| self.quorum_of_leader()).await
     }
 
     async fn quorum_of_leader(&self) -> Result<QuorumDescription, ClientError> {
-        let said = ask_quorum(&self.cluster().any().await?).await?;
-        let Some(leader) = said.leader_id else { return Ok(said) };
+        let quorum = query_quorum(&self.cluster().any().await?).await?;
+        let Some(leader) = quorum.leader_id else { return Ok(quorum) };
         // Only the leader knows the progress of the other replicas.
         match self.cluster().broker(leader).await {
-            Ok(connection) => ask_quorum(&connection).await,
-            Err(_) => Ok(said),
+            Ok(connection) => query_quorum(&connection).await,
+            Err(_) => Ok(quorum),
         }
     }
 
@@ -76,14 +76,14 @@ impl Admin {
     /// The request failed or the broker rejected it.
     pub async fn fenced_brokers(&self) -> Result<Vec<Broker>, ClientError> {
         let build = |version| DescribeClusterRequest::default().with_include_fenced_brokers(version >= FENCED_SINCE);
-        let asked = self.repeated(|| async { self.cluster().any().await?.call(build).await }).await;
-        let answer = match asked {
+        let result = self.with_retries(|| async { self.cluster().any().await?.call(build).await }).await;
+        let response = match result {
             Err(ClientError::UnsupportedVersion { .. }) => return Ok(Vec::new()),
-            asked => asked?,
+            result => result?,
         };
-        outcome(answer.error_code, answer.error_message, ())
+        outcome(response.error_code, response.error_message, ())
             .map_err(|error| ClientError::kafka(Subject::Cluster, error))?;
-        let mut fenced: Vec<Broker> = answer
+        let mut fenced: Vec<Broker> = response
             .brokers
             .into_iter()
             .filter(|broker| broker.is_fenced)
@@ -107,8 +107,8 @@ impl Admin {
             let request = AddRaftVoterRequest::default().with_cluster_id(None).with_timeout_ms(self.timeout_ms());
             request.with_voter_id(broker).with_voter_directory_id(directory_id)
         };
-        let answer = self.command(build).await?;
-        of_broker(broker, answer.error_code, answer.error_message)
+        let response = self.command(build).await?;
+        of_broker(broker, response.error_code, response.error_message)
     }
 
     /// Makes a voter an observer. A nil `directory_id` means its current directory.
@@ -120,8 +120,8 @@ impl Admin {
             let request = RemoveRaftVoterRequest::default().with_cluster_id(None);
             request.with_voter_id(broker).with_voter_directory_id(directory_id)
         };
-        let answer = self.command(build).await?;
-        of_broker(broker, answer.error_code, answer.error_message)
+        let response = self.command(build).await?;
+        of_broker(broker, response.error_code, response.error_message)
     }
 
     /// Removes a broker's registration. Its replicas stay assigned, and a broker that still runs registers again.
@@ -129,24 +129,24 @@ impl Admin {
     /// # Errors
     /// The request failed or the broker rejected it.
     pub async fn unregister_broker(&self, broker: i32) -> Result<(), ClientError> {
-        let answer = self.command(|_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker))).await?;
-        of_broker(broker, answer.error_code, answer.error_message)
+        let response = self.command(|_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker))).await?;
+        of_broker(broker, response.error_code, response.error_message)
     }
 }
 
-async fn ask_quorum(connection: &Connection) -> Result<QuorumDescription, ClientError> {
+async fn query_quorum(connection: &Connection) -> Result<QuorumDescription, ClientError> {
     let build = |_| {
-        let topic = AskedTopic::default()
+        let topic = RequestedTopic::default()
             .with_topic_name(topic_name(METADATA_TOPIC))
-            .with_partitions(vec![AskedPartition::default()]);
+            .with_partitions(vec![RequestedPartition::default()]);
         DescribeQuorumRequest::default().with_topics(vec![topic])
     };
     read_quorum(connection.call(build).await?).map_err(|error| ClientError::kafka(Subject::Cluster, error))
 }
 
-fn read_quorum(answer: DescribeQuorumResponse) -> Result<QuorumDescription, KafkaError> {
-    outcome(answer.error_code, answer.error_message, ())?;
-    let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+fn read_quorum(response: DescribeQuorumResponse) -> Result<QuorumDescription, KafkaError> {
+    outcome(response.error_code, response.error_message, ())?;
+    let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let partition = partitions.next().ok_or_else(left_out)?;
     let PartitionData { error_code, error_message, leader_id, leader_epoch, high_watermark, .. } = partition;
     outcome(error_code, error_message, ())?;

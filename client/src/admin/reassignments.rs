@@ -43,7 +43,7 @@ pub struct OngoingMove {
     pub removing: Vec<i32>,
 }
 
-type Answered = BTreeMap<(String, i32), Result<(), KafkaError>>;
+type PartitionResults = BTreeMap<(String, i32), Result<(), KafkaError>>;
 
 impl Admin {
     /// Starts or cancels reassignments. They continue after the response; see [`Self::list_partition_reassignments`].
@@ -59,18 +59,18 @@ impl Admin {
                 .with_timeout_ms(self.timeout_ms())
                 .with_topics(reassignable(moves))
         };
-        let answer = self.command(build).await?;
-        whole(answer.error_code, answer.error_message)?;
+        let response = self.command(build).await?;
+        whole(response.error_code, response.error_message)?;
         moves.iter().for_each(|one| self.cluster().invalidate(&one.topic));
-        let mut answered = Answered::new();
-        for topic in answer.responses {
+        let mut results = PartitionResults::new();
+        for topic in response.responses {
             let name = topic.name.to_string();
             for partition in topic.partitions {
                 let result = outcome(partition.error_code, partition.error_message, ());
-                answered.insert((name.clone(), partition.partition_index), result);
+                results.insert((name.clone(), partition.partition_index), result);
             }
         }
-        Ok(asked_for(moves.iter().map(|one| (one.topic.as_str(), one.partition)), &answered))
+        Ok(in_request_order(moves.iter().map(|one| (one.topic.as_str(), one.partition)), &results))
     }
 
     /// The moves that are under way.
@@ -80,10 +80,10 @@ impl Admin {
     pub async fn list_partition_reassignments(&self) -> Result<Vec<OngoingMove>, ClientError> {
         let build =
             |_| ListPartitionReassignmentsRequest::default().with_timeout_ms(self.timeout_ms()).with_topics(None);
-        let answer = self.repeated(|| async { self.cluster().controller().await?.call(build).await }).await?;
-        whole(answer.error_code, answer.error_message)?;
+        let response = self.with_retries(|| async { self.cluster().controller().await?.call(build).await }).await?;
+        whole(response.error_code, response.error_message)?;
         let ids = |brokers: Vec<BrokerId>| brokers.into_iter().map(|broker| broker.0).collect();
-        let moves = answer.topics.into_iter().flat_map(|topic| {
+        let moves = response.topics.into_iter().flat_map(|topic| {
             let name = topic.name.to_string();
             topic.partitions.into_iter().map(move |partition| OngoingMove {
                 topic: name.clone(),
@@ -111,20 +111,20 @@ impl Admin {
                 .with_topic_partitions(partitions.map(electable))
                 .with_timeout_ms(self.timeout_ms())
         };
-        let answer = self.command(build).await?;
-        whole(answer.error_code, None)?;
-        let mut answered = Answered::new();
-        for topic in answer.replica_election_results {
+        let response = self.command(build).await?;
+        whole(response.error_code, None)?;
+        let mut results = PartitionResults::new();
+        for topic in response.replica_election_results {
             let name = topic.topic.to_string();
             self.cluster().invalidate(&name);
             for partition in topic.partition_result {
                 let result = outcome(partition.error_code, partition.error_message, ());
-                answered.insert((name.clone(), partition.partition_id), result);
+                results.insert((name.clone(), partition.partition_id), result);
             }
         }
         Ok(match partitions {
-            Some(partitions) => asked_for(partitions.iter().copied(), &answered),
-            None => answered.into_iter().map(told).collect(),
+            Some(partitions) => in_request_order(partitions.iter().copied(), &results),
+            None => results.into_iter().map(to_outcome).collect(),
         })
     }
 }
@@ -158,17 +158,20 @@ fn whole(code: i16, message: Option<kafka_protocol::protocol::StrBytes>) -> Resu
 }
 
 /// Sorts results into request order. A missing result becomes an error.
-fn asked_for<'a>(asked: impl Iterator<Item = (&'a str, i32)>, answered: &Answered) -> PartitionOutcomes<()> {
-    asked
+fn in_request_order<'a>(
+    requested: impl Iterator<Item = (&'a str, i32)>,
+    results: &PartitionResults,
+) -> PartitionOutcomes<()> {
+    requested
         .map(|(topic, partition)| {
             let at = (topic.to_owned(), partition);
-            let result = answered.get(&at).cloned().unwrap_or_else(|| Err(left_out()));
-            told((at, result))
+            let result = results.get(&at).cloned().unwrap_or_else(|| Err(left_out()));
+            to_outcome((at, result))
         })
         .collect()
 }
 
-fn told(
+fn to_outcome(
     ((topic, partition), result): ((String, i32), Result<(), KafkaError>),
 ) -> (String, i32, Result<(), ClientError>) {
     let subject = Subject::Partition(topic.clone(), partition);

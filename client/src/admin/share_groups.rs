@@ -12,7 +12,7 @@ use super::{
     admin::{left_out, outcome},
     groups::group_id,
 };
-use crate::{ClientError, coordinator::Again};
+use crate::{ClientError, coordinator::RetryPolicy};
 
 /// The protocol type that brokers report for share groups.
 pub(super) const PROTOCOL_TYPE: &str = "share";
@@ -24,12 +24,12 @@ impl Admin {
     /// The request failed or the coordinator rejected it.
     pub async fn share_group_offsets(&self, group: &str) -> Result<Vec<CommittedOffset>, ClientError> {
         let build = |_| {
-            let asked =
+            let requested =
                 DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
-            DescribeShareGroupOffsetsRequest::default().with_groups(vec![asked])
+            DescribeShareGroupOffsetsRequest::default().with_groups(vec![requested])
         };
-        let described = self.of_group(group, Again::Always, build, |_, answer| {
-            let group = answer.groups.into_iter().next().ok_or_else(left_out)?;
+        let described = self.of_group(group, RetryPolicy::Always, build, |_, response| {
+            let group = response.groups.into_iter().next().ok_or_else(left_out)?;
             outcome(group.error_code, group.error_message, ())?;
             let mut offsets = Vec::new();
             for topic in group.topics {
@@ -56,8 +56,8 @@ impl Admin {
     /// A share group with its members.
     pub(super) async fn describe_share_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
         let build = |_| ShareGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
-        let described = self.of_group(group, Again::Always, build, |coordinator, answer| {
-            let group = answer.groups.into_iter().next().ok_or_else(left_out)?;
+        let described = self.of_group(group, RetryPolicy::Always, build, |coordinator, response| {
+            let group = response.groups.into_iter().next().ok_or_else(left_out)?;
             outcome(group.error_code, group.error_message.clone(), describe(group, coordinator))
         });
         described.await

@@ -39,7 +39,7 @@ impl Admin {
                 .with_allow_auto_topic_creation(false)
                 .with_include_topic_authorized_operations(true)
         };
-        let response = self.repeated(|| async { self.cluster().any().await?.call(&build).await }).await?;
+        let response = self.with_retries(|| async { self.cluster().any().await?.call(&build).await }).await?;
         let mut topics = response.topics.iter().filter(|topic| topic.error_code == 0);
         Ok(topics.any(|topic| topic.topic_authorized_operations & DELETE_OPERATION != 0))
     }

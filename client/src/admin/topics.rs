@@ -77,7 +77,7 @@ pub struct TopicListing {
     pub id: Option<uuid::Uuid>,
     /// Whether it is an internal topic.
     pub internal: bool,
-    /// How many partitions it has.
+    /// The number of partitions.
     pub partitions: i32,
 }
 
@@ -99,13 +99,13 @@ impl Admin {
                     .with_timeout_ms(self.timeout_ms())
                     .with_validate_only(validate_only)
             };
-            let answer = self.command(build).await?;
-            Ok(answer.topics.into_iter().map(created).collect())
+            let response = self.command(build).await?;
+            Ok(response.topics.into_iter().map(created).collect())
         };
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        let answers = self.within_quota(&names, ask).await?;
+        let responses = self.within_quota(&names, ask).await?;
         names.iter().for_each(|name| self.cluster().invalidate(name));
-        Ok(in_order(names.into_iter(), answers, topic_subject))
+        Ok(in_order(names.into_iter(), responses, topic_subject))
     }
 
     /// Deletes topics by name.
@@ -123,8 +123,8 @@ impl Admin {
                     request.with_topic_names(names.collect())
                 }
             };
-            let answer = self.command(build).await?;
-            let deleted = answer.responses.into_iter().map(|topic| {
+            let response = self.command(build).await?;
+            let deleted = response.responses.into_iter().map(|topic| {
                 let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
                 (name, outcome(topic.error_code, topic.error_message, ()))
             });
@@ -132,9 +132,9 @@ impl Admin {
         };
         // brokers refuse a request that names a topic twice
         let once: BTreeSet<&str> = topics.iter().copied().collect();
-        let answers = self.within_quota(&Vec::from_iter(once), ask).await?;
+        let responses = self.within_quota(&Vec::from_iter(once), ask).await?;
         topics.iter().for_each(|name| self.cluster().invalidate(name));
-        Ok(in_order(topics.iter().copied(), answers, topic_subject))
+        Ok(in_order(topics.iter().copied(), responses, topic_subject))
     }
 
     /// Lists all topics, including internal ones, sorted by name.
@@ -142,14 +142,14 @@ impl Admin {
     /// # Errors
     /// The request failed.
     pub async fn list_topics(&self) -> Result<Vec<TopicListing>, ClientError> {
-        let answer = self.described(None).await?;
+        let response = self.described(None).await?;
         let listing = |topic: TopicMetadata| TopicListing {
             name: topic.name,
             id: topic.id,
             internal: topic.internal,
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         };
-        let mut topics: Vec<_> = answer.into_iter().filter_map(|(_, topic)| topic.ok().map(listing)).collect();
+        let mut topics: Vec<_> = response.into_iter().filter_map(|(_, topic)| topic.ok().map(listing)).collect();
         topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
     }
@@ -162,13 +162,13 @@ impl Admin {
         if topics.is_empty() {
             return Ok(Vec::new());
         }
-        let answers = self.described(Some(topics)).await?;
-        Ok(in_order(topics.iter().copied(), answers, topic_subject))
+        let responses = self.described(Some(topics)).await?;
+        Ok(in_order(topics.iter().copied(), responses, topic_subject))
     }
 
     async fn described(&self, topics: Option<&[&str]>) -> Result<Answers<TopicMetadata>, ClientError> {
-        let answer = self.repeated(|| async { self.cluster().describe(topics).await }).await?;
-        Ok(answer.topics)
+        let response = self.with_retries(|| async { self.cluster().describe(topics).await }).await?;
+        Ok(response.topics)
     }
 
     /// Raises the number of partitions of a topic to `partitions` in all.
@@ -192,16 +192,16 @@ impl Admin {
                     .with_timeout_ms(self.timeout_ms())
                     .with_validate_only(validate_only)
             };
-            let answer = self.command(build).await?;
-            let raised = answer
+            let response = self.command(build).await?;
+            let raised = response
                 .results
                 .into_iter()
                 .map(|topic| (topic.name.to_string(), outcome(topic.error_code, topic.error_message, ())));
             Ok(raised.collect())
         };
-        let answers = self.within_quota(&[topic], ask).await?;
+        let responses = self.within_quota(&[topic], ask).await?;
         self.cluster().invalidate(topic);
-        let outcomes = in_order(std::iter::once(topic), answers, topic_subject);
+        let outcomes = in_order(std::iter::once(topic), responses, topic_subject);
         outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
 }

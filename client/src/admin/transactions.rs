@@ -14,11 +14,11 @@ use kafka_protocol::messages::{
 use super::{
     Admin, Outcomes, PartitionOutcomes,
     admin::{left_out, outcome, text, topic_name},
-    offsets::{Asked, from_leaders},
+    offsets::{PartitionQueries, from_leaders},
 };
 use crate::{
     ClientError, KafkaError,
-    coordinator::{Again, Coordinator, CoordinatorType},
+    coordinator::{Coordinator, CoordinatorType, RetryPolicy},
     error::Subject,
 };
 
@@ -45,7 +45,7 @@ pub struct TransactionListing {
     pub producer_id: i64,
     /// The state, such as `Ongoing` or `CompleteCommit`.
     pub state: String,
-    /// Node id of the broker that coordinates it.
+    /// The node id of the transaction coordinator.
     pub coordinator: i32,
 }
 
@@ -56,7 +56,7 @@ pub struct TransactionDescription {
     pub transactional_id: String,
     /// The state, such as `Ongoing` or `CompleteCommit`.
     pub state: String,
-    /// Node id of the broker that coordinates it.
+    /// The node id of the transaction coordinator.
     pub coordinator: i32,
     /// The current producer id.
     pub producer_id: i64,
@@ -64,7 +64,7 @@ pub struct TransactionDescription {
     pub producer_epoch: i16,
     /// The time after which the coordinator aborts an open transaction.
     pub timeout_ms: i32,
-    /// When it began, in milliseconds since 1970; None if none is open.
+    /// The start of the open transaction in milliseconds since 1970, or `None` if none is open.
     pub start_time_ms: Option<i64>,
     /// The sorted partitions of the transaction that have no marker yet.
     pub partitions: Vec<(String, i32)>,
@@ -109,7 +109,7 @@ impl Admin {
         let brokers = self.describe_cluster().await?.brokers;
         let mut transactions = Vec::new();
         for broker in brokers {
-            transactions.extend(self.repeated(|| self.transactions_of(broker.id, filter)).await?);
+            transactions.extend(self.with_retries(|| self.transactions_of(broker.id, filter)).await?);
         }
         transactions.sort_by(|one: &TransactionListing, other| one.transactional_id.cmp(&other.transactional_id));
         Ok(transactions)
@@ -129,14 +129,14 @@ impl Admin {
                 None => request,
             }
         };
-        let answer = self.cluster().broker(broker).await?.call(build).await?;
-        if let Some(error) = KafkaError::from_code(answer.error_code) {
+        let response = self.cluster().broker(broker).await?.call(build).await?;
+        if let Some(error) = KafkaError::from_code(response.error_code) {
             return Err(ClientError::kafka(Subject::Named(format!("broker {broker}")), error));
         }
-        if let Some(state) = answer.unknown_state_filters.first() {
+        if let Some(state) = response.unknown_state_filters.first() {
             return Err(ClientError::Invalid(format!("broker {broker} does not know the transaction state `{state}`")));
         }
-        let listing = answer.transaction_states.into_iter().map(|listed| TransactionListing {
+        let listing = response.transaction_states.into_iter().map(|listed| TransactionListing {
             transactional_id: listed.transactional_id.to_string(),
             producer_id: listed.producer_id.0,
             state: listed.transaction_state.to_string(),
@@ -152,8 +152,8 @@ impl Admin {
             let build =
                 |_| DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
             let coordinator = self.transactions(id);
-            let described = coordinator.ask(Again::Always, build, |coordinator, answer| {
-                let described = answer.transaction_states.into_iter().next().ok_or_else(left_out)?;
+            let described = coordinator.ask(RetryPolicy::Always, build, |coordinator, response| {
+                let described = response.transaction_states.into_iter().next().ok_or_else(left_out)?;
                 outcome(described.error_code, None, describe(described, coordinator))
             });
             outcomes.push(((*id).to_owned(), described.await));
@@ -164,16 +164,16 @@ impl Admin {
     /// Asks each partition's leader for its producer states.
     pub async fn describe_producers(&self, partitions: &[(&str, i32)]) -> PartitionOutcomes<Vec<ProducerState>> {
         let questions: Vec<_> = partitions.iter().map(|(topic, partition)| (*topic, *partition, ())).collect();
-        let build = |asked: &Asked<'_, ()>| {
-            let topics = asked.iter().map(|(name, asked)| {
+        let build = |requested: &PartitionQueries<'_, ()>| {
+            let topics = requested.iter().map(|(name, requested)| {
                 TopicRequest::default()
                     .with_name(topic_name(name))
-                    .with_partition_indexes(asked.keys().copied().collect())
+                    .with_partition_indexes(requested.keys().copied().collect())
             });
             DescribeProducersRequest::default().with_topics(topics.collect())
         };
-        let read = |answer: DescribeProducersResponse| {
-            let results = answer.topics.into_iter().flat_map(|topic| {
+        let read = |response: DescribeProducersResponse| {
+            let results = response.topics.into_iter().flat_map(|topic| {
                 let name = topic.name.to_string();
                 topic.partitions.into_iter().map(move |partition| {
                     let producers = partition.active_producers.iter().map(producer).collect();
@@ -197,7 +197,7 @@ impl Admin {
         partition: i32,
         producer: &ProducerState,
     ) -> Result<(), ClientError> {
-        let build = |_: &Asked<'_, ()>| {
+        let build = |_: &PartitionQueries<'_, ()>| {
             let topic =
                 WritableTxnMarkerTopic::default().with_name(topic_name(topic)).with_partition_indexes(vec![partition]);
             let marker = WritableTxnMarker::default()
@@ -209,8 +209,8 @@ impl Admin {
                 .with_topics(vec![topic]);
             WriteTxnMarkersRequest::default().with_markers(vec![marker])
         };
-        let read = |answer: WriteTxnMarkersResponse| {
-            let topics = answer.markers.into_iter().flat_map(|marker| marker.topics);
+        let read = |response: WriteTxnMarkersResponse| {
+            let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
             let results = topics.flat_map(|topic| {
                 let name = topic.name.to_string();
                 topic.partitions.into_iter().map(move |partition| {
@@ -236,7 +236,7 @@ impl Admin {
                 .with_producer_epoch(-1)
         };
         let coordinator = self.transactions(transactional_id);
-        coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ())).await
+        coordinator.ask(RetryPolicy::Always, build, |_, response| outcome(response.error_code, None, ())).await
     }
 
     fn transactions(&self, id: &str) -> Coordinator {

@@ -32,8 +32,8 @@ impl Client {
     /// records' own `topic` and `partition` are ignored.
     ///
     /// # Errors
-    /// [`ClientError::UnsupportedVersion`] if the leader is not a Tidemark broker. After a retryable error the batch may
-    /// be in the log: only attempts that certainly wrote nothing are retried.
+    /// [`ClientError::UnsupportedVersion`] if the leader is not a Tidemark broker. After a retryable error the batch
+    /// may be in the log: only attempts that certainly wrote nothing are retried.
     pub async fn append_if_ends_at(
         &self,
         topic: &str,

@@ -76,7 +76,7 @@ pub struct PartitionMetadata {
 
 /// A Metadata response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ClusterMetadata {
     pub(crate) cluster_id: Option<String>,
     pub(crate) controller: Option<i32>,
     pub(crate) brokers: Vec<Broker>,
@@ -88,12 +88,12 @@ pub(crate) async fn fetch(
     connection: &Connection,
     topics: Option<&[&str]>,
     creation: Creation,
-) -> Result<Answer, ClientError> {
-    let answer = connection.call(|version| request(topics, creation, version)).await?;
-    if let Some(error) = KafkaError::from_code(answer.error_code) {
+) -> Result<ClusterMetadata, ClientError> {
+    let response = connection.call(|version| request(topics, creation, version)).await?;
+    if let Some(error) = KafkaError::from_code(response.error_code) {
         return Err(ClientError::kafka(Subject::Cluster, error));
     }
-    Ok(read(answer))
+    Ok(read(response))
 }
 
 fn request(topics: Option<&[&str]>, creation: Creation, version: i16) -> MetadataRequest {
@@ -108,18 +108,18 @@ fn request(topics: Option<&[&str]>, creation: Creation, version: i16) -> Metadat
         .with_allow_auto_topic_creation(version < 4 || creation == Creation::Allowed)
 }
 
-fn read(answer: MetadataResponse) -> Answer {
-    let brokers = answer.brokers.into_iter().map(|broker| Broker {
+fn read(response: MetadataResponse) -> ClusterMetadata {
+    let brokers = response.brokers.into_iter().map(|broker| Broker {
         id: broker.node_id.0,
         host: broker.host.to_string(),
         port: broker.port,
         rack: broker.rack.map(|rack| rack.to_string()),
     });
-    Answer {
-        cluster_id: answer.cluster_id.map(|id| id.to_string()),
-        controller: Some(answer.controller_id.0).filter(|id| *id >= 0),
+    ClusterMetadata {
+        cluster_id: response.cluster_id.map(|id| id.to_string()),
+        controller: Some(response.controller_id.0).filter(|id| *id >= 0),
         brokers: brokers.collect(),
-        topics: answer.topics.into_iter().map(read_topic).collect(),
+        topics: response.topics.into_iter().map(read_topic).collect(),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The task that owns a connection's stream. It writes requests, renews the login and passes responses to their callers.
+//! The task that owns a connection's stream. It writes requests, renews the login and passes responses to their
+//! callers.
 
 use std::{
     collections::VecDeque,
@@ -77,7 +78,7 @@ impl State {
 
 /// A request that waits to be written.
 #[derive(Debug)]
-pub(super) struct Outgoing {
+pub(super) struct OutgoingRequest {
     pub frame: BytesMut,
     pub reply: Reply,
     pub caller: Caller,
@@ -96,7 +97,7 @@ type Pending = Mutex<VecDeque<(i32, Caller)>>;
 pub(super) async fn run(
     address: Arc<str>,
     stream: Box<dyn Stream>,
-    mut outgoing: mpsc::Receiver<Outgoing>,
+    mut outgoing: mpsc::Receiver<OutgoingRequest>,
     response_bytes_max: usize,
     state: Arc<State>,
 ) {
@@ -120,7 +121,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    async fn write_requests(&mut self, outgoing: &mut mpsc::Receiver<Outgoing>, state: &State) {
+    async fn write_requests(&mut self, outgoing: &mut mpsc::Receiver<OutgoingRequest>, state: &State) {
         let mut session = None;
         while let Some(request) = outgoing.recv().await {
             state.throttle.over().await;
@@ -139,7 +140,7 @@ impl Writer<'_> {
         state.close(Closure::Other("the client closed it".to_owned()));
     }
 
-    async fn write(&mut self, Outgoing { mut frame, reply, caller }: Outgoing) -> io::Result<()> {
+    async fn write(&mut self, OutgoingRequest { mut frame, reply, caller }: OutgoingRequest) -> io::Result<()> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         set_correlation(&mut frame, self.correlation_id);
         let waits_for_write = match reply {
@@ -163,7 +164,7 @@ impl Transport for Writer<'_> {
         let address = self.address;
         let lost = |cause| ClientError::Disconnected { address: address.to_owned(), cause };
         let (response, received) = oneshot::channel();
-        let request = Outgoing { frame, reply: Reply::Frame, caller: Caller { response, _permit: None } };
+        let request = OutgoingRequest { frame, reply: Reply::Frame, caller: Caller { response, _permit: None } };
         self.write(request).await.map_err(|cause| lost(cause.to_string()))?;
         received.await.map_err(|_| lost(CLOSED_BY_BROKER.to_owned()))
     }

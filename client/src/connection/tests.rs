@@ -22,9 +22,9 @@ async fn opened() -> (Connection, DuplexStream) {
     let greeting = async {
         let correlation_id = request(&mut theirs).await;
         let known = ApiVersion::default().with_api_key(22).with_max_version(1);
-        let answer = ApiVersionsResponse::default().with_api_keys(vec![known]);
+        let response = ApiVersionsResponse::default().with_api_keys(vec![known]);
         let mut body = BytesMut::new();
-        answer.encode(&mut body, 4).unwrap();
+        response.encode(&mut body, 4).unwrap();
         reply(&mut theirs, correlation_id, &body).await;
     };
     let (connection, ()) = tokio::join!(Connection::open("peer:1", Box::new(ours), &config), greeting);
@@ -54,7 +54,7 @@ fn numbered(id: i64) -> BytesMut {
 }
 
 async fn ask(connection: &Connection) -> Result<i64, ClientError> {
-    connection.call(|_| InitProducerIdRequest::default()).await.map(|answer| answer.producer_id.0)
+    connection.call(|_| InitProducerIdRequest::default()).await.map(|response| response.producer_id.0)
 }
 
 #[tokio::test]
@@ -65,10 +65,10 @@ async fn calls_are_pipelined_up_to_the_bound_and_answered_in_order() {
         for _ in 0..3 {
             ids.push(request(&mut peer).await);
         }
-        // a fourth may not be written before one of the three is answered
+        // A fourth may not be written before one of the three is answered.
         assert!(timeout(Duration::from_millis(20), peer.read_u8()).await.is_err());
-        for (answer, id) in ids.into_iter().enumerate() {
-            reply(&mut peer, id, &numbered(answer as i64)).await;
+        for (response, id) in ids.into_iter().enumerate() {
+            reply(&mut peer, id, &numbered(response as i64)).await;
         }
         let id = request(&mut peer).await;
         reply(&mut peer, id, &numbered(3)).await;
@@ -135,16 +135,16 @@ async fn the_task_ends_with_the_last_handle() {
 
 #[tokio::test]
 async fn another_protocol_is_recognised_and_named() {
-    for (answer, who) in [
+    for (response, committer) in [
         (&b"HTTP/1.1 400 Bad Request\r\n"[..], "an HTTP server"),
         (b"SSH-2.0-OpenSSH_10.0\r\n", "an SSH server"),
         (&[0x15, 3, 3, 0, 2, 2, 70], "a TLS server"),
         (b"+OK ready", "is outside 0..="),
     ] {
         let (ours, mut theirs) = tokio::io::duplex(64 * 1024);
-        theirs.write_all(answer).await.unwrap();
+        theirs.write_all(response).await.unwrap();
         let error = Connection::open("peer:1", Box::new(ours), &ClientConfig::new(["peer:1"])).await.unwrap_err();
-        assert!(matches!(&error, ClientError::Malformed { cause, .. } if cause.contains(who)), "{error}");
+        assert!(matches!(&error, ClientError::Malformed { cause, .. } if cause.contains(committer)), "{error}");
     }
 }
 
@@ -155,8 +155,8 @@ async fn throttling_pauses_requests_without_causing_timeouts() {
     let script = async {
         let first = request(&mut peer).await;
         let mut body = BytesMut::new();
-        let answer = InitProducerIdResponse::default().with_throttle_time_ms(throttled.as_millis() as i32);
-        answer.encode(&mut body, 1).unwrap();
+        let response = InitProducerIdResponse::default().with_throttle_time_ms(throttled.as_millis() as i32);
+        response.encode(&mut body, 1).unwrap();
         reply(&mut peer, first, &body).await;
         let answered = Instant::now();
         let second = request(&mut peer).await;
@@ -169,7 +169,7 @@ async fn throttling_pauses_requests_without_causing_timeouts() {
         ask(&connection).await.unwrap();
         assert!(connection.throttled_until().is_some());
         let started = connection.start(Reply::Frame, 1, |_| InitProducerIdRequest::default()).unwrap();
-        started.answer(Duration::from_secs(5)).await.map(|answer| answer.producer_id.0)
+        started.response(Duration::from_secs(5)).await.map(|response| response.producer_id.0)
     };
     let (second, ()) = tokio::join!(calls, script);
     assert_eq!(second, Ok(2));

@@ -41,9 +41,9 @@ impl Throttle {
         if let Some(summary) = self.summary.get() {
             summary.extend(throttle_time_ms);
         }
-        let said = later(Instant::now(), Duration::from_millis(wait_ms));
+        let end = later(Instant::now(), Duration::from_millis(wait_ms));
         let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
-        *until = (*until).max(Some(said));
+        *until = (*until).max(Some(end));
     }
 
     /// Returns the end of the throttle time if it is in the future.

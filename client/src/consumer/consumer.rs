@@ -48,7 +48,7 @@ pub struct Consumer {
     fetcher: Fetcher,
     commit_at: Instant,
     /// Records were returned whose offsets are neither committed nor part of a transaction.
-    owes: bool,
+    has_uncommitted: bool,
     /// The group rebalanced before those offsets were committed, so other members read the records again.
     lost: bool,
 }
@@ -58,7 +58,7 @@ pub(crate) struct UncommittedOffsets<'a> {
     pub(crate) coordinator: &'a Coordinator,
     pub(crate) group: &'a str,
     /// The member's identity.
-    pub(crate) who: &'a Committer,
+    pub(crate) committer: &'a Committer,
     pub(crate) offsets: Vec<(String, i32, i64)>,
 }
 
@@ -73,8 +73,8 @@ impl Consumer {
         Self::start(client, topics, config, |member| tasks::spawn(member.run()))
     }
 
-    /// Reads the given partitions from the group's committed offsets, without joining the group. The coordinator accepts
-    /// the commits of such a consumer only while the group has no members.
+    /// Reads the given partitions from the group's committed offsets, without joining the group. The coordinator
+    /// accepts the commits of such a consumer only while the group has no members.
     pub fn assign(client: Client, mut partitions: Vec<(String, i32)>, config: ConsumerConfig) -> Self {
         partitions.sort();
         partitions.dedup();
@@ -102,8 +102,20 @@ impl Consumer {
         };
         let fetcher = Fetcher::new(client.clone(), config.limits.clone(), config.offset_reset);
         let member = spawn(member);
-        let (reads, commit_at, owes, lost) = (None, Instant::now(), false, false);
-        Self { client, config, coordinator, membership, poll_tracker, member, reads, fetcher, commit_at, owes, lost }
+        let (reads, commit_at, has_uncommitted, lost) = (None, Instant::now(), false, false);
+        Self {
+            client,
+            config,
+            coordinator,
+            membership,
+            poll_tracker,
+            member,
+            reads,
+            fetcher,
+            commit_at,
+            has_uncommitted,
+            lost,
+        }
     }
 
     /// Returns the next records of one partition, or `None` after `wait_max`. Rebalances are handled meanwhile, and
@@ -123,7 +135,7 @@ impl Consumer {
                 Ok(()) = self.membership.changed() => {}
                 fetched = self.fetcher.next() => {
                     let fetched = fetched?;
-                    self.owes = true;
+                    self.has_uncommitted = true;
                     return Ok(Some(fetched));
                 }
                 () = sleep_until(deadline) => return Ok(None),
@@ -139,11 +151,12 @@ impl Consumer {
     /// The records cannot be read. The position stays.
     pub fn poll_buffered(&mut self) -> Result<Option<Fetched>, ConsumeError> {
         let fetched = self.fetcher.next().now_or_never().transpose()?;
-        self.owes |= fetched.is_some();
+        self.has_uncommitted |= fetched.is_some();
         Ok(fetched)
     }
 
-    /// Takes back the records of the last poll from `offset` on. They are not committed, and the next poll returns them.
+    /// Takes back the records of the last poll from `offset` on. They are not committed, and the next poll returns
+    /// them.
     pub fn put_back(&mut self, fetched: Fetched, offset: i64) {
         self.fetcher.put_back(fetched, offset);
     }
@@ -206,19 +219,19 @@ impl Consumer {
         let membership = self.membership.borrow_and_update().clone();
         match membership {
             Membership::Failed(error) => return Err(error),
-            Membership::Joining => self.let_go(),
+            Membership::Joining => self.release_assignment(),
             Membership::Ending(assignment) => {
                 if self.reads.is_some() {
                     if self.config.commit_interval.is_some() {
                         self.commit_by_itself().await;
                     }
-                    self.let_go();
+                    self.release_assignment();
                 }
-                self.poll_tracker.release(assignment.who.generation);
+                self.poll_tracker.release(assignment.committer.generation);
             }
             Membership::Reading(assignment) => {
                 if self.reads.as_ref() != Some(&assignment) {
-                    self.let_go();
+                    self.release_assignment();
                     self.fetcher.assign(&assignment.places);
                     self.reads = Some(assignment);
                 }
@@ -227,8 +240,8 @@ impl Consumer {
         Ok(())
     }
 
-    fn let_go(&mut self) {
-        self.lost |= std::mem::take(&mut self.owes);
+    fn release_assignment(&mut self) {
+        self.lost |= std::mem::take(&mut self.has_uncommitted);
         self.reads = None;
         self.fetcher.assign(&[]);
     }
@@ -236,7 +249,7 @@ impl Consumer {
     /// Errors are not returned: the member task reports them, or the next commit makes up for them.
     async fn commit_by_itself(&mut self) {
         if let Err(error) = self.commit().await {
-            tracing::warn!(group = self.config.group, %error, "not committed");
+            tracing::warn!(group = self.config.group, %error, "the offsets could not be committed");
         }
     }
 
@@ -252,7 +265,7 @@ impl Consumer {
             places.map(|(topic, partition, offset)| CommittedOffset::new(topic, partition, offset)).collect();
         if !offsets.is_empty() {
             self.commit_offsets(&offsets).await?;
-            self.owes = false;
+            self.has_uncommitted = false;
         }
         Ok(())
     }
@@ -267,7 +280,7 @@ impl Consumer {
             let error = KafkaError::new(KafkaError::REBALANCE_IN_PROGRESS);
             return Err(ClientError::kafka(Subject::Named(format!("group {group}")), error));
         };
-        let outcomes = commit_offsets(&self.coordinator, group, &reads.who, offsets).await?;
+        let outcomes = commit_offsets(&self.coordinator, group, &reads.committer, offsets).await?;
         let mut committed = Ok(());
         for (offset, (_, _, outcome)) in offsets.iter().zip(outcomes) {
             match outcome {
@@ -290,12 +303,17 @@ impl Consumer {
         }
         let Some(reads) = &self.reads else { return Ok(None) };
         let offsets = self.fetcher.uncommitted();
-        Ok((!offsets.is_empty()).then_some(UncommittedOffsets { coordinator, group, who: &reads.who, offsets }))
+        Ok((!offsets.is_empty()).then_some(UncommittedOffsets {
+            coordinator,
+            group,
+            committer: &reads.committer,
+            offsets,
+        }))
     }
 
     /// Records that the uncommitted offsets are now part of a transaction.
-    pub(crate) fn entrusted(&mut self) {
-        self.owes = false;
+    pub(crate) fn mark_in_transaction(&mut self) {
+        self.has_uncommitted = false;
     }
 
     /// Returns to the committed offsets in all assigned partitions. Call it after aborting a transaction.
@@ -306,7 +324,7 @@ impl Consumer {
         let partitions: Vec<_> = self.assignment().map(|(topic, partition)| (topic.to_owned(), partition)).collect();
         let places = start_offsets::find(&self.client, &self.coordinator, &self.config, &partitions).await?;
         self.fetcher.assign(&places);
-        (self.owes, self.lost) = (false, false);
+        (self.has_uncommitted, self.lost) = (false, false);
         Ok(())
     }
 

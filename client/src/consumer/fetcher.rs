@@ -13,7 +13,7 @@ use super::{OffsetReset, membership::StartOffset};
 use crate::{
     Client, ClientError, FetchLimits, Fetched, KafkaError, ReadError,
     error::Subject,
-    reader::{Place, fetch_from},
+    reader::{FetchPosition, fetch_from},
 };
 
 /// The assigned partitions and their positions.
@@ -24,8 +24,8 @@ pub(super) struct Fetcher {
     reset: OffsetReset,
     /// A partition moves to the end of the list when it has returned records, for fairness.
     partitions: Vec<Progress>,
-    asked: FuturesUnordered<BoxFuture<'static, Vec<Answer>>>,
-    ready: VecDeque<Answer>,
+    requested: FuturesUnordered<BoxFuture<'static, Vec<PartitionFetch>>>,
+    ready: VecDeque<PartitionFetch>,
     /// Records that the user has put back. They are returned before any others.
     unread: Option<Fetched>,
 }
@@ -46,7 +46,7 @@ struct Progress {
 
 /// The result of a fetch for one partition.
 #[derive(Debug)]
-struct Answer {
+struct PartitionFetch {
     topic: String,
     partition: i32,
     /// The fetch offset.
@@ -57,8 +57,8 @@ struct Answer {
 
 impl Fetcher {
     pub(super) fn new(client: Client, limits: FetchLimits, reset: OffsetReset) -> Self {
-        let (partitions, asked, ready) = (Vec::new(), FuturesUnordered::new(), VecDeque::new());
-        Self { client, limits, reset, partitions, asked, ready, unread: None }
+        let (partitions, requested, ready) = (Vec::new(), FuturesUnordered::new(), VecDeque::new());
+        Self { client, limits, reset, partitions, requested, ready, unread: None }
     }
 
     /// Replaces the assignment and discards buffered records.
@@ -116,7 +116,7 @@ impl Fetcher {
 
     /// Cancels the fetches in flight and drops the records that were not returned yet. Positions do not change.
     fn discard_fetches(&mut self) {
-        self.asked.clear();
+        self.requested.clear();
         self.ready.clear();
         self.unread = None;
         self.partitions.iter_mut().for_each(|progress| progress.busy = false);
@@ -131,39 +131,39 @@ impl Fetcher {
             return Ok(fetched);
         }
         loop {
-            if let Some(answer) = self.ready.pop_front() {
-                let Some(fetched) = self.take(answer) else { continue };
+            if let Some(response) = self.ready.pop_front() {
+                let Some(fetched) = self.take(response) else { continue };
                 if self.ready.is_empty() {
                     // Prefetch while the caller processes these records.
                     self.ask();
-                    if let Some(Some(answers)) = self.asked.next().now_or_never() {
-                        self.ready.extend(answers);
+                    if let Some(Some(responses)) = self.requested.next().now_or_never() {
+                        self.ready.extend(responses);
                     }
                 }
                 return fetched;
             }
             self.ask();
-            match self.asked.next().await {
-                Some(answers) => self.ready.extend(answers),
+            match self.requested.next().await {
+                Some(responses) => self.ready.extend(responses),
                 None => pending().await,
             }
         }
     }
 
     /// Applies a fetch result. Returns `None` if there is nothing to return to the caller.
-    fn take(&mut self, answer: Answer) -> Option<Result<Fetched, ReadError>> {
+    fn take(&mut self, response: PartitionFetch) -> Option<Result<Fetched, ReadError>> {
         let (client, reset) = (self.client.clone(), self.reset);
-        let progress = self.find(&answer.topic, answer.partition)?;
+        let progress = self.find(&response.topic, response.partition)?;
         progress.busy = false;
         // A seek during the fetch makes the result obsolete.
-        let fetched = answer.fetched.filter(|_| progress.position == answer.offset)?;
+        let fetched = response.fetched.filter(|_| progress.position == response.offset)?;
         match fetched {
             Ok(fetched) => {
                 (progress.position, progress.failures) = (fetched.next_offset, 0);
                 if fetched.batches().is_empty() {
                     return None;
                 }
-                self.partitions.sort_by_key(|one| one.partition == answer.partition && one.topic == answer.topic);
+                self.partitions.sort_by_key(|one| one.partition == response.partition && one.topic == response.topic);
                 Some(Ok(fetched))
             }
             Err(ReadError::OffsetOutOfRange { offset, earliest, latest, .. }) if reset != OffsetReset::None => {
@@ -173,18 +173,18 @@ impl Fetcher {
                     OffsetReset::Timestamp(_) if offset > latest => latest,
                     _ => earliest,
                 };
-                let (topic, partition, to) = (&answer.topic, answer.partition, progress.position);
+                let (topic, partition, to) = (&response.topic, response.partition, progress.position);
                 tracing::warn!(topic, partition, offset, to, "the offset is outside of the log");
                 None
             }
             Err(ReadError::Client(error)) if passes(&error) => {
                 progress.failures += 1;
                 progress.busy = true;
-                tracing::debug!(%error, failures = progress.failures, "fetcher again");
+                tracing::debug!(%error, failures = progress.failures, "a fetch failed; retrying");
                 let pause = client.cluster().retry().pause(progress.failures);
-                client.cluster().invalidate(&answer.topic);
-                let rested = Answer { fetched: None, ..answer };
-                self.asked.push(sleep(pause).map(|()| vec![rested]).boxed());
+                client.cluster().invalidate(&response.topic);
+                let emptied = PartitionFetch { fetched: None, ..response };
+                self.requested.push(sleep(pause).map(|()| vec![emptied]).boxed());
                 None
             }
             Err(error) => Some(Err(error)),
@@ -194,24 +194,25 @@ impl Fetcher {
     /// Starts fetches for the idle partitions, and looks up the leaders that are not known.
     fn ask(&mut self) {
         let cluster = self.client.cluster();
-        let (mut led, mut unknown) = (BTreeMap::<i32, Vec<Place>>::new(), BTreeMap::<&str, Vec<(i32, i64)>>::new());
+        let (mut by_leader, mut unknown) =
+            (BTreeMap::<i32, Vec<FetchPosition>>::new(), BTreeMap::<&str, Vec<(i32, i64)>>::new());
         for one in self.partitions.iter_mut().filter(|one| !one.busy) {
             one.busy = true;
             let metadata = cluster.cached(&one.topic);
             let leader = metadata.as_ref().and_then(|topic| topic.partition(one.partition)?.leader);
             match metadata.zip(leader) {
                 Some((topic, leader)) => {
-                    let place = Place { topic, partition: one.partition, offset: one.position };
-                    led.entry(leader).or_default().push(place);
+                    let place = FetchPosition { topic, partition: one.partition, offset: one.position };
+                    by_leader.entry(leader).or_default().push(place);
                 }
                 None => unknown.entry(&one.topic).or_default().push((one.partition, one.position)),
             }
         }
-        for (leader, places) in led {
-            self.asked.push(fetch(self.client.clone(), leader, places, self.limits.clone()).boxed());
+        for (leader, places) in by_leader {
+            self.requested.push(fetch(self.client.clone(), leader, places, self.limits.clone()).boxed());
         }
         for (topic, places) in unknown {
-            self.asked.push(look(self.client.clone(), topic.to_owned(), places).boxed());
+            self.requested.push(refresh_leaders(self.client.clone(), topic.to_owned(), places).boxed());
         }
     }
 
@@ -225,22 +226,22 @@ fn passes(error: &ClientError) -> bool {
     error.retryable() || error.kafka_error().is_some_and(KafkaError::metadata_stale)
 }
 
-async fn fetch(client: Client, leader: i32, places: Vec<Place>, limits: FetchLimits) -> Vec<Answer> {
+async fn fetch(client: Client, leader: i32, places: Vec<FetchPosition>, limits: FetchLimits) -> Vec<PartitionFetch> {
     let fetched = match fetch_from(client.cluster(), leader, &places, &limits, limits.bytes_max).await {
         Ok(fetched) => fetched,
         Err(error) => places.iter().map(|_| Err(error.clone().into())).collect(),
     };
-    let answer = |(place, fetched): (Place, _)| {
-        let Place { topic, partition, offset } = place;
-        Answer { topic: topic.name.clone(), partition, offset, fetched: Some(fetched) }
+    let response = |(place, fetched): (FetchPosition, _)| {
+        let FetchPosition { topic, partition, offset } = place;
+        PartitionFetch { topic: topic.name.clone(), partition, offset, fetched: Some(fetched) }
     };
-    places.into_iter().zip(fetched).map(answer).collect()
+    places.into_iter().zip(fetched).map(response).collect()
 }
 
 /// Refreshes the leaders of a topic.
-async fn look(client: Client, topic: String, places: Vec<(i32, i64)>) -> Vec<Answer> {
+async fn refresh_leaders(client: Client, topic: String, places: Vec<(i32, i64)>) -> Vec<PartitionFetch> {
     let found = client.topic(&topic).await;
-    let answer = |(partition, offset)| {
+    let response = |(partition, offset)| {
         let error = match &found {
             Ok(found) if found.partition(partition).is_some_and(|found| found.leader.is_some()) => None,
             Ok(_) => {
@@ -249,9 +250,9 @@ async fn look(client: Client, topic: String, places: Vec<(i32, i64)>) -> Vec<Ans
             }
             Err(error) => Some(error.clone()),
         };
-        Answer { topic: topic.clone(), partition, offset, fetched: error.map(|error| Err(error.into())) }
+        PartitionFetch { topic: topic.clone(), partition, offset, fetched: error.map(|error| Err(error.into())) }
     };
-    places.into_iter().map(answer).collect()
+    places.into_iter().map(response).collect()
 }
 
 #[cfg(test)]
@@ -262,7 +263,7 @@ mod tests {
     use crate::fake_broker::{FakeCluster, TOPIC};
 
     /// Returns where a consumer at `offset` continues in a log with the records 3 and 4.
-    async fn goes_on(reset: OffsetReset, offset: i64) -> i64 {
+    async fn continues(reset: OffsetReset, offset: i64) -> i64 {
         let cluster = FakeCluster::new();
         for offset in [3, 4] {
             let mut builder = BatchBuilder::new().base_offset(offset);
@@ -275,8 +276,8 @@ mod tests {
         fetcher.assign(&[StartOffset { topic: TOPIC.to_owned(), partition: 0, offset, committed: true }]);
         while fetcher.partitions[0].position == offset {
             fetcher.ask();
-            let answers = fetcher.asked.next().await.unwrap();
-            answers.into_iter().for_each(|answer| drop(fetcher.take(answer)));
+            let responses = fetcher.requested.next().await.unwrap();
+            responses.into_iter().for_each(|response| drop(fetcher.take(response)));
         }
         fetcher.partitions[0].position
     }
@@ -287,7 +288,7 @@ mod tests {
         for (reset, below, above) in
             [(OffsetReset::Earliest, 3, 3), (OffsetReset::Latest, 5, 5), (OffsetReset::Timestamp(0), 3, 5)]
         {
-            assert_eq!((goes_on(reset, 1).await, goes_on(reset, 9).await), (below, above), "{reset:?}");
+            assert_eq!((continues(reset, 1).await, continues(reset, 9).await), (below, above), "{reset:?}");
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) type Counts = BTreeMap<String, i32>;
 
 /// A member's part of a generation.
 pub(super) struct Generation {
-    pub(super) who: Committer,
+    pub(super) committer: Committer,
     pub(super) partitions: Vec<(String, i32)>,
     /// The partition counts of the group's topics. Only the leader has and watches them.
     pub(super) counts: Option<Counts>,
@@ -37,24 +37,24 @@ pub(super) struct Generation {
 
 /// What to do about an error of JoinGroup or SyncGroup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum JoinAction {
     /// Rejoin immediately with the member id from the response.
     AtOnce,
     /// The group is rebalancing, so rejoin.
     Again,
     /// Rejoin as a new member.
-    Anew,
+    AsNewMember,
     /// The coordinator is moving, so rejoin after a backoff.
     Later,
     GiveUp,
 }
 
-impl Next {
+impl JoinAction {
     fn after(error: &ClientError) -> Self {
         match error.kafka_error().map(|error| error.code) {
             Some(KafkaError::MEMBER_ID_REQUIRED) => Self::AtOnce,
             Some(KafkaError::ILLEGAL_GENERATION | KafkaError::REBALANCE_IN_PROGRESS) => Self::Again,
-            Some(KafkaError::UNKNOWN_MEMBER_ID) => Self::Anew,
+            Some(KafkaError::UNKNOWN_MEMBER_ID) => Self::AsNewMember,
             _ if error.retryable() => Self::Later,
             _ => Self::GiveUp,
         }
@@ -73,16 +73,16 @@ impl Member {
                 Ok(generation) => return Ok(generation),
                 Err(error) => error,
             };
-            tracing::debug!(group = self.config.group, %error, "joining again");
-            match Next::after(&error) {
-                Next::AtOnce => continue,
-                Next::Again => failures = 0,
-                Next::Anew => {
+            tracing::debug!(group = self.config.group, %error, "the member could not join the group; retrying");
+            match JoinAction::after(&error) {
+                JoinAction::AtOnce => continue,
+                JoinAction::Again => failures = 0,
+                JoinAction::AsNewMember => {
                     self.member_id.clear();
                     failures = 0;
                 }
-                Next::Later => {}
-                Next::GiveUp => return Err(error),
+                JoinAction::Later => {}
+                JoinAction::GiveUp => return Err(error),
             }
             failures += 1;
             sleep(self.client.cluster().retry().pause(failures)).await;
@@ -108,13 +108,13 @@ impl Member {
             Some(counts) if !joined.skip_assignment => named(&protocol)?.assign(members, counts),
             _ => Shares::new(),
         };
-        let who = Committer {
+        let committer = Committer {
             generation: joined.generation_id,
             member_id: self.member_id.clone(),
             instance_id: self.config.instance_id.clone(),
         };
-        let partitions = self.sync_group(&who, &protocol, &shares).await?;
-        Ok(Generation { who, partitions, counts })
+        let partitions = self.sync_group(&committer, &protocol, &shares).await?;
+        Ok(Generation { committer, partitions, counts })
     }
 
     async fn join_group(&mut self) -> Result<JoinGroupResponse, ClientError> {
@@ -133,11 +133,11 @@ impl Member {
                 .with_protocols(Assignor::ALL.map(protocol).to_vec())
         };
         let mut given = None;
-        let read = |answer: JoinGroupResponse| {
-            given = Some(answer.member_id.to_string()).filter(|id| !id.is_empty());
-            outcome(answer.error_code, None, answer)
+        let read = |response: JoinGroupResponse| {
+            given = Some(response.member_id.to_string()).filter(|id| !id.is_empty());
+            outcome(response.error_code, None, response)
         };
-        let joined = self.coordinator.ask_once(self.rebalance_max(), build, read).await;
+        let joined = self.coordinator.call_once(self.rebalance_max(), build, read).await;
         // MEMBER_ID_REQUIRED carries the id for the next attempt.
         if let Some(given) = given {
             self.member_id = given;
@@ -147,7 +147,7 @@ impl Member {
 
     async fn sync_group(
         &self,
-        who: &Committer,
+        committer: &Committer,
         protocol: &str,
         shares: &Shares,
     ) -> Result<Vec<(String, i32)>, ClientError> {
@@ -159,15 +159,15 @@ impl Member {
             });
             SyncGroupRequest::default()
                 .with_group_id(group_id(&self.config.group))
-                .with_generation_id(who.generation)
-                .with_member_id(text(&who.member_id))
-                .with_group_instance_id(who.instance_id.as_deref().map(text))
+                .with_generation_id(committer.generation)
+                .with_member_id(text(&committer.member_id))
+                .with_group_instance_id(committer.instance_id.as_deref().map(text))
                 .with_protocol_type(Some(text(PROTOCOL_TYPE)))
                 .with_protocol_name(Some(text(protocol)))
                 .with_assignments(assignments.collect())
         };
-        let read = |answer: SyncGroupResponse| outcome(answer.error_code, None, answer.assignment);
-        let assignment = self.coordinator.ask_once(self.rebalance_max(), build, read).await?;
+        let read = |response: SyncGroupResponse| outcome(response.error_code, None, response.assignment);
+        let assignment = self.coordinator.call_once(self.rebalance_max(), build, read).await?;
         if assignment.is_empty() {
             return Ok(Vec::new());
         }
@@ -181,13 +181,13 @@ impl Member {
         if topics.is_empty() {
             return Ok(Counts::new());
         }
-        let answer = self.client.cluster().describe(Some(topics)).await?;
+        let response = self.client.cluster().describe(Some(topics)).await?;
         let count = |(name, topic): (String, Result<TopicMetadata, KafkaError>)| match topic {
             Ok(topic) => Ok((name, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))),
             Err(error) if error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION => Ok((name, 0)),
             Err(error) => Err(ClientError::kafka(Subject::Topic(name), error)),
         };
-        answer.topics.into_iter().map(count).collect()
+        response.topics.into_iter().map(count).collect()
     }
 
     /// How long the group may wait for its other members.

@@ -18,7 +18,7 @@ pub(super) async fn run(member: Member, partitions: Vec<(String, i32)>) {
         () = consumer_dropped => return,
     };
     membership.send_replace(match found {
-        Ok(places) => Membership::Reading(Arc::new(Assignment { who: Committer::OUTSIDE, places })),
+        Ok(places) => Membership::Reading(Arc::new(Assignment { committer: Committer::OUTSIDE, places })),
         Err(error) => Membership::Failed(error),
     });
 }

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     Client, ClientError, ConsumeError, KafkaError,
     admin::{Committer, group_id, outcome, text},
-    coordinator::{Again, Coordinator},
+    coordinator::{Coordinator, RetryPolicy},
 };
 
 /// The timeout for leaving. After it, the session expires instead.
@@ -42,9 +42,9 @@ pub(super) struct Member {
 
 /// The result of a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Beat {
+enum HeartbeatOutcome {
     /// The generation continues. This includes an unreachable coordinator.
-    GoesOn,
+    Continue,
     /// The group is rebalancing.
     Ends,
     /// The member was removed from the group.
@@ -77,72 +77,77 @@ impl Member {
 
     /// Keeps the session until the generation has ended and its partitions are released.
     async fn serve(&mut self, generation: Generation) -> Result<(), ConsumeError> {
-        let Generation { who, partitions, counts } = generation;
-        tracing::debug!(group = self.config.group, generation = who.generation, ?partitions, "assigned");
+        let Generation { committer, partitions, counts } = generation;
+        tracing::debug!(
+            group = self.config.group,
+            generation = committer.generation,
+            ?partitions,
+            "the member received its assignment"
+        );
         let (client, coordinator, config) =
             (self.client.clone(), Arc::clone(&self.coordinator), Arc::clone(&self.config));
         let finding = async move { start_offsets::find(&client, &coordinator, &config, &partitions).await };
         tokio::pin!(finding);
         let mut reads: Option<Arc<Assignment>> = None;
-        let (mut ends, mut told) = (false, false);
+        let (mut ends, mut notified) = (false, false);
         let mut released = self.poll_state.clone();
         let mut beats = interval(self.config.heartbeat_interval.max(Duration::from_millis(1)));
         beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut look_at = Instant::now() + self.look_interval(counts.as_ref());
+        let mut refresh_at = Instant::now() + self.refresh_interval(counts.as_ref());
         loop {
             tokio::select! {
                 places = &mut finding, if reads.is_none() => {
-                    let assignment = Arc::new(Assignment { who: who.clone(), places: places? });
+                    let assignment = Arc::new(Assignment { committer: committer.clone(), places: places? });
                     reads = Some(Arc::clone(&assignment));
                     self.membership.send_replace(Membership::Reading(assignment));
                 }
-                () = release(&mut released, who.generation), if ends => return Ok(()),
+                () = release(&mut released, committer.generation), if ends => return Ok(()),
                 _ = beats.tick() => {
                     if self.is_poll_overdue() {
                         return self.wait_for_consumer().await;
                     }
-                    let beat = self.beat(&who).await?;
-                    if beat == Beat::Out {
+                    let heartbeat = self.heartbeat(&committer).await?;
+                    if heartbeat == HeartbeatOutcome::Out {
                         self.membership.send_replace(Membership::Joining);
                         return Ok(());
                     }
-                    if Instant::now() >= look_at {
+                    if Instant::now() >= refresh_at {
                         ends |= self.topics_changed(counts.as_ref()).await;
-                        look_at = Instant::now() + self.look_interval(counts.as_ref());
+                        refresh_at = Instant::now() + self.refresh_interval(counts.as_ref());
                     }
-                    ends |= beat == Beat::Ends;
+                    ends |= heartbeat == HeartbeatOutcome::Ends;
                 }
             }
-            if ends && !told {
-                // without an assignment nothing was read yet
+            if ends && !notified {
+                // Without an assignment nothing was read yet.
                 let Some(assignment) = reads.clone() else { return Ok(()) };
                 self.membership.send_replace(Membership::Ending(assignment));
-                told = true;
+                notified = true;
             }
         }
     }
 
-    async fn beat(&mut self, who: &Committer) -> Result<Beat, ClientError> {
+    async fn heartbeat(&mut self, committer: &Committer) -> Result<HeartbeatOutcome, ClientError> {
         let build = |_| {
             HeartbeatRequest::default()
                 .with_group_id(group_id(&self.config.group))
-                .with_generation_id(who.generation)
-                .with_member_id(text(&who.member_id))
-                .with_group_instance_id(who.instance_id.as_deref().map(text))
+                .with_generation_id(committer.generation)
+                .with_member_id(text(&committer.member_id))
+                .with_group_instance_id(committer.instance_id.as_deref().map(text))
         };
-        let read = |answer: HeartbeatResponse| outcome(answer.error_code, None, ());
-        let beat = self.coordinator.ask_once(self.config.session_timeout / 3, build, read).await;
-        let Err(error) = beat else { return Ok(Beat::GoesOn) };
+        let read = |response: HeartbeatResponse| outcome(response.error_code, None, ());
+        let heartbeat = self.coordinator.call_once(self.config.session_timeout / 3, build, read).await;
+        let Err(error) = heartbeat else { return Ok(HeartbeatOutcome::Continue) };
         match error.kafka_error().map(|error| error.code) {
-            Some(KafkaError::REBALANCE_IN_PROGRESS) => Ok(Beat::Ends),
-            Some(KafkaError::ILLEGAL_GENERATION) => Ok(Beat::Out),
+            Some(KafkaError::REBALANCE_IN_PROGRESS) => Ok(HeartbeatOutcome::Ends),
+            Some(KafkaError::ILLEGAL_GENERATION) => Ok(HeartbeatOutcome::Out),
             Some(KafkaError::UNKNOWN_MEMBER_ID) => {
                 self.member_id.clear();
-                Ok(Beat::Out)
+                Ok(HeartbeatOutcome::Out)
             }
             _ if error.retryable() => {
-                tracing::debug!(group = self.config.group, %error, "no heartbeat");
-                Ok(Beat::GoesOn)
+                tracing::debug!(group = self.config.group, %error, "a heartbeat failed");
+                Ok(HeartbeatOutcome::Continue)
             }
             _ => Err(error),
         }
@@ -173,7 +178,7 @@ impl Member {
     }
 
     /// A missing topic is looked up with every heartbeat.
-    fn look_interval(&self, shared_out: Option<&Counts>) -> Duration {
+    fn refresh_interval(&self, shared_out: Option<&Counts>) -> Duration {
         let awaited = shared_out.is_some_and(|counts| counts.values().any(|count| *count == 0));
         if awaited { Duration::ZERO } else { self.client.cluster().config.metadata_age_max }
     }
@@ -192,9 +197,10 @@ impl Member {
                 _ => request.with_member_id(text(&self.member_id)),
             }
         };
-        let leaving = self.coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ()));
+        let leaving =
+            self.coordinator.ask(RetryPolicy::Always, build, |_, response| outcome(response.error_code, None, ()));
         if let Ok(Err(error)) = timeout(LEAVE_WAIT_MAX, leaving).await {
-            tracing::debug!(group = self.config.group, %error, "not left");
+            tracing::debug!(group = self.config.group, %error, "the member could not leave the group");
         }
         self.member_id.clear();
     }

@@ -24,7 +24,7 @@ pub(super) enum Membership {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Assignment {
     /// The identity for commits.
-    pub(super) who: Committer,
+    pub(super) committer: Committer,
     pub(super) places: Vec<StartOffset>,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct StartOffset {
     pub(super) topic: String,
     pub(super) partition: i32,
     pub(super) offset: i64,
-    /// Whether the group has committed it.
+    /// Whether the group has committed this offset.
     pub(super) committed: bool,
 }
 

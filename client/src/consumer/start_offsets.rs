@@ -58,9 +58,9 @@ async fn reset(
     let mut open: Vec<_> =
         partitions.into_iter().map(|(topic, partition)| (topic.as_str(), *partition, spec)).collect();
     while !open.is_empty() {
-        let answers = list_offsets(client.cluster(), &open, config.limits.isolation).await;
-        let asked = std::mem::take(&mut open);
-        for ((topic, partition, spec), (_, _, listed)) in asked.into_iter().zip(answers) {
+        let responses = list_offsets(client.cluster(), &open, config.limits.isolation).await;
+        let requested = std::mem::take(&mut open);
+        for ((topic, partition, spec), (_, _, listed)) in requested.into_iter().zip(responses) {
             match listed.map(|listed| listed.offset) {
                 Ok(Some(offset)) => {
                     places.push(StartOffset { topic: topic.to_owned(), partition, offset, committed: false });

@@ -13,12 +13,12 @@ use tokio::{sync::Semaphore, time::Instant};
 use super::{
     batch::{Batch, Identity},
     config::{Acks, ProducerConfig},
-    delivery::{Delivery, Outcome, Ticket},
+    delivery::{Delivery, DeliveryGuard, Outcome},
     partitioner,
     queue::{IN_FLIGHT_MAX, Queue, Readiness},
     record::ProducerRecord,
-    transaction::Open,
-    verdict::{Answer, Verdict, judge},
+    transaction::OpenTransaction,
+    verdict::{AttemptResult, Verdict, classify},
 };
 use crate::{ClientError, KafkaError, ProduceError, cluster::TopicMetadata};
 
@@ -44,20 +44,20 @@ pub(super) struct Accumulator {
     /// The next transaction needs another epoch.
     pub(super) renew: bool,
     /// The open transaction.
-    pub(super) transaction: Option<Open>,
+    pub(super) transaction: Option<OpenTransaction>,
     next_ordinal: u64,
     /// Chooses the first partition for unkeyed records.
     seed: u64,
     /// Batches that are not settled, with the number of their parts.
     unsettled: BTreeMap<u64, usize>,
-    /// Open batches below it do not wait for more records.
+    /// Open batches with a lower ordinal are sent without lingering.
     flush_below: u64,
     /// New records are refused.
     pub(super) closed: bool,
     /// See [`Producer::isolate_invalid_records`](super::Producer::isolate_invalid_records).
     pub(super) isolates_invalid: bool,
     /// The error that currently keeps all batches from being sent.
-    pub(super) trouble: Option<String>,
+    pub(super) last_error: Option<String>,
     /// The time of each broker's last acknowledgement, if `waits_while_acknowledged` is set.
     acknowledged: Option<HashMap<i32, Instant>>,
 }
@@ -77,7 +77,7 @@ struct Topic {
 
 /// Why a record was not queued.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum NotQueued {
+pub(super) enum EnqueueError {
     /// The topic's partitions are not known here yet.
     UnknownTopic,
     /// The cached metadata has no such partition.
@@ -149,7 +149,7 @@ impl Accumulator {
             flush_below: 0,
             closed: false,
             isolates_invalid: false,
-            trouble: None,
+            last_error: None,
             acknowledged,
         }
     }
@@ -181,16 +181,16 @@ impl Accumulator {
         record: &ProducerRecord,
         timestamp_ms: i64,
         bytes: usize,
-    ) -> Result<(Delivery, bool), NotQueued> {
+    ) -> Result<(Delivery, bool), EnqueueError> {
         if self.closed {
-            return Err(NotQueued::Closed);
+            return Err(EnqueueError::Closed);
         }
         let transactional = self.config.transactional_id.is_some();
         if transactional && self.transaction.as_ref().is_none_or(|open| open.aborting) {
-            return Err(NotQueued::NoTransaction);
+            return Err(EnqueueError::NoTransaction);
         }
-        let at = *self.names.get(&record.topic).ok_or(NotQueued::UnknownTopic)?;
-        let topic = self.topics.get_mut(at).ok_or(NotQueued::UnknownTopic)?;
+        let at = *self.names.get(&record.topic).ok_or(EnqueueError::UnknownTopic)?;
+        let topic = self.topics.get_mut(at).ok_or(EnqueueError::UnknownTopic)?;
         let (partition, mut wake) = topic.choose(record, bytes, self.config.batch_bytes)?;
         let queue = topic.queue(partition);
         if queue.open.as_ref().is_some_and(|open| open.size_in_bytes + bytes > self.config.batch_bytes) {
@@ -205,7 +205,7 @@ impl Accumulator {
             self.next_ordinal += 1;
             self.unsettled.insert(ordinal, 1);
             self.active.insert((at, partition));
-            Batch::begin(Ticket::new(Arc::clone(&self.buffer)), ordinal, builder)
+            Batch::begin(DeliveryGuard::new(Arc::clone(&self.buffer)), ordinal, builder)
         });
         open.append(record, timestamp_ms);
         Ok((open.ticket.add(partition, timestamp_ms, bytes), wake))
@@ -219,7 +219,7 @@ impl Accumulator {
         topic_of: impl Fn(&str) -> Option<Arc<TopicMetadata>>,
         capacity_of: impl Fn(i32) -> Capacity,
     ) -> SendPlan {
-        let mut drawing = SendPlan::default();
+        let mut plan = SendPlan::default();
         let mut sizes: BTreeMap<i32, usize> = BTreeMap::new();
         let mut metadata: Option<(usize, Option<Arc<TopicMetadata>>)> = None;
         let turn: Vec<Place> =
@@ -234,32 +234,32 @@ impl Accumulator {
             let leader = known.and_then(|topic| topic.partition(place.1)).and_then(|partition| partition.leader);
             queue.leader = leader;
             if let Some(since) = queue.waits_since(self.acknowledged.as_ref()) {
-                drawing.wake(later(since, self.config.delivery_timeout));
+                plan.wake(later(since, self.config.delivery_timeout));
             }
             let (Some(known), Some(leader)) = (known, leader) else {
-                drawing.unknown.insert(topic.name.clone());
+                plan.unknown.insert(topic.name.clone());
                 continue;
             };
             let in_flight = match capacity_of(leader) {
                 Capacity::Free { in_flight } => in_flight,
                 Capacity::Full => continue,
                 Capacity::Unconnected => {
-                    drawing.unconnected.insert(leader);
+                    plan.unconnected.insert(leader);
                     continue;
                 }
             };
             if self.config.is_idempotent() && self.identity.is_none() {
-                drawing.needs_identity = true;
+                plan.needs_identity = true;
                 continue;
             }
             if self.transaction.as_ref().is_some_and(|open| !open.partitions.contains(&place)) {
-                drawing.outside.push((place, topic.name.clone()));
+                plan.outside.push((place, topic.name.clone()));
                 continue;
             }
             let flushed = urgent || queue.open.as_ref().is_some_and(|open| open.ordinal < self.flush_below);
             match closing(queue, flushed, in_flight, now, &self.config) {
                 Readiness::Now => queue.close_open(),
-                Readiness::At(at) => drawing.wake(at),
+                Readiness::At(at) => plan.wake(at),
                 Readiness::Later => {}
             }
             let unproven = self.config.acks == Acks::None && !queue.is_led_by(leader);
@@ -267,7 +267,7 @@ impl Accumulator {
             match queue.readiness(leader, now, in_flight_max) {
                 Readiness::Now => {}
                 Readiness::At(at) => {
-                    drawing.wake(at);
+                    plan.wake(at);
                     continue;
                 }
                 Readiness::Later => continue,
@@ -281,13 +281,13 @@ impl Accumulator {
             if let Some(batch) = queue.take(leader, producer) {
                 self.cursor = (place.0, place.1 + 1);
                 let drawn = ReadyBatch { place, topic: Arc::clone(known), batch, unproven };
-                drawing.requests.entry(leader).or_default().push(drawn);
+                plan.requests.entry(leader).or_default().push(drawn);
             }
             if queue.is_idle() {
                 self.active.remove(&place);
             }
         }
-        drawing
+        plan
     }
 
     /// Fails the batches that exceeded the delivery timeout.
@@ -309,31 +309,37 @@ impl Accumulator {
     }
 
     /// Applies the result for a batch. Returns true if the topic's metadata is stale.
-    pub(super) fn answered(&mut self, place: Place, mut batch: Batch, answer: &Answer, pause: Duration) -> bool {
+    pub(super) fn on_response(
+        &mut self,
+        place: Place,
+        mut batch: Batch,
+        response: &AttemptResult,
+        pause: Duration,
+    ) -> bool {
         let (in_transaction, aborting) = self.transaction.as_ref().map_or((false, false), |open| (true, open.aborting));
         let Some(queue) = self.queue(place) else { return false };
-        let verdict = match judge(answer, &batch, queue.is_first(&batch)) {
+        let verdict = match classify(response, &batch, queue.is_first(&batch)) {
             // Renumbering needs a new epoch, which would end the transaction.
             Verdict::Again { renumber: true, .. } if in_transaction => Verdict::GiveUp,
             Verdict::Again { .. } if aborting => Verdict::GiveUp,
             verdict => verdict,
         };
-        let written_by = queue.answered(matches!(verdict, Verdict::Written(_)));
+        let written_by = queue.on_response(matches!(verdict, Verdict::Written(_)));
         if let (Some(broker), Some(acknowledged)) = (written_by, &mut self.acknowledged) {
             acknowledged.insert(broker, Instant::now());
         }
         tracing::trace!(?verdict, ordinal = batch.ordinal, "received the response for a batch");
-        batch.maybe_written |= answer.is_silence();
-        if let Some(cause) = answer.cause() {
+        batch.maybe_written |= response.is_silence();
+        if let Some(cause) = response.cause() {
             batch.cause = cause;
         }
         match verdict {
             Verdict::Written(outcome) => self.settle(batch, outcome),
-            Verdict::GiveUp if self.isolates_invalid && answer.blames_some_records(&batch) => {
-                self.split(place, batch, answer)
+            Verdict::GiveUp if self.isolates_invalid && response.rejects_some_records(&batch) => {
+                self.split(place, batch, response)
             }
-            Verdict::GiveUp => self.give_up(place, batch, answer),
-            Verdict::Split => self.split(place, batch, answer),
+            Verdict::GiveUp => self.give_up(place, batch, response),
+            Verdict::Split => self.split(place, batch, response),
             Verdict::Again { renumber, forget } => {
                 if renumber && let Some(queue) = self.queue(place) {
                     queue.renumber();
@@ -346,7 +352,7 @@ impl Accumulator {
                 self.put_back(place, batch);
             }
         }
-        answer.metadata_stale()
+        response.metadata_stale()
     }
 
     fn put_back(&mut self, place: Place, batch: Batch) {
@@ -357,23 +363,23 @@ impl Accumulator {
     }
 
     /// Splits a rejected batch into two halves.
-    fn split(&mut self, place: Place, batch: Batch, answer: &Answer) {
+    fn split(&mut self, place: Place, batch: Batch, response: &AttemptResult) {
         match batch.split(self.config.compression, self.config.compression_level) {
             Ok((first, second)) => {
                 *self.unsettled.entry(first.ordinal).or_insert(1) += 1;
                 self.put_back(place, first);
                 self.put_back(place, second);
             }
-            Err(batch) => self.give_up(place, *batch, answer),
+            Err(batch) => self.give_up(place, *batch, response),
         }
     }
 
-    fn give_up(&mut self, place: Place, batch: Batch, answer: &Answer) {
+    fn give_up(&mut self, place: Place, batch: Batch, response: &AttemptResult) {
         let topic = self.topics.get(place.0).map(|topic| topic.name.clone()).unwrap_or_default();
         if let Some(queue) = self.queue(place) {
             queue.given_up(&batch);
         }
-        let outcome = answer.refusal(topic, place.1, batch.maybe_written);
+        let outcome = response.refusal(topic, place.1, batch.maybe_written);
         self.settle(batch, outcome);
     }
 
@@ -382,7 +388,7 @@ impl Accumulator {
             queue.given_up(&batch);
         }
         let untried = batch.attempts == 0;
-        let cause = self.trouble.clone().filter(|_| untried).unwrap_or_else(|| batch.cause.clone());
+        let cause = self.last_error.clone().filter(|_| untried).unwrap_or_else(|| batch.cause.clone());
         let error = ProduceError::Timeout {
             topic: self.topics.get(place.0).map(|topic| topic.name.clone()).unwrap_or_default(),
             partition: place.1,
@@ -395,8 +401,9 @@ impl Accumulator {
 
     /// Fails the queued batches of one topic or of all. Batches in flight are not affected.
     pub(super) fn give_up_queued(&mut self, topic: Option<&str>, error: &ClientError) {
-        let meant = |at: usize| topic.is_none_or(|topic| self.topics.get(at).is_some_and(|found| found.name == topic));
-        let places: Vec<Place> = self.active.iter().copied().filter(|(at, _)| meant(*at)).collect();
+        let is_selected =
+            |at: usize| topic.is_none_or(|topic| self.topics.get(at).is_some_and(|found| found.name == topic));
+        let places: Vec<Place> = self.active.iter().copied().filter(|(at, _)| is_selected(*at)).collect();
         let now = Instant::now();
         for place in places {
             while let Some(batch) = self.queue(place).and_then(|queue| queue.take_expired(now)) {
@@ -461,8 +468,8 @@ impl Accumulator {
     }
 
     /// Requires a new acknowledgement before the broker is trusted as a leader.
-    pub(super) fn doubt(&mut self, broker: i32) {
-        self.topics.iter_mut().flat_map(|topic| &mut topic.queues).for_each(|queue| queue.doubt(broker));
+    pub(super) fn distrust_leader(&mut self, broker: i32) {
+        self.topics.iter_mut().flat_map(|topic| &mut topic.queues).for_each(|queue| queue.distrust_leader(broker));
     }
 
     fn queue(&mut self, place: Place) -> Option<&mut Queue> {
@@ -472,22 +479,27 @@ impl Accumulator {
 
 impl Topic {
     /// Chooses the partition of a record. The flag is true if the previous batch was closed.
-    fn choose(&mut self, record: &ProducerRecord, bytes: usize, batch_bytes: usize) -> Result<(i32, bool), NotQueued> {
+    fn choose(
+        &mut self,
+        record: &ProducerRecord,
+        bytes: usize,
+        batch_bytes: usize,
+    ) -> Result<(i32, bool), EnqueueError> {
         if let Some(partition) = record.partition {
             let known = (0..self.partitions).contains(&partition);
-            return if known { Ok((partition, false)) } else { Err(NotQueued::NoSuchPartition(self.partitions)) };
+            return if known { Ok((partition, false)) } else { Err(EnqueueError::NoSuchPartition(self.partitions)) };
         }
         if let Some(key) = &record.key {
             return Ok((partitioner::by_key(key, self.partitions), false));
         }
         let in_a_row = self.in_a_row + bytes;
         let queue = self.queue(self.sticky);
-        let has_room = queue.open.as_ref().map(|open| open.size_in_bytes + bytes <= batch_bytes);
-        if has_room == Some(true) && in_a_row <= IN_A_ROW_MAX {
+        let fits = queue.open.as_ref().map(|open| open.size_in_bytes + bytes <= batch_bytes);
+        if fits == Some(true) && in_a_row <= IN_A_ROW_MAX {
             self.in_a_row = in_a_row;
             return Ok((self.sticky, false));
         }
-        let is_full = has_room == Some(false);
+        let is_full = fits == Some(false);
         if is_full {
             queue.close_open();
         }

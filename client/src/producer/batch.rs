@@ -7,11 +7,11 @@ use tidemark_record::{
 };
 use tokio::time::Instant;
 
-use super::{delivery::Ticket, record::ProducerRecord};
+use super::{delivery::DeliveryGuard, record::ProducerRecord};
 
 /// The most bytes that a record's lengths, counts and deltas take in a batch, beside those of its headers.
 const RECORD_OVERHEAD: usize = 36;
-/// The same for one header.
+/// The most bytes that the lengths of one header take.
 const HEADER_OVERHEAD: usize = 10;
 
 /// The most bytes that a record takes in a batch.
@@ -38,7 +38,7 @@ pub(super) struct Sequence {
 /// Records of one partition that are sent together.
 #[derive(Debug)]
 pub(super) struct Batch {
-    pub(super) ticket: Ticket,
+    pub(super) ticket: DeliveryGuard,
     /// Numbers the producer's batches in order of creation. The parts of a split batch share it.
     pub(super) ordinal: u64,
     pub(super) begun: Instant,
@@ -63,7 +63,7 @@ enum Payload {
 }
 
 impl Batch {
-    pub(super) fn begin(ticket: Ticket, ordinal: u64, builder: BatchBuilder) -> Self {
+    pub(super) fn begin(ticket: DeliveryGuard, ordinal: u64, builder: BatchBuilder) -> Self {
         Self {
             ticket,
             ordinal,

@@ -47,9 +47,9 @@ pub struct ProducerConfig {
     pub transaction_timeout: Duration,
     /// No attempt starts later than this after a record was queued. An attempt in progress is awaited. Default 2 min.
     pub delivery_timeout: Duration,
-    /// While the leader of a partition acknowledges records, `delivery_timeout` counts from its last acknowledgement, and no
-    /// longer from when a record was queued. For imports, which are read faster than a slow or throttled broker takes them.
-    /// Default false, as in Kafka's clients.
+    /// While the leader of a partition acknowledges records, `delivery_timeout` counts from its last acknowledgement,
+    /// and no longer from when a record was queued. For imports, which are read faster than a slow or throttled broker
+    /// takes them. Default false, as in Kafka's clients.
     pub waits_while_acknowledged: bool,
 }
 

@@ -19,7 +19,7 @@ pub struct RecordPosition {
     pub partition: i32,
     /// The offset. It is `None` with acks 0, or if the broker only reported a duplicate.
     pub offset: Option<i64>,
-    /// The timestamp it was stored with: the broker's under LogAppendTime, else the record's.
+    /// The stored timestamp: the broker's under LogAppendTime, and otherwise the record's.
     pub timestamp_ms: i64,
 }
 
@@ -115,7 +115,7 @@ impl Completion {
 
 /// Owns the buffer space of a range of records and delivers their result. If it is dropped first, they fail as closed.
 #[derive(Debug)]
-pub(super) struct Ticket {
+pub(super) struct DeliveryGuard {
     completion: Arc<Completion>,
     records: Range<u32>,
     bytes: usize,
@@ -123,7 +123,7 @@ pub(super) struct Ticket {
     settled: bool,
 }
 
-impl Ticket {
+impl DeliveryGuard {
     pub(super) fn new(buffer: Arc<Semaphore>) -> Self {
         Self { completion: Arc::default(), records: 0..0, bytes: 0, buffer, settled: false }
     }
@@ -157,7 +157,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for DeliveryGuard {
     fn drop(&mut self) {
         self.buffer.add_permits(self.bytes);
         if !self.settled {

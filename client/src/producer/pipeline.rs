@@ -120,7 +120,7 @@ pub(super) async fn send(
             in_flight.push_back((connection.start(Reply::Frame, VERSION_MAX, |_| request)?, included));
         }
         let Some((request, included)) = in_flight.pop_front() else { break };
-        let response = request.answer(timeout).await?;
+        let response = request.response(timeout).await?;
         let mut partitions = HashMap::new();
         for topic in &response.responses {
             partitions.extend(topic.partition_responses.iter().map(|one| ((topic.name.as_str(), one.index), one)));

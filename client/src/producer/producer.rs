@@ -12,7 +12,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use super::{
     Delivery, ProducerConfig, ProducerRecord, RecordPosition,
-    accumulator::{Accumulator, NotQueued},
+    accumulator::{Accumulator, EnqueueError},
     batch, sender,
     transaction::{self, Transactional},
 };
@@ -27,7 +27,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Producer(Arc<Handle>);
 
-/// Its last owner closes the producer.
+/// Closes the producer when the last clone is dropped.
 struct Handle(Arc<Shared>);
 
 /// The state that the handles share with the sender.
@@ -81,8 +81,8 @@ impl Producer {
         Self(Arc::new(Handle(shared)))
     }
 
-    /// Lets an invalid record fail alone. By default, as in Kafka's clients, all records of its batch fail with it. With
-    /// this option the batch is split and retried, which keeps the order of the other records.
+    /// Lets an invalid record fail alone. By default, as in Kafka's clients, all records of its batch fail with it.
+    /// With this option the batch is split and retried, which keeps the order of the other records.
     #[must_use]
     pub fn isolate_invalid_records(self) -> Self {
         self.shared().accumulator().isolates_invalid = true;
@@ -115,35 +115,35 @@ impl Producer {
         if bytes > bytes_max {
             return Err(ProduceError::RecordTooLarge { topic: record.topic, bytes, bytes_max });
         }
-        // a caller that never waits must not keep the sender from running
+        // A caller that never waits must not keep the sender from running.
         tokio::task::coop::consume_budget().await;
         // The permit is released if the call fails or is cancelled before the record is queued.
-        let room = shared.room(bytes).await?;
+        let reserve = shared.reserve(bytes).await?;
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(clock::wall_ms);
-        let mut asked = false;
+        let mut requested = false;
         loop {
             let queued = shared.accumulator().append(&record, timestamp_ms, bytes);
             let error = match queued {
                 Ok((delivery, work)) => {
                     // The batch owns the buffer space now.
-                    room.forget();
+                    reserve.forget();
                     if work {
                         shared.work.notify_one();
                     }
                     return Ok(delivery);
                 }
-                Err(NotQueued::Closed) => ProduceError::Closed,
-                Err(NotQueued::NoTransaction) => transaction::invalid("no transaction is open: begin one"),
-                Err(NotQueued::NoSuchPartition(partitions)) if asked => ProduceError::NoSuchPartition {
+                Err(EnqueueError::Closed) => ProduceError::Closed,
+                Err(EnqueueError::NoTransaction) => transaction::invalid("no transaction is open: begin one"),
+                Err(EnqueueError::NoSuchPartition(partitions)) if requested => ProduceError::NoSuchPartition {
                     partition: record.partition.unwrap_or(-1),
                     topic: record.topic.clone(),
                     partitions,
                 },
                 Err(missing) => {
-                    if missing != NotQueued::UnknownTopic {
+                    if missing != EnqueueError::UnknownTopic {
                         shared.cluster.invalidate(&record.topic);
                     }
-                    asked = true;
+                    requested = true;
                     match shared.learn(&record.topic).await {
                         Ok(()) => continue,
                         Err(error) => error,
@@ -171,12 +171,12 @@ impl Producer {
 
 impl Shared {
     /// Reserves buffer space. Callers are served in order.
-    async fn room(&self, bytes: usize) -> Result<SemaphorePermit<'_>, ProduceError> {
+    async fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, ProduceError> {
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
-        if let Ok(room) = self.buffer.try_acquire_many(permits) {
-            return Ok(room);
+        if let Ok(reserve) = self.buffer.try_acquire_many(permits) {
+            return Ok(reserve);
         }
-        let _waiting = Waiting::count(self);
+        let _waiting = WaiterGuard::count(self);
         self.work.notify_one();
         self.buffer.acquire_many(permits).await.map_err(|_| ProduceError::Closed)
     }
@@ -210,16 +210,16 @@ impl Shared {
 }
 
 /// Counts a caller that waits for buffer space, until it finishes or is cancelled.
-struct Waiting<'a>(&'a Shared);
+struct WaiterGuard<'a>(&'a Shared);
 
-impl<'a> Waiting<'a> {
+impl<'a> WaiterGuard<'a> {
     fn count(shared: &'a Shared) -> Self {
         shared.waiting.fetch_add(1, Ordering::Relaxed);
         Self(shared)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.waiting.fetch_sub(1, Ordering::Relaxed);
     }

@@ -119,7 +119,7 @@ impl Queue {
     }
 
     /// Records a response. Returns the broker if it wrote the batch.
-    pub(super) fn answered(&mut self, written: bool) -> Option<i32> {
+    pub(super) fn on_response(&mut self, written: bool) -> Option<i32> {
         self.in_flight = self.in_flight.saturating_sub(1);
         self.established |= written;
         self.acknowledged_by = written.then_some(self.broker);
@@ -133,7 +133,7 @@ impl Queue {
     }
 
     /// Handles a closed connection, which is how a broker rejects a record with acks 0.
-    pub(super) fn doubt(&mut self, broker: i32) {
+    pub(super) fn distrust_leader(&mut self, broker: i32) {
         self.acknowledged_by = self.acknowledged_by.filter(|known| *known != broker);
     }
 
@@ -187,7 +187,7 @@ impl Queue {
     pub(super) fn waits_since(&self, acknowledged: Option<&HashMap<i32, Instant>>) -> Option<Instant> {
         let begun = self.ready.front().or(self.open.as_ref()).map(|batch| batch.begun)?;
         let by_leader = |times: &HashMap<i32, Instant>| times.get(&self.leader?).copied();
-        let heard = acknowledged.and_then(|times| self.failing_since.or_else(|| by_leader(times)));
-        Some(heard.map_or(begun, |heard| heard.max(begun)))
+        let last_progress = acknowledged.and_then(|times| self.failing_since.or_else(|| by_leader(times)));
+        Some(last_progress.map_or(begun, |last_progress| last_progress.max(begun)))
     }
 }

@@ -25,7 +25,7 @@ use super::{
     producer::Shared,
     queue::IN_FLIGHT_MAX,
     transaction::Transactional,
-    verdict::Answer,
+    verdict::AttemptResult,
 };
 use crate::{
     ClientError, KafkaError,
@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// If a connection attempt hangs this long, the leaders are refreshed, because the broker may have lost its partitions.
-const DOUBT_AFTER: Duration = Duration::from_secs(1);
+const REFRESH_LEADERS_AFTER: Duration = Duration::from_secs(1);
 
 /// The completion of an operation that the task started.
 enum Event {
@@ -73,7 +73,7 @@ struct Sender {
     in_flight_max: usize,
 }
 
-/// Runs until the producer is closed and all is settled.
+/// Runs until the producer is closed and every batch has a result.
 pub(super) async fn run(shared: Arc<Shared>) {
     let in_flight_max = shared.config.in_flight_max.clamp(1, IN_FLIGHT_MAX);
     let in_flight_max = in_flight_max.min(shared.cluster.config.in_flight_max.max(1));
@@ -112,15 +112,15 @@ impl Sender {
     /// Starts all possible work and returns the time of the next check.
     fn act(&mut self) -> Option<Instant> {
         loop {
-            let drawing = self.draw();
-            let idle = drawing.requests.is_empty();
-            self.prepare(&drawing);
-            let doubt_at = self.doubt(&drawing);
-            for (broker, batches) in drawing.requests {
+            let plan = self.draw();
+            let idle = plan.requests.is_empty();
+            self.prepare(&plan);
+            let refresh_at = self.refresh_if_stalled(&plan);
+            for (broker, batches) in plan.requests {
                 self.send(broker, batches);
             }
             if idle {
-                return [drawing.wake_at, doubt_at].into_iter().flatten().min();
+                return [plan.wake_at, refresh_at].into_iter().flatten().min();
             }
         }
     }
@@ -145,9 +145,9 @@ impl Sender {
     }
 
     /// Starts the lookups and connections that batches are waiting for, after a backoff if the last one failed.
-    fn prepare(&mut self, drawing: &SendPlan) {
+    fn prepare(&mut self, plan: &SendPlan) {
         let not_before = (self.failures > 0).then(|| after(self.shared.cluster.retry().pause(self.failures)));
-        for &broker in &drawing.unconnected {
+        for &broker in &plan.unconnected {
             if let Entry::Vacant(vacant) = self.connecting.entry(broker) {
                 vacant.insert(Instant::now());
                 let cluster = Arc::clone(&self.shared.cluster);
@@ -156,7 +156,7 @@ impl Sender {
                 });
             }
         }
-        for topic in &drawing.unknown {
+        for topic in &plan.unknown {
             if self.describing.insert(topic.clone()) {
                 let (cluster, topic) = (Arc::clone(&self.shared.cluster), topic.clone());
                 self.start(not_before, async move {
@@ -165,13 +165,13 @@ impl Sender {
                 });
             }
         }
-        if drawing.needs_identity && !self.identifying {
+        if plan.needs_identity && !self.identifying {
             self.identifying = true;
             let cluster = Arc::clone(&self.shared.cluster);
             self.start(not_before, async move { Event::Identified(identify(&cluster).await) });
         }
-        if !drawing.outside.is_empty() {
-            self.add(not_before, &drawing.outside);
+        if !plan.outside.is_empty() {
+            self.add(not_before, &plan.outside);
         }
     }
 
@@ -198,19 +198,19 @@ impl Sender {
     }
 
     /// Refreshes the leaders while a connection attempt hangs, and returns when that is next due.
-    fn doubt(&mut self, drawing: &SendPlan) -> Option<Instant> {
+    fn refresh_if_stalled(&mut self, plan: &SendPlan) -> Option<Instant> {
         let now = Instant::now();
         let mut next = None;
         for (broker, since) in &mut self.connecting {
-            if !drawing.unconnected.contains(broker) {
+            if !plan.unconnected.contains(broker) {
                 continue;
             }
-            if now >= *since + DOUBT_AFTER {
+            if now >= *since + REFRESH_LEADERS_AFTER {
                 *since = now;
                 let topics = self.shared.accumulator().active_topics();
                 topics.iter().for_each(|topic| self.shared.cluster.invalidate(topic));
             }
-            let due = *since + DOUBT_AFTER;
+            let due = *since + REFRESH_LEADERS_AFTER;
             next = Some(next.map_or(due, |next: Instant| next.min(due)));
         }
         next
@@ -245,14 +245,14 @@ impl Sender {
         let silent = acks == Acks::None;
         // Responses arrive in order, so on a slow link the last request takes as long as all of them together. If the
         // first times out, the connection closes and the others fail at once.
-        let answer_in = wait_max.saturating_mul(u32::try_from(link.in_flight).unwrap_or(1));
+        let response_timeout = wait_max.saturating_mul(u32::try_from(link.in_flight).unwrap_or(1));
         self.events.push(Box::pin(async move {
-            let answer = match started {
-                Ok(started) if silent => started.written(answer_in).await.map(|()| None),
-                Ok(started) => started.answer(answer_in).await.map(Some),
+            let response = match started {
+                Ok(started) if silent => started.written(response_timeout).await.map(|()| None),
+                Ok(started) => started.response(response_timeout).await.map(Some),
                 Err(error) => Err(error),
             };
-            Event::Answered(broker, batches, answer)
+            Event::Answered(broker, batches, response)
         }));
     }
 
@@ -260,27 +260,27 @@ impl Sender {
         match event {
             Event::Connected(broker, result) => {
                 self.connecting.remove(&broker);
-                self.hopeless(None, result.as_ref().err().filter(|error| error.is_login_failure()));
+                self.fail_if_permanent(None, result.as_ref().err().filter(|error| error.is_login_failure()));
                 let result = result.map(|connection| {
-                    self.shared.accumulator().doubt(broker);
+                    self.shared.accumulator().distrust_leader(broker);
                     // Requests in flight on the old connection fail by themselves.
                     self.links.entry(broker).or_default().connection = Some(connection);
                 });
-                if self.noted(result).is_none() {
+                if self.record_result(result).is_none() {
                     let topics = self.shared.accumulator().active_topics();
                     topics.iter().for_each(|topic| self.shared.cluster.invalidate(topic));
                 }
             }
             Event::Described(topic, result) => {
                 self.describing.remove(&topic);
-                self.hopeless(Some(&topic), result.as_ref().err());
+                self.fail_if_permanent(Some(&topic), result.as_ref().err());
                 // Unkeyed records go to partitions that have a leader.
                 result.iter().for_each(|found| self.shared.accumulator().learn(found));
-                self.noted(result.and_then(|found| has_leaders(&found)));
+                self.record_result(result.and_then(|found| require_leaders(&found)));
             }
             Event::Added(places, result) => {
-                self.hopeless(None, result.as_ref().err());
-                let added = self.noted(result).map(|()| places);
+                self.fail_if_permanent(None, result.as_ref().err());
+                let added = self.record_result(result).map(|()| places);
                 if let Some(open) = &mut self.shared.accumulator().transaction {
                     open.adding = false;
                     open.partitions.extend(added.into_iter().flatten());
@@ -288,49 +288,49 @@ impl Sender {
             }
             Event::Identified(result) => {
                 self.identifying = false;
-                self.hopeless(None, result.as_ref().err());
-                if let Some(identity) = self.noted(result) {
+                self.fail_if_permanent(None, result.as_ref().err());
+                if let Some(identity) = self.record_result(result) {
                     self.shared.accumulator().identity = Some(identity);
                 }
             }
-            Event::Answered(broker, batches, answer) => self.on_answer(broker, batches, answer),
+            Event::Answered(broker, batches, response) => self.on_response(broker, batches, response),
         }
     }
 
     /// After a permanent error, fails the queued records of one topic or of all.
-    fn hopeless(&self, topic: Option<&str>, error: Option<&ClientError>) {
+    fn fail_if_permanent(&self, topic: Option<&str>, error: Option<&ClientError>) {
         if let Some(error) = error.filter(|error| !error.retryable()) {
             self.shared.accumulator().give_up_queued(topic, error);
         }
     }
 
     /// Counts consecutive failures, and keeps the last error for records that time out.
-    fn noted<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
-        let trouble = result.as_ref().err().map(ToString::to_string);
-        self.failures = if trouble.is_some() { self.failures.saturating_add(1) } else { 0 };
-        self.shared.accumulator().trouble = trouble;
+    fn record_result<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
+        let last_error = result.as_ref().err().map(ToString::to_string);
+        self.failures = if last_error.is_some() { self.failures.saturating_add(1) } else { 0 };
+        self.shared.accumulator().last_error = last_error;
         result.ok()
     }
 
-    fn on_answer(
+    fn on_response(
         &mut self,
         broker: i32,
         batches: Vec<ReadyBatch>,
-        answer: Result<Option<ProduceResponse>, ClientError>,
+        response: Result<Option<ProduceResponse>, ClientError>,
     ) {
         if let Some(link) = self.links.get_mut(&broker) {
             link.in_flight = link.in_flight.saturating_sub(1);
         }
-        if let Err(error) = &answer {
+        if let Err(error) = &response {
             tracing::debug!(broker, %error, "a produce request failed");
         }
-        let mut answers = Answers::new(answer);
-        answers.without_offsets = self.shared.config.acks == Acks::None;
+        let mut responses = PartitionResponses::new(response);
+        responses.without_offsets = self.shared.config.acks == Acks::None;
         let mut accumulator = self.shared.accumulator();
         for ReadyBatch { place, topic, batch, .. } in batches {
             let pause = self.shared.cluster.retry().pause(batch.attempts);
-            let answer = answers.take(&topic.name, topic.id.unwrap_or_default(), place.1);
-            if accumulator.answered(place, batch, &answer, pause) {
+            let response = responses.take(&topic.name, topic.id.unwrap_or_default(), place.1);
+            if accumulator.on_response(place, batch, &response, pause) {
                 self.shared.cluster.invalidate(&topic.name);
             }
         }
@@ -340,7 +340,7 @@ impl Sender {
 }
 
 /// Returns an error, which causes a backoff, if any partition lacks a leader. The other partitions continue meanwhile.
-fn has_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientError> {
+fn require_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientError> {
     if topic.partitions.iter().all(|partition| partition.leader.is_some()) {
         return Ok(());
     }
@@ -352,9 +352,9 @@ fn has_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientError>
 pub(super) async fn identify(cluster: &Cluster) -> Result<Identity, ClientError> {
     let request =
         |_| InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(i32::MAX);
-    let answer = cluster.any().await?.call(request).await?;
-    match KafkaError::from_code(answer.error_code) {
-        None => Ok(Identity { id: answer.producer_id.0, epoch: answer.producer_epoch }),
+    let response = cluster.any().await?.call(request).await?;
+    match KafkaError::from_code(response.error_code) {
+        None => Ok(Identity { id: response.producer_id.0, epoch: response.producer_epoch }),
         Some(error) => Err(ClientError::kafka(Subject::Cluster, error)),
     }
 }
@@ -382,7 +382,7 @@ fn request(batches: &mut [ReadyBatch], acks: Acks, wait_max: Duration) -> Result
 }
 
 /// The results of a Produce request by partition. Newer versions identify a topic by its id.
-struct Answers {
+struct PartitionResponses {
     failure: Option<ClientError>,
     /// The request had acks 0.
     silent: bool,
@@ -391,55 +391,56 @@ struct Answers {
     partitions: HashMap<(StrBytes, uuid::Uuid, i32), PartitionProduceResponse>,
 }
 
-impl Answers {
-    fn new(answer: Result<Option<ProduceResponse>, ClientError>) -> Self {
-        let (response, failure, silent) = match answer {
+impl PartitionResponses {
+    fn new(result: Result<Option<ProduceResponse>, ClientError>) -> Self {
+        let (response, failure, silent) = match result {
             Ok(response) => (response.clone(), None, response.is_none()),
             Err(error) => (None, Some(error), false),
         };
         let topics = response.into_iter().flat_map(|response| response.responses);
         let partitions = topics.flat_map(|topic| {
             let (name, id) = (topic.name.0, topic.topic_id);
-            topic.partition_responses.into_iter().map(move |answer| ((name.clone(), id, answer.index), answer))
+            topic.partition_responses.into_iter().map(move |result| ((name.clone(), id, result.index), result))
         });
         Self { failure, silent, without_offsets: false, partitions: partitions.collect() }
     }
 
-    fn take(&mut self, name: &str, id: uuid::Uuid, partition: i32) -> Answer {
+    fn take(&mut self, name: &str, id: uuid::Uuid, partition: i32) -> AttemptResult {
         if let Some(failure) = &self.failure {
-            return Answer::Failed(failure.clone());
+            return AttemptResult::Failed(failure.clone());
         }
         if self.silent {
-            return Answer::Written { base_offset: None, log_append_time_ms: None };
+            return AttemptResult::Written { base_offset: None, log_append_time_ms: None };
         }
         let name = StrBytes::from_string(name.to_owned());
         let by_name = self.partitions.remove(&(name, uuid::Uuid::nil(), partition));
-        let answer = by_name.or_else(|| self.partitions.remove(&(StrBytes::new(), id, partition)));
-        let answer = answer.map(|answer| if self.without_offsets { answer.with_base_offset(-1) } else { answer });
-        answer.map_or_else(
+        let response = by_name.or_else(|| self.partitions.remove(&(StrBytes::new(), id, partition)));
+        let response =
+            response.map(|response| if self.without_offsets { response.with_base_offset(-1) } else { response });
+        response.map_or_else(
             || {
                 let error = KafkaError::new(KafkaError::UNKNOWN_SERVER_ERROR);
                 let error = error.with_message(Some("the response omits the partition"));
-                Answer::Refused { error, records: Vec::new() }
+                AttemptResult::Refused { error, records: Vec::new() }
             },
             read,
         )
     }
 }
 
-fn read(answer: PartitionProduceResponse) -> Answer {
-    match KafkaError::from_code(answer.error_code) {
-        None => Answer::Written {
-            base_offset: Some(answer.base_offset).filter(|offset| *offset >= 0),
-            log_append_time_ms: Some(answer.log_append_time_ms).filter(|time| *time >= 0),
+fn read(response: PartitionProduceResponse) -> AttemptResult {
+    match KafkaError::from_code(response.error_code) {
+        None => AttemptResult::Written {
+            base_offset: Some(response.base_offset).filter(|offset| *offset >= 0),
+            log_append_time_ms: Some(response.log_append_time_ms).filter(|time| *time >= 0),
         },
         Some(error) => {
-            let records = answer.record_errors.into_iter().filter_map(|record| {
+            let records = response.record_errors.into_iter().filter_map(|record| {
                 let index = u32::try_from(record.batch_index).ok()?;
                 Some((index, record.batch_index_error_message.map(|words| words.to_string()).unwrap_or_default()))
             });
-            let message = answer.error_message.map(|message| message.to_string());
-            Answer::Refused { error: error.with_message(message), records: records.collect() }
+            let message = response.error_message.map(|message| message.to_string());
+            AttemptResult::Refused { error: error.with_message(message), records: records.collect() }
         }
     }
 }

@@ -100,10 +100,10 @@ async fn leaders_are_refreshed_while_a_connection_attempt_hangs() {
 #[tokio::test]
 async fn faults_in_a_row_leave_each_record_once_and_in_order() {
     use Fault::{CutAfter, CutBefore, MoveLeader, None, Refuse};
-    let menu = [None, CutAfter, MoveLeader, None, CutBefore, Refuse(6), None, CutAfter, CutAfter, None, Refuse(20)];
+    let choices = [None, CutAfter, MoveLeader, None, CutBefore, Refuse(6), None, CutAfter, CutAfter, None, Refuse(20)];
     for seed in 0..40_usize {
         let cluster = FakeCluster::new();
-        cluster.state().faults = (0..40).map(|i| menu[(i * (seed + 1) + seed / 3) % menu.len()]).collect();
+        cluster.state().faults = (0..40).map(|i| choices[(i * (seed + 1) + seed / 3) % choices.len()]).collect();
         let producer = producer(&cluster, small()).await;
         let offsets = write(&producer, 0..30).await;
         assert_eq!(offsets, (0..30).collect::<Vec<_>>(), "seed {seed}");
@@ -144,7 +144,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_halved_until_it_fits() {
     let producer = producer(&cluster, config).await;
     assert_eq!(write(&producer, 0..100).await, (0..100).collect::<Vec<_>>());
     expect(&cluster, 100);
-    // the first half too large, the second not
+    // The first half of the batch is too large, and the second half fits.
     for value in 100..200 {
         let padding = if value < 110 { " ".repeat(90) } else { String::new() };
         let _delivery = producer.queue(record(format!("{padding}{value}"))).await.unwrap();
@@ -161,7 +161,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_halved_until_it_fits() {
 #[tokio::test(start_paused = true)]
 async fn a_delivery_timeout_reports_that_the_record_may_be_stored() {
     // The second fault is a broker that loses its leadership after the write.
-    for fault in [Fault::CutAfter, Fault::Disown(6)] {
+    for fault in [Fault::CutAfter, Fault::FailAfterWrite(6)] {
         let cluster = FakeCluster::new();
         cluster.state().faults = [fault].into();
         let config = ProducerConfig { delivery_timeout: Duration::from_secs(3), ..small() };

@@ -20,7 +20,7 @@ use crate::{
     admin::{by_topic, group_id, outcome, text, topic_name},
     cluster::Cluster,
     consumer::UncommittedOffsets,
-    coordinator::{Again, Coordinator, CoordinatorType},
+    coordinator::{Coordinator, CoordinatorType, RetryPolicy},
 };
 
 /// Another partition of the request has the real error.
@@ -28,7 +28,7 @@ const OPERATION_NOT_ATTEMPTED: i16 = 55;
 
 /// The state of the open transaction.
 #[derive(Debug, Default)]
-pub(super) struct Open {
+pub(super) struct OpenTransaction {
     /// The partitions that the coordinator has added.
     pub(super) partitions: BTreeSet<Place>,
     /// The coordinator may know of the transaction.
@@ -72,11 +72,11 @@ impl Transactional {
                 .with_producer_id(ProducerId(old.id))
                 .with_producer_epoch(old.epoch)
         };
-        let read = |_, answer: InitProducerIdResponse| {
-            let identity = Identity { id: answer.producer_id.0, epoch: answer.producer_epoch };
-            outcome(answer.error_code, None, identity)
+        let read = |_, response: InitProducerIdResponse| {
+            let identity = Identity { id: response.producer_id.0, epoch: response.producer_epoch };
+            outcome(response.error_code, None, identity)
         };
-        self.coordinator.ask(Again::Always, build, read).await
+        self.coordinator.ask(RetryPolicy::Always, build, read).await
     }
 
     /// Makes partitions part of the transaction.
@@ -92,11 +92,11 @@ impl Transactional {
                 .with_v3_and_below_producer_epoch(identity.epoch)
                 .with_v3_and_below_topics(topics.collect())
         };
-        let read = |_, answer: AddPartitionsToTxnResponse| {
-            let topics = answer.results_by_topic_v3_and_below.into_iter();
+        let read = |_, response: AddPartitionsToTxnResponse| {
+            let topics = response.results_by_topic_v3_and_below.into_iter();
             first_error(topics.flat_map(|topic| topic.results_by_partition).map(|one| one.partition_error_code))
         };
-        self.coordinator.ask(Again::Always, build, read).await
+        self.coordinator.ask(RetryPolicy::Always, build, read).await
     }
 
     async fn add_group(&self, identity: Identity, group: &str) -> Result<(), ClientError> {
@@ -107,7 +107,7 @@ impl Transactional {
                 .with_producer_epoch(identity.epoch)
                 .with_group_id(group_id(group))
         };
-        self.coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ())).await
+        self.coordinator.ask(RetryPolicy::Always, build, |_, response| outcome(response.error_code, None, ())).await
     }
 
     pub(super) async fn end(&self, identity: Identity, committed: bool) -> Result<(), ClientError> {
@@ -118,12 +118,12 @@ impl Transactional {
                 .with_producer_epoch(identity.epoch)
                 .with_committed(committed)
         };
-        self.coordinator.ask(Again::Always, build, |_, answer| outcome(answer.error_code, None, ())).await
+        self.coordinator.ask(RetryPolicy::Always, build, |_, response| outcome(response.error_code, None, ())).await
     }
 
     /// Sends offsets to the group coordinator, which commits them with the transaction.
     async fn commit_offsets(&self, identity: Identity, given: &UncommittedOffsets<'_>) -> Result<(), ClientError> {
-        let UncommittedOffsets { coordinator, group, who, offsets } = given;
+        let UncommittedOffsets { coordinator, group, committer, offsets } = given;
         let partition = |(partition, offset)| {
             TxnOffsetCommitRequestPartition::default()
                 .with_partition_index(partition)
@@ -141,16 +141,16 @@ impl Transactional {
                 .with_group_id(group_id(group))
                 .with_producer_id(ProducerId(identity.id))
                 .with_producer_epoch(identity.epoch)
-                .with_generation_id(who.generation)
-                .with_member_id(text(&who.member_id))
-                .with_group_instance_id(who.instance_id.as_deref().map(text))
+                .with_generation_id(committer.generation)
+                .with_member_id(text(&committer.member_id))
+                .with_group_instance_id(committer.instance_id.as_deref().map(text))
                 .with_topics(topics.collect())
         };
-        let read = |_, answer: TxnOffsetCommitResponse| {
-            let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+        let read = |_, response: TxnOffsetCommitResponse| {
+            let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
             first_error(partitions.map(|partition| partition.error_code))
         };
-        coordinator.ask(Again::Always, build, read).await
+        coordinator.ask(RetryPolicy::Always, build, read).await
     }
 }
 
@@ -185,7 +185,7 @@ impl Producer {
             let identity = transactional.identify(old).await?;
             self.shared().accumulator().renew(identity);
         }
-        self.shared().accumulator().transaction = Some(Open::default());
+        self.shared().accumulator().transaction = Some(OpenTransaction::default());
         Ok(())
     }
 
@@ -203,7 +203,7 @@ impl Producer {
             let identity = self.enter()?;
             transactional.add_group(identity, given.group).await?;
             transactional.commit_offsets(identity, &given).await?;
-            consumer.entrusted();
+            consumer.mark_in_transaction();
             Ok(())
         };
         sent.await.inspect_err(|error: &ProduceError| {

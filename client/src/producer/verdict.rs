@@ -5,7 +5,7 @@ use crate::{ClientError, KafkaError, ProduceError};
 
 /// The result of one attempt.
 #[derive(Debug, Clone)]
-pub(super) enum Answer {
+pub(super) enum AttemptResult {
     /// The batch was written. With acks 0 there are no details.
     Written { base_offset: Option<i64>, log_append_time_ms: Option<i64> },
     /// The broker rejected the batch and named these records.
@@ -30,9 +30,9 @@ pub(super) enum Verdict {
     GiveUp,
 }
 
-impl Answer {
+impl AttemptResult {
     /// Whether the batch was rejected with INVALID_TIMESTAMP or INVALID_RECORD, and may also have valid records.
-    pub(super) fn blames_some_records(&self, batch: &Batch) -> bool {
+    pub(super) fn rejects_some_records(&self, batch: &Batch) -> bool {
         let Self::Refused { error, records } = self else { return false };
         matches!(error.code, 32 | 87) && !batch.maybe_written && records.len().max(1) < batch.records_count as usize
     }
@@ -92,22 +92,22 @@ impl Answer {
 }
 
 /// `first` means that all earlier batches are settled.
-pub(super) fn judge(answer: &Answer, batch: &Batch, first: bool) -> Verdict {
+pub(super) fn classify(response: &AttemptResult, batch: &Batch, first: bool) -> Verdict {
     let again = Verdict::Again { renumber: false, forget: false };
-    let error = match answer {
-        Answer::Written { base_offset, log_append_time_ms } => {
+    let error = match response {
+        AttemptResult::Written { base_offset, log_append_time_ms } => {
             let (base_offset, log_append_time_ms) = (*base_offset, *log_append_time_ms);
             return Verdict::Written(Outcome::Written { base_offset, log_append_time_ms });
         }
-        Answer::Failed(error) if error.retryable() || answer.is_silence() => return again,
-        Answer::Failed(_) => return Verdict::GiveUp,
-        Answer::Refused { error, .. } => error,
+        AttemptResult::Failed(error) if error.retryable() || response.is_silence() => return again,
+        AttemptResult::Failed(_) => return Verdict::GiveUp,
+        AttemptResult::Refused { error, .. } => error,
     };
     match error.code {
         KafkaError::DUPLICATE_SEQUENCE_NUMBER => {
             Verdict::Written(Outcome::Written { base_offset: None, log_append_time_ms: None })
         }
-        // The broker lacks an earlier batch. If that one has failed for good, none of the later ones was written.
+        // The broker lacks an earlier batch. If that one has failed permanently, none of the later ones was written.
         KafkaError::OUT_OF_ORDER_SEQUENCE_NUMBER | KafkaError::UNKNOWN_PRODUCER_ID if batch.sequence.is_some() => {
             Verdict::Again { renumber: first, forget: false }
         }

@@ -12,7 +12,7 @@ use kafka_protocol::{
 };
 use uuid::Uuid;
 
-use super::{FetchLimits, Fetched, Isolation, fetched::Aborted};
+use super::{FetchLimits, Fetched, Isolation, fetched::AbortedTransaction};
 use crate::{
     ClientError, KafkaError, ReadError,
     admin::{OffsetSpec, list_offset},
@@ -23,7 +23,7 @@ use crate::{
 
 /// A partition and its fetch offset.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub(crate) struct FetchPosition {
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
@@ -58,32 +58,32 @@ async fn from_leader(
     limits: &FetchLimits,
 ) -> Result<Fetched, ReadError> {
     let (leader, topic) = cluster.leader(topic, partition, Creation::Never).await?;
-    let place = Place { topic, partition, offset };
-    let mut answer = fetch_from(cluster, leader, std::slice::from_ref(&place), limits, limits.bytes_max).await?;
-    answer.pop().unwrap_or_else(|| Err(place.left_out().into()))
+    let place = FetchPosition { topic, partition, offset };
+    let mut response = fetch_from(cluster, leader, std::slice::from_ref(&place), limits, limits.bytes_max).await?;
+    response.pop().unwrap_or_else(|| Err(place.left_out().into()))
 }
 
 /// Fetches distinct partitions from their leader and returns one result for each, in order.
 pub(crate) async fn fetch_from(
     cluster: &Cluster,
     leader: i32,
-    places: &[Place],
+    places: &[FetchPosition],
     limits: &FetchLimits,
     partition_bytes_max: i32,
 ) -> Result<Vec<Result<Fetched, ReadError>>, ClientError> {
-    let answer =
+    let response =
         fetched_from(cluster, leader, limits.wait_max, || request(places, limits, partition_bytes_max)).await?;
-    if let Some(error) = KafkaError::from_code(answer.error_code) {
-        let subject = places.first().map_or(Subject::Cluster, Place::subject);
+    if let Some(error) = KafkaError::from_code(response.error_code) {
+        let subject = places.first().map_or(Subject::Cluster, FetchPosition::subject);
         return Err(ClientError::kafka(subject, error));
     }
-    let mut answers = by_partition(answer);
+    let mut responses = by_partition(response);
     let mut results = Vec::with_capacity(places.len());
     for place in places {
         let topic = place.topic.as_ref();
         // Newer versions identify topics by id, and older ones by name.
-        let named = answers.remove(&(Uuid::nil(), topic.name.clone(), place.partition));
-        let data = named.or_else(|| answers.remove(&(topic.id.unwrap_or_default(), String::new(), place.partition)));
+        let named = responses.remove(&(Uuid::nil(), topic.name.clone(), place.partition));
+        let data = named.or_else(|| responses.remove(&(topic.id.unwrap_or_default(), String::new(), place.partition)));
         results.push(match data {
             Some(data) => place.outcome(cluster, data, limits).await,
             None => Err(place.left_out().into()),
@@ -101,18 +101,18 @@ pub(super) async fn fetched_from(
 ) -> Result<FetchResponse, ClientError> {
     let connection = cluster.lend(leader, Purpose::Fetch).await?;
     let answer_in = cluster.config.request_timeout.saturating_add(wait_max);
-    let answer = loop {
-        let answer = connection.call_within(answer_in, |_| request()).await?;
+    let response = loop {
+        let response = connection.call_within(answer_in, |_| request()).await?;
         // A throttled client gets a response without partitions. The next request waits for the throttle time.
-        if answer.throttle_time_ms <= 0 || answer.error_code != 0 || !answer.responses.is_empty() {
-            break answer;
+        if response.throttle_time_ms <= 0 || response.error_code != 0 || !response.responses.is_empty() {
+            break response;
         }
     };
     cluster.give_back(Purpose::Fetch, connection);
-    Ok(answer)
+    Ok(response)
 }
 
-fn request(places: &[Place], limits: &FetchLimits, partition_bytes_max: i32) -> FetchRequest {
+fn request(places: &[FetchPosition], limits: &FetchLimits, partition_bytes_max: i32) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for place in places {
         let partition = FetchPartition::default()
@@ -138,15 +138,15 @@ fn request(places: &[Place], limits: &FetchLimits, partition_bytes_max: i32) -> 
 }
 
 /// Indexes a response by topic id or name, and partition.
-pub(super) fn by_partition(answer: FetchResponse) -> HashMap<(Uuid, String, i32), PartitionData> {
-    let topics = answer.responses.into_iter().flat_map(|topic| {
+pub(super) fn by_partition(response: FetchResponse) -> HashMap<(Uuid, String, i32), PartitionData> {
+    let topics = response.responses.into_iter().flat_map(|topic| {
         let (id, name) = (topic.topic_id, topic.topic.to_string());
         topic.partitions.into_iter().map(move |data| ((id, name.clone(), data.partition_index), data))
     });
     topics.collect()
 }
 
-impl Place {
+impl FetchPosition {
     async fn outcome(
         &self,
         cluster: &Cluster,
@@ -176,7 +176,9 @@ impl Place {
         };
         let aborted = |aborted: Vec<kafka_protocol::messages::fetch_response::AbortedTransaction>| {
             let aborted = aborted.into_iter();
-            aborted.map(|txn| Aborted { producer_id: txn.producer_id.0, first_offset: txn.first_offset }).collect()
+            aborted
+                .map(|txn| AbortedTransaction { producer_id: txn.producer_id.0, first_offset: txn.first_offset })
+                .collect()
         };
         let aborted = match limits.isolation {
             Isolation::ReadUncommitted => None,

@@ -21,7 +21,7 @@ pub struct Fetched {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The offset that was asked for.
+    /// The requested offset.
     pub offset: i64,
     /// The offset to ask for next: after the last whole batch, or `offset` again if there was none.
     pub next_offset: i64,
@@ -35,7 +35,7 @@ pub struct Fetched {
     pub(super) inflated_bytes_max: usize,
 }
 
-/// One batch of records as the broker stores it, its checksum checked.
+/// A record batch as the broker stores it. Its checksum has been verified.
 #[derive(Debug, Clone)]
 pub struct Batch {
     /// The header.
@@ -46,7 +46,7 @@ pub struct Batch {
 
 /// An aborted transaction from a Fetch response.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Aborted {
+pub(super) struct AbortedTransaction {
     pub(super) producer_id: i64,
     pub(super) first_offset: i64,
 }
@@ -58,9 +58,9 @@ impl Fetched {
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ReadError>> + '_ {
         let mut damaged = false;
         self.batches.iter().flat_map(|batch| self.decoded(batch)).take_while(move |record| {
-            let goes_on = !damaged;
+            let continues = !damaged;
             damaged = record.is_err();
-            goes_on
+            continues
         })
     }
 
@@ -108,7 +108,7 @@ impl Fetched {
     pub(super) fn take_batches(
         &mut self,
         mut records: Bytes,
-        aborted: Option<Vec<Aborted>>,
+        aborted: Option<Vec<AbortedTransaction>>,
         limits: &FetchLimits,
     ) -> Result<(), ReadError> {
         self.inflated_bytes_max = limits.inflated_bytes_max;
@@ -171,13 +171,13 @@ fn decode(batch: &Batch, offset_min: i64, inflated_bytes_max: usize) -> Result<V
 /// Recognises the batches of aborted transactions. Batches must be passed in offset order.
 struct Transactions {
     /// The aborted transactions that have not begun yet, in descending order of their first offset.
-    ahead: Vec<Aborted>,
+    ahead: Vec<AbortedTransaction>,
     /// The producers whose records are skipped until their abort marker.
     aborting: HashSet<i64>,
 }
 
 impl Transactions {
-    fn new(mut aborted: Vec<Aborted>) -> Self {
+    fn new(mut aborted: Vec<AbortedTransaction>) -> Self {
         aborted.sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
         Self { ahead: aborted, aborting: HashSet::new() }
     }
@@ -234,7 +234,7 @@ mod tests {
         fetched.records().map(|record| record.unwrap().offset).collect()
     }
 
-    fn take(offset: i64, batches: &[Bytes], aborted: Option<Vec<Aborted>>) -> Result<Fetched, ReadError> {
+    fn take(offset: i64, batches: &[Bytes], aborted: Option<Vec<AbortedTransaction>>) -> Result<Fetched, ReadError> {
         let mut fetched = fetched(offset);
         fetched.take_batches(batches.concat().into(), aborted, &FetchLimits::default()).map(|()| fetched)
     }
@@ -256,11 +256,11 @@ mod tests {
 
     #[test]
     fn a_record_is_a_slice_of_the_response() {
-        let answer: Bytes = batch(0, Compression::None, &["value"]).build().unwrap();
+        let response: Bytes = batch(0, Compression::None, &["value"]).build().unwrap();
         let mut fetched = fetched(0);
-        fetched.take_batches(answer.clone(), None, &FetchLimits::default()).unwrap();
+        fetched.take_batches(response.clone(), None, &FetchLimits::default()).unwrap();
         let record = fetched.records().next().unwrap().unwrap();
-        assert!(answer.as_ptr_range().contains(&record.value.unwrap().as_ptr()));
+        assert!(response.as_ptr_range().contains(&record.value.unwrap().as_ptr()));
     }
 
     #[test]
@@ -313,7 +313,7 @@ mod tests {
             batch(base_offset, Compression::None, &["x"]).producer(producer_id, 0, 0).transactional().build().unwrap()
         };
         let batches = [of(0, 7), of(1, 8), marker(2, 7, 0), of(3, 7), marker(4, 7, 1), marker(5, 8, 1)];
-        let aborted = vec![Aborted { producer_id: 7, first_offset: 0 }];
+        let aborted = vec![AbortedTransaction { producer_id: 7, first_offset: 0 }];
         let committed = take(0, &batches, Some(aborted)).unwrap();
         assert_eq!((offsets(&committed), committed.next_offset), (vec![1, 3], 6));
         assert_eq!(offsets(&take(0, &batches, None).unwrap()), [0, 1, 3]);

@@ -1,6 +1,6 @@
 //! One fetch of partitions of several topics from their common leader, for callers that track leaders themselves.
 
-use super::{FetchLimits, Fetched, Place, StoredPlace, fetch_from};
+use super::{FetchLimits, FetchPosition, Fetched, StoredPlace, fetch_from};
 use crate::{Client, ClientError, ReadError};
 
 impl Client {
@@ -16,9 +16,9 @@ impl Client {
         limits: &FetchLimits,
         partition_bytes_max: i32,
     ) -> Result<Vec<Result<Fetched, ReadError>>, ClientError> {
-        let places: Vec<Place> = partitions
+        let places: Vec<FetchPosition> = partitions
             .iter()
-            .map(|place| Place { topic: place.topic.clone(), partition: place.partition, offset: place.offset })
+            .map(|place| FetchPosition { topic: place.topic.clone(), partition: place.partition, offset: place.offset })
             .collect();
         fetch_from(self.cluster(), leader, &places, limits, partition_bytes_max).await
     }

@@ -8,7 +8,7 @@ pub enum Isolation {
     /// All records up to the high watermark.
     #[default]
     ReadUncommitted,
-    /// Only those of committed transactions, up to the last stable offset.
+    /// Returns records up to the last stable offset, without those of aborted transactions.
     ReadCommitted,
 }
 

@@ -13,7 +13,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use fetch::{Place, fetch_from, fetch_once};
+pub(crate) use fetch::{FetchPosition, fetch_from, fetch_once};
 pub use fetched::{Batch, Fetched};
 pub use limits::{FetchLimits, Isolation};
 pub(crate) use partitions::fetch_partitions;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use super::{FetchLimits, Fetched, Place, fetch_from};
+use super::{FetchLimits, FetchPosition, Fetched, fetch_from};
 use crate::{
     ReadError,
     cluster::{Cluster, Creation},
@@ -23,25 +23,25 @@ pub(crate) async fn fetch_partitions(
     let mut outcomes: Vec<Option<Outcome>> = places.iter().map(|_| None).collect();
     let mut backoff = Backoff::new(cluster.retry());
     loop {
-        let mut led = BTreeMap::<i32, (Vec<usize>, Vec<Place>)>::new();
+        let mut by_leader = BTreeMap::<i32, (Vec<usize>, Vec<FetchPosition>)>::new();
         for (at, (&(partition, offset), outcome)) in places.iter().zip(&mut outcomes).enumerate() {
             if outcome.is_some() {
                 continue;
             }
             match cluster.leader(topic, partition, Creation::Never).await {
                 Ok((leader, topic)) => {
-                    let (found, places) = led.entry(leader).or_default();
+                    let (found, places) = by_leader.entry(leader).or_default();
                     found.push(at);
-                    places.push(Place { topic, partition, offset });
+                    places.push(FetchPosition { topic, partition, offset });
                 }
                 Err(error) => *outcome = Some(Err(error.into())),
             }
         }
-        let asked = led.into_iter().map(|(leader, (found, places))| async move {
+        let calls = by_leader.into_iter().map(|(leader, (found, places))| async move {
             let outcomes = from_one(cluster, leader, &places, limits).await;
             found.into_iter().zip(outcomes).collect::<Vec<_>>()
         });
-        for (at, outcome) in join_all(asked).await.into_iter().flatten() {
+        for (at, outcome) in join_all(calls).await.into_iter().flatten() {
             outcomes[at] = Some(outcome);
         }
         let passes = |outcome: &Outcome| matches!(outcome, Err(ReadError::Client(error)) if error.retryable());
@@ -60,7 +60,7 @@ pub(crate) async fn fetch_partitions(
 }
 
 /// Each partition gets an equal share of the response, so that the first cannot fill it.
-async fn from_one(cluster: &Cluster, leader: i32, places: &[Place], limits: &FetchLimits) -> Vec<Outcome> {
+async fn from_one(cluster: &Cluster, leader: i32, places: &[FetchPosition], limits: &FetchLimits) -> Vec<Outcome> {
     let share = limits.bytes_max / i32::try_from(places.len()).unwrap_or(i32::MAX).max(1);
     match fetch_from(cluster, leader, places, limits, share.max(1)).await {
         Ok(outcomes) => outcomes,

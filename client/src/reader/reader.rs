@@ -56,13 +56,13 @@ impl Reader {
         config: ReaderConfig,
     ) -> Result<Self, ReadError> {
         let mut partitions = client.topic(topic).await?.partitions.len();
-        let is_there = |partitions| usize::try_from(partition).is_ok_and(|partition| partition < partitions);
-        if !is_there(partitions) && partition >= 0 {
+        let exists = |partitions| usize::try_from(partition).is_ok_and(|partition| partition < partitions);
+        if !exists(partitions) && partition >= 0 {
             // The partition may be newer than the cache entry.
             client.cluster().invalidate(topic);
             partitions = client.topic(topic).await?.partitions.len();
         }
-        if is_there(partitions) {
+        if exists(partitions) {
             let (topic, limits) = (topic.to_owned(), config.limits);
             let mut reader = Self { client, topic, partition, limits, position: 0, topic_id: None };
             reader.seek(start).await?;

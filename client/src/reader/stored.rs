@@ -68,16 +68,16 @@ impl Client {
         limits: &StoredLimits,
     ) -> Result<Vec<Result<Stored, ReadError>>, ClientError> {
         let cluster = self.cluster();
-        let answer = fetched_from(cluster, leader, limits.wait_max, || request(places, limits)).await?;
-        if let Some(error) = KafkaError::from_code(answer.error_code) {
+        let response = fetched_from(cluster, leader, limits.wait_max, || request(places, limits)).await?;
+        if let Some(error) = KafkaError::from_code(response.error_code) {
             return Err(ClientError::kafka(Subject::Named(format!("broker {leader}")), error));
         }
-        let mut answers = by_partition(answer);
+        let mut responses = by_partition(response);
         let results = places.iter().map(|place| {
             // Newer versions identify topics by id, and older ones by name.
             let StoredPlace { topic, partition, .. } = place;
-            let named = answers.remove(&(Uuid::nil(), topic.name.clone(), *partition));
-            let data = named.or_else(|| answers.remove(&(topic.id.unwrap_or_default(), String::new(), *partition)));
+            let named = responses.remove(&(Uuid::nil(), topic.name.clone(), *partition));
+            let data = named.or_else(|| responses.remove(&(topic.id.unwrap_or_default(), String::new(), *partition)));
             place.read(data)
         });
         Ok(results.collect())

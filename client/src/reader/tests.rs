@@ -89,7 +89,7 @@ async fn a_recreated_topic_is_detected() {
     let cluster = filled(2);
     cluster.state().topic_id = uuid::Uuid::from_u128(1);
     let mut reader = open(&cluster, Start::Offset(2)).await;
-    // a leader that moved makes the client ask for the topic again
+    // A leader that moved makes the client ask for the topic again.
     let replace = |id, leader| {
         let mut state = cluster.state();
         (state.topic_id, state.leader) = (uuid::Uuid::from_u128(id), leader);

@@ -32,10 +32,10 @@ const READ_BUFFER_BYTES: usize = 32 * 1024;
 /// A TLS configuration. New connections use renewed certificate files without a restart.
 pub(crate) struct Tls {
     settings: Settings,
-    loaded: Mutex<Loaded>,
+    loaded: Mutex<LoadedConfig>,
 }
 
-struct Loaded {
+struct LoadedConfig {
     modified: Vec<SystemTime>,
     config: Arc<ClientConfig>,
 }
@@ -53,7 +53,7 @@ struct Settings {
 impl Tls {
     pub(super) fn read(properties: &Properties) -> Result<Self, SettingError> {
         let settings = Settings::read(properties)?;
-        let loaded = Loaded { modified: settings.modified(), config: settings.load()? };
+        let loaded = LoadedConfig { modified: settings.modified(), config: settings.load()? };
         Ok(Self { settings, loaded: Mutex::new(loaded) })
     }
 
@@ -71,7 +71,7 @@ impl Tls {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.modified != modified {
             match self.settings.load() {
-                Ok(config) => *loaded = Loaded { modified, config },
+                Ok(config) => *loaded = LoadedConfig { modified, config },
                 Err(error) => tracing::warn!(%error, "cannot reload the TLS files; the previous ones stay in use"),
             }
         }

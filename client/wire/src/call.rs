@@ -22,8 +22,8 @@ use kafka_protocol::{
 };
 
 use super::{
-    answer::{cluster, fetch, groups, offsets, produce, quorum, security, topics, transactions},
     frame::LENGTH_LEN,
+    response::{cluster, fetch, groups, offsets, produce, quorum, security, topics, transactions},
     shape::{self, Shape, ShapeError},
 };
 
@@ -42,21 +42,21 @@ pub trait Call: Request {
 
     /// Returns how long the client must not send requests on the connection (KIP-219). It is 0 for responses without
     /// `throttle_time_ms` and for older versions, where the broker delays the response instead.
-    fn throttle_time_ms(_version: i16, _answer: &Self::Response) -> i32 {
+    fn throttle_time_ms(_version: i16, _response: &Self::Response) -> i32 {
         0
     }
 }
 
 macro_rules! calls {
-    ($($request:ty, $name:literal, $answer:path
+    ($($request:ty, $name:literal, $response:path
         $(, throttles since $throttles_since:literal)? $(, up to $version_max:literal)?;)*) => {
         $(impl Call for $request {
             const NAME: &'static str = $name;
-            const ANSWER: &'static Shape = &$answer;
+            const ANSWER: &'static Shape = &$response;
             $(const VERSION_MAX: i16 = $version_max;)?
 
-            $(fn throttle_time_ms(version: i16, answer: &Self::Response) -> i32 {
-                if version >= $throttles_since { answer.throttle_time_ms } else { 0 }
+            $(fn throttle_time_ms(version: i16, response: &Self::Response) -> i32 {
+                if version >= $throttles_since { response.throttle_time_ms } else { 0 }
             })?
         })*
     };

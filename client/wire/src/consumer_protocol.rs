@@ -128,9 +128,9 @@ mod tests {
         StrBytes::from_string(text.to_owned())
     }
 
-    fn encoded(version: i16, message: &impl Encodable) -> Vec<u8> {
+    fn encoded(version: i16, their_message: &impl Encodable) -> Vec<u8> {
         let mut bytes = BytesMut::from(&version.to_be_bytes()[..]);
-        message.encode(&mut bytes, version).unwrap();
+        their_message.encode(&mut bytes, version).unwrap();
         bytes.to_vec()
     }
 
@@ -143,9 +143,13 @@ mod tests {
     #[test]
     fn other_clients_messages_are_decoded_in_every_version() {
         for version in 0..=3 {
-            let said = ConsumerProtocolSubscription::default().with_topics(vec![text("b"), text("a")]);
-            let said = said.with_user_data(Some(Bytes::from_static(b"sticky")));
-            assert_eq!(subscribed(&encoded(version, &said)), Some(vec!["b".to_owned(), "a".to_owned()]), "{version}");
+            let their_message = ConsumerProtocolSubscription::default().with_topics(vec![text("b"), text("a")]);
+            let their_message = their_message.with_user_data(Some(Bytes::from_static(b"sticky")));
+            assert_eq!(
+                subscribed(&encoded(version, &their_message)),
+                Some(vec!["b".to_owned(), "a".to_owned()]),
+                "{version}"
+            );
             let got = assigned(&encoded(version, &theirs()));
             assert_eq!(got, Some(vec![("t".to_owned(), 1), ("t".to_owned(), 3)]), "{version}");
         }

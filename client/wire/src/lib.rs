@@ -1,11 +1,10 @@
 //! Kafka's wire format: frames, headers, and the validation of a message's shape before it is decoded.
 //!
-//! `frame` reads and writes length-prefixed frames. `call` lists the requests, `answer` has the shapes of their
+//! `frame` reads and writes length-prefixed frames. `call` lists the requests, `response` has the shapes of their
 //! responses, and `shape` validates bytes against a shape. `consumer_protocol` encodes subscriptions and assignments.
 //! `follower_lag` and `mirror` are Tidemark's extensions, and `own_message` declares such messages. The crate opens no
 //! sockets.
 
-mod answer;
 pub mod append;
 pub mod batch_digest;
 mod call;
@@ -14,6 +13,7 @@ pub mod follower_lag;
 pub mod frame;
 pub mod mirror;
 mod own_message;
+mod response;
 pub mod scram;
 mod secret;
 pub mod shape;

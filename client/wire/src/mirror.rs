@@ -280,12 +280,12 @@ mod tests {
             error_message: Some("it ends elsewhere".to_owned()),
             log_end_offset: 77,
         };
-        let answer = MirrorAppendResponse { partitions: vec![partition.clone(), partition] };
+        let response = MirrorAppendResponse { partitions: vec![partition.clone(), partition] };
         let mut bytes = vec![0];
-        answer.encode(&mut bytes, 0).unwrap();
-        assert_eq!(bytes.len(), 1 + answer.compute_size(0).unwrap());
+        response.encode(&mut bytes, 0).unwrap();
+        assert_eq!(bytes.len(), 1 + response.compute_size(0).unwrap());
         let read = |len: usize| decode_answer::<MirrorAppendRequest>(0, Bytes::copy_from_slice(&bytes[..len]));
-        assert_eq!(read(bytes.len()).unwrap(), answer);
+        assert_eq!(read(bytes.len()).unwrap(), response);
         assert!((0..bytes.len()).all(|len| read(len).is_err()));
     }
 

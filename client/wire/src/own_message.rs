@@ -270,14 +270,14 @@ macro_rules! fields {
 
 /// Pairs two structs as request and response. The arguments are key, name, request and response.
 macro_rules! exchanges {
-    ($($key:literal $name:literal: $request:ident => $answer:ident $(, $throttle:ident)?;)*) => {
+    ($($key:literal $name:literal: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
                 kafka_protocol::protocol::VersionRange { min: 0, max: 0 };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
         }
 
-        impl kafka_protocol::protocol::Message for $answer {
+        impl kafka_protocol::protocol::Message for $response {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
                 kafka_protocol::protocol::VersionRange { min: 0, max: 0 };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
@@ -289,7 +289,7 @@ macro_rules! exchanges {
             }
         }
 
-        impl kafka_protocol::protocol::HeaderVersion for $answer {
+        impl kafka_protocol::protocol::HeaderVersion for $response {
             fn header_version(_: i16) -> i16 {
                 1
             }
@@ -297,7 +297,7 @@ macro_rules! exchanges {
 
         impl kafka_protocol::protocol::Request for $request {
             const KEY: i16 = $key;
-            type Response = $answer;
+            type Response = $response;
         }
 
         impl $request {
@@ -312,10 +312,10 @@ macro_rules! exchanges {
             const NAME: &'static str = $name;
             const ANSWER: &'static $crate::shape::Shape = &$crate::shape::Shape {
                 flexible_since: 0,
-                fields: <$answer as $crate::own_message::Fields>::FIELDS,
+                fields: <$response as $crate::own_message::Fields>::FIELDS,
             };
 
-            $(fn throttle_time_ms(_: i16, response: &$answer) -> i32 {
+            $(fn throttle_time_ms(_: i16, response: &$response) -> i32 {
                 response.$throttle
             })?
         })*

@@ -53,13 +53,13 @@ pub struct Field {
     pub name: &'static str,
     /// The wire type.
     pub kind: Kind,
-    /// First version that has it.
+    /// The first version that has the field.
     pub since: i16,
-    /// Last version that has it.
+    /// The last version that has the field.
     pub until: i16,
-    /// First version in which it may be null; `i16::MAX`: never.
+    /// The first version in which the field may be null, or `i16::MAX` if there is none.
     pub nullable_since: i16,
-    /// Its tag, for fields of the tagged section.
+    /// The tag, if this is a tagged field.
     pub tag: Option<u32>,
 }
 

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     history::History,
     lookup::find_topic,
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
 };
 
 /// The number of a topic's partitions whose last batches are compared concurrently.

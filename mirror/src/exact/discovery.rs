@@ -20,17 +20,17 @@ use super::{
 use crate::{
     copy_names::CopyNames,
     lookup::describe_topic,
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
     report::Report,
-    seams,
     selection::Selection,
     settings::TopicSettings,
     store::Values,
+    system,
 };
 
 /// What the mirror knows before a discovery. All maps are keyed by the source topic's name.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct KnownTopics {
     /// The topics that are being copied.
     pub topics: BTreeMap<String, Topic>,
     /// The topics whose claim must be checked at the target.
@@ -71,7 +71,7 @@ type Claim = Result<Topic, Refusal>;
 pub(super) async fn discover(
     clusters: &Clusters,
     selection: &Selection,
-    known: &Known,
+    known: &KnownTopics,
 ) -> Result<Discovery, CopyError> {
     let mut selected = clusters.source.admin().list_topics().await?;
     selected.retain(|topic| !topic.internal && selection.contains(&topic.name));
@@ -110,7 +110,7 @@ pub(super) async fn discover(
     Ok(found)
 }
 
-impl Known {
+impl KnownTopics {
     fn has_changed(&self, topic: &TopicListing) -> bool {
         let differs =
             |old: &Topic| old.source.id != topic.id || (old.source.partitions.len() as i32) < topic.partitions;
@@ -121,7 +121,7 @@ impl Known {
 /// Decides what happens with one topic, given the current state of its copy.
 async fn resolve(
     clusters: &Clusters,
-    known: &Known,
+    known: &KnownTopics,
     topic: &TopicListing,
     name: &str,
     copy: Option<&MirroredTopic>,
@@ -162,7 +162,7 @@ async fn refuse_foreign_copy(
     );
     let refusal = Refusal::Stopped(reason, copy.topic.clone());
     if previous != Some(&refusal) {
-        let report = Report { at_ms: seams::wall_ms(), ..Report::default() };
+        let report = Report { at_ms: system::wall_ms(), ..Report::default() };
         clusters.store.write(clusters.store.keys(copy.topic_id).report(), report.to_json()).await?;
     }
     Ok(refusal)

@@ -12,7 +12,7 @@ use super::{
     mirror::{Event, Mirror},
     topic::Topic,
 };
-use crate::permission::{Requires, Side};
+use crate::permission::{PermissionContext, Side};
 
 /// The state of the reports. One is in flight at a time, which keeps them in order.
 #[derive(Debug, Default)]

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::error::{CopyError, appended};
 use crate::{
     lookup::describe_topic,
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
 };
 
 /// A copy, with the epoch that allows this process to append to it.

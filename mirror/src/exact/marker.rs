@@ -35,7 +35,7 @@ mod tests {
         let bytes = abort_marker(&producer, -1, 99);
         let header = batch::verify(&bytes).unwrap();
         assert_eq!((header.base_offset, header.producer_id, header.producer_epoch), (99, 7, -1));
-        let said = EndTransactionMarker::of(&header, &bytes).unwrap();
-        assert_eq!((said.result, said.coordinator_epoch), (TransactionResult::Abort, 2));
+        let decoded = EndTransactionMarker::of(&header, &bytes).unwrap();
+        assert_eq!((decoded.result, decoded.coordinator_epoch), (TransactionResult::Abort, 2));
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     align::{Alignment, align},
-    discovery::{Discovery, Known, Refusal, discover},
+    discovery::{Discovery, KnownTopics, Refusal, discover},
     error::CopyError,
     hold::Holds,
     links::CopyHandle,
@@ -22,7 +22,7 @@ use super::{
     topic::{Clusters, Topic},
     window::Window,
 };
-use crate::{config::MirrorConfig, metrics::FlowMetrics, seams};
+use crate::{config::MirrorConfig, metrics::FlowMetrics, system};
 
 /// The number of topics that are aligned concurrently.
 const ALIGNING_MAX: usize = 8;
@@ -176,8 +176,11 @@ impl Mirror {
             self.unconfirmed.extend(self.topics.keys().cloned());
         }
         let (clusters, selection) = (self.clusters.clone(), self.config.selection.clone());
-        let known =
-            Known { topics: self.topics.clone(), unconfirmed: self.unconfirmed.clone(), refused: self.refused.clone() };
+        let known = KnownTopics {
+            topics: self.topics.clone(),
+            unconfirmed: self.unconfirmed.clone(),
+            refused: self.refused.clone(),
+        };
         self.start(async move { Event::Discovered(discover(&clusters, &selection, &known).await) });
     }
 
@@ -239,7 +242,7 @@ impl Mirror {
             tracing::warn!(error, "a cluster is unreachable; the mirror keeps retrying");
         }
         self.connection_failures = self.connection_failures.saturating_add(1);
-        self.backoff_until = now + seams::pause(self.connection_failures);
+        self.backoff_until = now + system::pause(self.connection_failures);
     }
 
     /// Ends the backoff after both clusters have responded.

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::{align::Start, error::CopyError};
 use crate::{
-    history::{Diverged, Gap, History},
+    history::{Gap, History, SourceDivergence},
     metrics::PartitionMetrics,
-    seams,
+    system,
 };
 
 /// A source that ends before the copy this many times in a row (about two minutes) has lost the end of its log.
@@ -127,7 +127,7 @@ impl Partition {
         if start.source_start <= start.copied {
             return None;
         }
-        let gap = Gap { from: start.copied, to: start.source_start, found_ms: seams::wall_ms() };
+        let gap = Gap { from: start.copied, to: start.source_start, found_ms: system::wall_ms() };
         let counted_until = self.history.gaps().last().map_or(0, |last| last.to);
         self.metrics.add_gap(gap.to - gap.from.max(counted_until));
         let is_new = self.history.note_gap(gap);
@@ -150,7 +150,7 @@ impl Partition {
     ///
     /// # Errors
     /// The batches do not continue what was copied.
-    pub fn take(&mut self, stored: &Stored) -> Result<Option<Batches>, Diverged> {
+    pub fn take(&mut self, stored: &Stored) -> Result<Option<Batches>, SourceDivergence> {
         self.source_end = stored.high_watermark;
         if self.lag() == 0 {
             (self.failures, self.error) = (0, None);
@@ -163,7 +163,7 @@ impl Partition {
                 continue;
             }
             if header.base_offset < expected_end {
-                return Err(Diverged(format!(
+                return Err(SourceDivergence(format!(
                     "the copy ends at offset {expected_end}, inside the source's batch of offsets {} to {}",
                     header.base_offset,
                     header.last_offset()
@@ -224,7 +224,7 @@ impl Partition {
             _ => {}
         }
         self.failures = self.failures.saturating_add(1);
-        self.stage = Stage::Due(now + seams::pause(self.failures));
+        self.stage = Stage::Due(now + system::pause(self.failures));
         self.error = Some(error.to_string());
         Ok(())
     }

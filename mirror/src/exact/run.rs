@@ -8,8 +8,8 @@ use super::{links::Links, mirror::Mirror, topic::Clusters};
 use crate::{
     config::MirrorConfig,
     limit::follow_limit,
-    seams,
     store::{Store, StoreError, TOPIC},
+    system,
 };
 
 /// How long a client retries a request before the mirror's own backoff takes over.
@@ -74,7 +74,7 @@ async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Cluster
             logged = error;
         }
         failures = failures.saturating_add(1);
-        tokio::time::sleep(seams::pause(failures)).await;
+        tokio::time::sleep(system::pause(failures)).await;
     }
 }
 

@@ -16,9 +16,9 @@ use crate::{
     group_offsets::{self, GroupOffsets},
     permission::Side,
     report::Report,
-    seams,
     selection::Selection,
     settings::TopicSettings,
+    system,
 };
 
 /// What was read from the source.
@@ -36,7 +36,7 @@ struct TopicSurvey {
 }
 
 async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>) -> Survey {
-    let started_ms = seams::wall_ms();
+    let started_ms = system::wall_ms();
     let mut results: Vec<(Topic, Result<TopicSurvey, CopyError>)> = Vec::with_capacity(topics.len());
     for topic in topics {
         let result = match results.last() {

@@ -22,10 +22,10 @@ use crate::{
     exact::{CopyError, CopyHandle, Links, abort_marker},
     group_offsets::{self, GroupOffsets},
     lookup::{describe_topic, has_code, readable_offsets},
-    permission::{Requires, Side, denied, is_denied},
+    permission::{PermissionContext, Side, denied, is_denied},
     report::Report,
-    seams,
     store::{Keys, Store, Values},
+    system,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -125,7 +125,7 @@ async fn await_last_record(
     let started = Instant::now();
     let report = async || store.read().await.map(|values| Report::from_json(values.get(&Keys::of(copy).report())?));
     // The report that exists now is too old even if the mirror's clock is ahead of this one.
-    let after_ms = report().await?.map_or(0, |report| report.at_ms).max(seams::wall_ms());
+    let after_ms = report().await?.map_or(0, |report| report.at_ms).max(system::wall_ms());
     loop {
         let missing = match &options.source {
             Some(source) => missing_by_offsets(source, target, copy).await?,

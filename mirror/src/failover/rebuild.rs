@@ -23,7 +23,7 @@ use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, leader_of},
     lookup::{describe_topic, readable_offsets},
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
 };
 
 const FETCH: StoredLimits = StoredLimits { bytes_max: 4 << 20, partition_bytes_max: 4 << 20, wait_max: Duration::ZERO };

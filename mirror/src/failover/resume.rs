@@ -12,7 +12,7 @@ use super::error::{FailoverError, describe_copy};
 use crate::{
     copy_names::CopyNames,
     lookup::find_topic,
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
     settings::TopicSettings,
     status::new_source,
     store::{self, Store},

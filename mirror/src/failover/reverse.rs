@@ -20,7 +20,7 @@ use crate::{
     Progress,
     exact::{CopyHandle, Links},
     lookup::{describe_topic, find_topic, readable_offsets},
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
     selection::{Selection, TopicRule},
     settings::TopicSettings,
     store::{Keys, Store},

@@ -11,7 +11,7 @@ use super::{
     error::FlowError,
     schedule::Schedule,
 };
-use crate::{mm2::records, seams};
+use crate::{mm2::records, system};
 
 /// The heartbeats of one ordered pair of clusters, whether or not its flow is enabled.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ async fn send(config: &HeartbeatConfig, producer: Option<Producer>) -> Result<Pr
         }
     };
     producer
-        .send(records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, seams::wall_ms()))
+        .send(records::heartbeat(&config.topic.name, &config.source_alias, &config.target.alias, system::wall_ms()))
         .await?;
     Ok(producer)
 }

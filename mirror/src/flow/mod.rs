@@ -1,8 +1,8 @@
 //! A flow copies topics from one cluster to another in relay mode, with their settings, ACLs and group offsets.
 //!
 //! `run` reconnects after failures, and `session` is one connected period. A session runs the data path of `relay`
-//! beside the periodic jobs `topics`, `settings`, `acls`, `hold`, `offset_syncs` and `checkpoints`. `mode` chooses between exact
-//! and relay mode when there is no properties file, and `plan` shows what a flow would change.
+//! beside the periodic jobs `topics`, `settings`, `acls`, `hold`, `offset_syncs` and `checkpoints`. `mode` chooses
+//! between exact and relay mode when there is no properties file, and `plan` shows what a flow would change.
 
 mod acls;
 mod checkpoints;

@@ -18,7 +18,7 @@ use super::{
     error::FlowError,
     run::{self, Stop, follow_stored_limit, stopped, until_shutdown},
 };
-use crate::{MirrorConfig, MirrorError, Selection, TopicRule, relay::state::State, seams};
+use crate::{MirrorConfig, MirrorError, Selection, TopicRule, relay::state::State, system};
 
 /// How topics are copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -164,7 +164,7 @@ impl Router {
                 tracing::warn!(%error, "cannot look for topics to relay; retrying");
             }
             failures = failures.saturating_add(1);
-            sleep(seams::pause(failures)).await;
+            sleep(system::pause(failures)).await;
         }
     }
 
@@ -177,7 +177,7 @@ impl Router {
         {
             return Err(MirrorError::SameCluster(clusters.0).into());
         }
-        // The topics that are not relayed for good: exact copies, and topics that came from the target.
+        // The topics that are never relayed: exact copies, and topics that came from the target.
         let mut settled: HashSet<String> = HashSet::new();
         loop {
             let mut topics = selected_names(&source.admin(), &self.config.selection).await?;

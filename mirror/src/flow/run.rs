@@ -1,4 +1,5 @@
-//! Runs flows until shutdown. A flow reconnects after every failure, and waits on standby while another process runs it.
+//! Runs flows until shutdown. A flow reconnects after every failure, and waits on standby while another process runs
+//! it.
 
 use std::{pin::pin, time::Duration};
 
@@ -18,7 +19,7 @@ use super::{
     schedule::Schedule,
     session::Session,
 };
-use crate::{Bandwidth, Metrics, MirrorMakerFile, limit::follow_limit, seams};
+use crate::{Bandwidth, Metrics, MirrorMakerFile, limit::follow_limit, system};
 
 /// How long a shutdown waits for open transactions to commit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,7 +89,7 @@ pub(super) async fn follow_stored_limit(source: &ClientConfig, target: &ClientCo
         };
         match connected.await {
             Ok((target, cluster)) => follow_limit(&target, &cluster, bandwidth).await,
-            Err(_) => sleep(seams::pause(failures)).await,
+            Err(_) => sleep(system::pause(failures)).await,
         }
     }
 }

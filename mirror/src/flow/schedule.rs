@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::seams;
+use crate::system;
 
 /// A job that runs at an interval. After a failure it is retried with jitter, and the same error is logged only once.
 pub(super) struct Schedule {
@@ -28,6 +28,6 @@ impl Schedule {
         }
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
         self.last_error = error;
-        if self.failures == 0 { self.interval } else { seams::pause(self.failures) }
+        if self.failures == 0 { self.interval } else { system::pause(self.failures) }
     }
 }

@@ -117,7 +117,7 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
             let synced = sync(session, &topic, &copy).await;
             result = result.and(synced);
         }
-        // One topic that fails for good must not change the interval of the others.
+        // One topic that fails permanently must not change the interval of the others.
         schedule.pause_after(result);
         sleep(interval).await;
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::samples::Samples;
-use crate::seams::wall_ms;
+use crate::system::wall_ms;
 
 /// Partitions and checkpoints beyond this number are mirrored without metrics.
 const SERIES_MAX: usize = 50_000;

@@ -1,7 +1,7 @@
 //! Takes over the positions of a stopped MirrorMaker 2.
 //!
-//! MirrorMaker 2 stores its offsets only once a minute by default, so after a crash a copy holds more than they say. The
-//! real end is found by matching the records of the copy with those of the source, from the latest offset sync on.
+//! MirrorMaker 2 stores its offsets only once a minute by default, so after a crash a copy holds more than they say.
+//! The real end is found by matching the records of the copy with those of the source, from the latest offset sync on.
 
 use std::ops::Range;
 

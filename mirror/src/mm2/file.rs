@@ -28,7 +28,8 @@ impl MirrorMakerFile {
     /// Reads a file. If `targets` is not empty, only the flows and heartbeats into these clusters are included.
     ///
     /// # Errors
-    /// The file cannot be read or does not have the syntax of Java properties. Problems with keys are in [`Self::keys`].
+    /// The file cannot be read or does not have the syntax of Java properties. Problems with keys are in
+    /// [`Self::keys`].
     pub fn read(path: &Path, targets: &[String]) -> Result<Self, String> {
         Self::parse(&providers::read_file(path)?, targets).map_err(|error| format!("{}: {error}", path.display()))
     }

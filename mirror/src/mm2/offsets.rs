@@ -49,7 +49,8 @@ fn json(bytes: Option<&[u8]>) -> Value {
     bytes.and_then(|bytes| serde_json::from_slice(bytes).ok()).unwrap_or_default()
 }
 
-/// Reads the offset syncs of a flow. `is_wanted` receives the partition, the time of the sync and its target end offset.
+/// Reads the offset syncs of a flow. `is_wanted` receives the partition, the time of the sync and its target end
+/// offset.
 pub(crate) async fn read_offset_syncs(
     config: &FlowConfig,
     source: &Clients,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::cluster::TopicMetadata;
 
 use super::offset_map::Span;
-use crate::{Gap, seams};
+use crate::{Gap, system};
 
 /// The number of gaps that are kept per partition. Beyond it, the two oldest are joined.
 const GAPS_MAX: usize = 32;
@@ -46,7 +46,7 @@ impl Position {
             source_id: id_of(source),
             copy_id: id_of(copy),
             next_offset,
-            since_ms: seams::wall_ms(),
+            since_ms: system::wall_ms(),
             ..Self::default()
         }
     }
@@ -67,7 +67,7 @@ impl Position {
 
     /// Moves the position over offsets that the source has deleted, and records the gap.
     pub fn skip_to(&mut self, offset: i64) {
-        self.gaps.push((self.next_offset, offset, seams::wall_ms()));
+        self.gaps.push((self.next_offset, offset, system::wall_ms()));
         if self.gaps.len() > GAPS_MAX {
             let (from, ..) = self.gaps.remove(0);
             self.gaps[0].0 = from;

@@ -16,7 +16,7 @@ use tidemark_client::{
 use tidemark_record::BatchBuilder;
 
 use super::{batches::build, cursor::Cursor, position::Position};
-use crate::{Report, lookup::readable_offsets, permission::is_denied, seams};
+use crate::{Report, lookup::readable_offsets, permission::is_denied, system};
 
 const PREFIX: &str = "mm2-positions.";
 const SUFFIX: &str = ".internal";
@@ -112,7 +112,7 @@ impl State {
     fn encode(&self, topic: &str) -> Result<PartitionBatches, ClientError> {
         let positions = self.positions.iter().map(|((copy, index), at)| (format!("{copy}/{index}"), json!(at)));
         let reports = self.reports.iter().map(|(copy, report)| (copy.clone(), report.to_json()));
-        let (mut full, mut builder, now_ms) = (Vec::new(), BatchBuilder::new(), seams::wall_ms());
+        let (mut full, mut builder, now_ms) = (Vec::new(), BatchBuilder::new(), system::wall_ms());
         for (key, value) in positions.chain(reports) {
             if builder.size_in_bytes() > BATCH_BYTES {
                 full.push(std::mem::take(&mut builder));

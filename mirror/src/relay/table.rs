@@ -10,7 +10,7 @@ use tidemark_client::cluster::TopicMetadata;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{batches::OutgoingBatch, offset_map::OffsetMap, position::Position, state::PartitionKey};
-use crate::{Report, metrics::PartitionMetrics, seams};
+use crate::{Report, metrics::PartitionMetrics, system};
 
 /// The partition table with the signals between its users. The lock is never held across an await.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl Table {
 
     /// Updates the lag metrics and returns a report for each copy.
     pub fn reports(&self) -> BTreeMap<String, Report> {
-        let at_ms = seams::wall_ms();
+        let at_ms = system::wall_ms();
         let mut reports = BTreeMap::new();
         for ((copy, index), partition) in self.lock().iter() {
             let report = reports.entry(copy.clone()).or_insert_with(|| Report { at_ms, ..Report::default() });

@@ -14,7 +14,7 @@ use super::{
     position::Position,
     state::State,
 };
-use crate::{Difference, Progress, Verified, flow::settings, lookup::readable_offsets};
+use crate::{Difference, Progress, VerifyReport, flow::settings, lookup::readable_offsets};
 
 /// Retention may delete what is being read. The comparison then begins again.
 const ATTEMPTS_MAX: u32 = 5;
@@ -38,7 +38,7 @@ impl<'a> RelayedCopies<'a> {
     }
 
     /// Compares a topic and adds the result to `verified`. Returns false if the copy is not relayed.
-    pub async fn compare(&self, topic: &str, copy: &str, verified: &mut Verified) -> Result<bool, ReadError> {
+    pub async fn compare(&self, topic: &str, copy: &str, verified: &mut VerifyReport) -> Result<bool, ReadError> {
         let flows = self.states.iter().map(|(_, state)| state.positions_of(copy)).filter(|found| !found.is_empty());
         let Some(positions) = flows.max_by_key(|found| found[0].1.source_cluster == self.source_cluster) else {
             return Ok(false);
@@ -109,7 +109,7 @@ impl Comparison<'_> {
         Cursor::new(side.client, side.topic, self.partition, side.range.clone())
     }
 
-    async fn run(&self, is_compacted: bool, verified: &mut Verified) -> Result<Mismatch, ReadError> {
+    async fn run(&self, is_compacted: bool, verified: &mut VerifyReport) -> Result<Mismatch, ReadError> {
         let Position { first, last, next_offset, .. } = *self.position;
         let copied = first.zip(last).map_or(0..0, |(first, last)| first.target..last.target_end());
         let copy = self.side(self.clusters.target, self.copy, copied).await?;
@@ -170,7 +170,8 @@ impl Comparison<'_> {
         Ok(mismatches.into_iter().min().or(extra.map(|what| (source.range.end, what))))
     }
 
-    /// Returns the offset and the digest of each key's latest record, up to the end of the log. A tombstone has no digest.
+    /// Returns the offset and the digest of each key's latest record, up to the end of the log. A tombstone has no
+    /// digest.
     async fn latest(&self, side: &Side<'_>) -> Result<HashMap<u64, (i64, Option<u64>)>, ReadError> {
         let mut latest = HashMap::new();
         if self.position.first.is_none() {

@@ -42,7 +42,8 @@ struct Writer<'a> {
     lease_due: Instant,
 }
 
-/// Runs until the first commit after `stop`. After an error, the caller must restart the producer and read the positions again.
+/// Runs until the first commit after `stop`. After an error, the caller must restart the producer and read the
+/// positions again.
 pub(crate) async fn run(session: &Session<'_>, producer: &mut BatchProducer, stop: &Stop) -> Result<(), ClientError> {
     let now = Instant::now();
     let (uncommitted, reported) = (Vec::new(), BTreeMap::new());

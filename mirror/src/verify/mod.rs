@@ -5,4 +5,4 @@ mod latest;
 mod topics;
 
 pub(crate) use digests::PartitionPair;
-pub use topics::{Difference, Verified, VerifyError, verify};
+pub use topics::{Difference, VerifyError, VerifyReport, verify};

@@ -8,13 +8,13 @@ use crate::{
     copy_names::CopyNames,
     history::Gap,
     lookup::{describe_topic, find_topic, readable_offsets},
-    permission::{Requires, Side},
+    permission::{PermissionContext, Side},
     relay::verify::RelayedCopies,
-    seams,
     selection::Selection,
     settings::TopicSettings,
     status::status,
     store::StoreError,
+    system,
 };
 
 /// Retention may delete the range that is being compared. The partition is then compared again, this often at most.
@@ -35,7 +35,7 @@ pub struct Difference {
 
 /// The result of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Verified {
+pub struct VerifyReport {
     /// The number of topics that were compared.
     pub topics: usize,
     /// The number of partitions that were compared.
@@ -84,7 +84,7 @@ pub async fn verify(
     target: &Client,
     selection: &Selection,
     progress: Progress<'_>,
-) -> Result<Verified, VerifyError> {
+) -> Result<VerifyReport, VerifyError> {
     let mut topics = source.admin().list_topics().await?;
     topics.retain(|topic| !topic.internal && selection.contains(&topic.name));
     if topics.is_empty() {
@@ -92,7 +92,7 @@ pub async fn verify(
     }
     let names = CopyNames::read(target).await?;
     let copies: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
-    let mut verified = Verified { topics: topics.len(), ..Verified::default() };
+    let mut verified = VerifyReport { topics: topics.len(), ..VerifyReport::default() };
     let relayed = RelayedCopies::read(source, target, progress).await?;
     for (topic, name) in topics.iter().zip(&copies) {
         if relayed.compare(&topic.name, name, &mut verified).await? {
@@ -115,7 +115,7 @@ pub async fn verify(
     Ok(verified)
 }
 
-impl Verified {
+impl VerifyReport {
     async fn compare_topic(
         &mut self,
         (source, name): (&Client, &str),
@@ -171,7 +171,7 @@ impl Verified {
                 self.add_gap(
                     copy_name,
                     partition,
-                    Gap { from: copy.end, to: earlier_start, found_ms: seams::wall_ms() },
+                    Gap { from: copy.end, to: earlier_start, found_ms: system::wall_ms() },
                 );
             }
             let is_longer = copy.end > source.end && !is_promoted;

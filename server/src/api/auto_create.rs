@@ -24,7 +24,7 @@ pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
     let mut charge = MutationCharge::new(context, true);
     let mut admitted = topics.to_vec();
     admitted.retain(|topic| {
-        let partitions = context.broker.controller.partitions_asked(std::slice::from_ref(topic));
+        let partitions = context.broker.controller.requested_partitions(std::slice::from_ref(topic));
         is_internal(&topic.name) || charge.admit(&topic.name, partitions).is_ok()
     });
     if !admitted.is_empty() {
@@ -35,15 +35,15 @@ pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) {
 async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) {
     let refused: Vec<CreationFailure> = match context.broker.forward.clone() {
         None => {
-            let made = context.broker.controller.create_topics(topics, false).await;
-            let refused = topics.iter().zip(made).filter_map(|(topic, made)| Some((topic, made.err()?)));
+            let created = context.broker.controller.create_topics(topics, false).await;
+            let refused = topics.iter().zip(created).filter_map(|(topic, created)| Some((topic, created.err()?)));
             refused.map(|(topic, error)| (topic.name.clone(), error.error_code(), error.to_string())).collect()
         }
         Some(forward) => {
             let wanted = topics.iter().map(creatable).collect();
             let request = CreateTopicsRequest::default().with_topics(wanted).with_timeout_ms(AUTO_CREATE_WAIT_MS);
             match forwarded::create_topics(context, forward, &request).await {
-                Ok(answer) => answer.topics.into_iter().map(refusal).filter(|(_, code, _)| *code != 0).collect(),
+                Ok(response) => response.topics.into_iter().map(refusal).filter(|(_, code, _)| *code != 0).collect(),
                 Err(error) => vec![(topics.first().map_or(String::new(), |topic| topic.name.clone()), -1, error)],
             }
         }

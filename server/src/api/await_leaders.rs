@@ -15,7 +15,7 @@ pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], time
         image.topic(name).is_none_or(|topic| topic.partitions.iter().all(|partition| partition.has_leader()))
     };
     let mut followed = controller.image_handle().follow();
-    let led = async {
+    let all_have_leaders = async {
         while !topics.iter().all(is_led) {
             if followed.changed().await.is_err() {
                 return;
@@ -24,5 +24,5 @@ pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], time
     };
     let within = Duration::from_millis((timeout_ms / 2).clamp(0, WAIT_MS_MAX).unsigned_abs().into());
     // After a timeout, clients find the leader by retrying.
-    let _ = tokio::time::timeout(within, led).await;
+    let _ = tokio::time::timeout(within, all_have_leaders).await;
 }

@@ -8,7 +8,7 @@ use kafka_protocol::{
     protocol::{Decodable, Encodable, Request},
 };
 
-use super::{context::BrokerServices, forward::ForwardError, forwarded::answer_forwarded};
+use super::{context::BrokerServices, forward::ForwardError, forwarded::handle_forwarded};
 
 /// The APIs that brokers call on each other, apart from requests forwarded to the controller.
 pub(super) const INTER_BROKER_APIS: &[i16] = &[ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
@@ -37,9 +37,9 @@ pub(super) async fn ask<R: Request>(
     version: i16,
 ) -> Result<R::Response, ForwardError> {
     let frame = frame(request, version).map_err(ForwardError::Refused)?;
-    let mut answer = match &broker.forward {
+    let mut response = match &broker.forward {
         Some(forward) if to != broker.node_id => forward.forward(to, frame).await?,
-        _ => answer_forwarded(broker, broker.node_id, frame).await?,
+        _ => handle_forwarded(broker, broker.node_id, frame).await?,
     };
-    R::Response::decode(&mut answer, version).map_err(|error| ForwardError::Refused(error.to_string()))
+    R::Response::decode(&mut response, version).map_err(|error| ForwardError::Refused(error.to_string()))
 }

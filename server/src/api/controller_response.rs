@@ -14,7 +14,7 @@ use tidemark_wire::mirror::{AlterMirrorsResponse, ReportMirroredResponse};
 
 /// A response with error codes.
 pub(super) trait ControllerResponse {
-    /// Whether any of its error codes is this one.
+    /// Whether the response contains this error code.
     fn has_error(&self, code: i16) -> bool;
 
     /// Whether the responding broker was not the controller.
@@ -24,9 +24,9 @@ pub(super) trait ControllerResponse {
 }
 
 /// Implements the trait from a response type and an expression that tests all its error codes.
-macro_rules! answers {
-    ($($answer:ty: |$message:ident, $is:ident| $found:expr;)*) => {
-        $(impl ControllerResponse for $answer {
+macro_rules! responses {
+    ($($response:ty: |$message:ident, $is:ident| $found:expr;)*) => {
+        $(impl ControllerResponse for $response {
             fn has_error(&self, code: i16) -> bool {
                 let ($message, $is) = (self, |found: i16| found == code);
                 $found
@@ -35,32 +35,32 @@ macro_rules! answers {
     };
 }
 
-answers! {
-    CreateTopicsResponse: |answer, is| answer.topics.iter().any(|topic| is(topic.error_code));
-    DeleteTopicsResponse: |answer, is| answer.responses.iter().any(|topic| is(topic.error_code));
-    CreatePartitionsResponse: |answer, is| answer.results.iter().any(|topic| is(topic.error_code));
-    AlterConfigsResponse: |answer, is| answer.responses.iter().any(|resource| is(resource.error_code));
-    IncrementalAlterConfigsResponse: |answer, is| answer.responses.iter().any(|resource| is(resource.error_code));
-    ElectLeadersResponse: |answer, is| is(answer.error_code) || {
-        let mut results = answer.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+responses! {
+    CreateTopicsResponse: |response, is| response.topics.iter().any(|topic| is(topic.error_code));
+    DeleteTopicsResponse: |response, is| response.responses.iter().any(|topic| is(topic.error_code));
+    CreatePartitionsResponse: |response, is| response.results.iter().any(|topic| is(topic.error_code));
+    AlterConfigsResponse: |response, is| response.responses.iter().any(|resource| is(resource.error_code));
+    IncrementalAlterConfigsResponse: |response, is| response.responses.iter().any(|resource| is(resource.error_code));
+    ElectLeadersResponse: |response, is| is(response.error_code) || {
+        let mut results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
         results.any(|partition| is(partition.error_code))
     };
-    AlterClientQuotasResponse: |answer, is| answer.entries.iter().any(|entry| is(entry.error_code));
-    AlterPartitionReassignmentsResponse: |answer, is| is(answer.error_code) || {
-        let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+    AlterClientQuotasResponse: |response, is| response.entries.iter().any(|entry| is(entry.error_code));
+    AlterPartitionReassignmentsResponse: |response, is| is(response.error_code) || {
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         partitions.any(|partition| is(partition.error_code))
     };
-    CreateAclsResponse: |answer, is| answer.results.iter().any(|acl| is(acl.error_code));
-    DeleteAclsResponse: |answer, is| answer.filter_results.iter().any(|filter| is(filter.error_code));
-    AlterUserScramCredentialsResponse: |answer, is| answer.results.iter().any(|user| is(user.error_code));
-    AlterMirrorsResponse: |answer, is| answer.topics.iter().any(|topic| is(topic.error_code));
-    ReportMirroredResponse: |answer, is| is(answer.error_code);
-    AddRaftVoterResponse: |answer, is| is(answer.error_code);
-    RemoveRaftVoterResponse: |answer, is| is(answer.error_code);
-    UnregisterBrokerResponse: |answer, is| is(answer.error_code);
-    UpdateFeaturesResponse: |answer, is| is(answer.error_code);
+    CreateAclsResponse: |response, is| response.results.iter().any(|acl| is(acl.error_code));
+    DeleteAclsResponse: |response, is| response.filter_results.iter().any(|filter| is(filter.error_code));
+    AlterUserScramCredentialsResponse: |response, is| response.results.iter().any(|user| is(user.error_code));
+    AlterMirrorsResponse: |response, is| response.topics.iter().any(|topic| is(topic.error_code));
+    ReportMirroredResponse: |response, is| is(response.error_code);
+    AddRaftVoterResponse: |response, is| is(response.error_code);
+    RemoveRaftVoterResponse: |response, is| is(response.error_code);
+    UnregisterBrokerResponse: |response, is| is(response.error_code);
+    UpdateFeaturesResponse: |response, is| is(response.error_code);
     // These requests are never forwarded.
-    MetadataResponse: |_answer, _is| false;
-    FindCoordinatorResponse: |_answer, _is| false;
-    InitProducerIdResponse: |_answer, _is| false;
+    MetadataResponse: |_response, _is| false;
+    FindCoordinatorResponse: |_response, _is| false;
+    InitProducerIdResponse: |_response, _is| false;
 }

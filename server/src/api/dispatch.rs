@@ -52,7 +52,7 @@ use super::{
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
-    reply::{Handling, Part, ReplyHeader},
+    reply::{HandlerAction, Part, ReplyHeader},
     throttle,
     topic_ids::{self, TOPIC_IDS_SINCE},
 };
@@ -78,7 +78,7 @@ pub(super) struct Api {
     /// Set if the controller handles the request.
     pub(super) forwarded: Option<TimeoutOf>,
     /// Decodes and handles a body whose shape is valid.
-    handle: fn(&RequestContext, Bytes) -> Result<Handling, String>,
+    handle: fn(&RequestContext, Bytes) -> Result<HandlerAction, String>,
     /// Only decodes such a body.
     decode: fn(Bytes, i16) -> Result<(), String>,
     /// Decodes, encodes and decodes again.
@@ -292,7 +292,7 @@ impl Api {
     }
 
     /// Decodes a body whose shape is valid, and handles it on this broker.
-    pub(super) fn handle(&self, context: &RequestContext, body: Bytes) -> Result<Handling, String> {
+    pub(super) fn handle(&self, context: &RequestContext, body: Bytes) -> Result<HandlerAction, String> {
         (self.handle)(context, body)
     }
 }
@@ -344,11 +344,11 @@ pub fn fuzz_request(bytes: &[u8]) {
 }
 
 /// The result of dispatching a request.
-pub struct Dispatched {
+pub struct DispatchResult {
     /// The header of the response.
     pub header: ReplyHeader,
     /// The response, or the action that replaces it.
-    pub handling: Handling,
+    pub handling: HandlerAction,
     /// The row of the API, for [`Dispatcher::answered`].
     pub api: usize,
     /// The milliseconds for which the connection must not be read, because its client exceeds a quota.
@@ -389,13 +389,13 @@ impl Dispatcher {
     ///
     /// # Errors
     /// The request is invalid. The connection must close without a response.
-    pub fn dispatch(&self, connection: &Arc<ConnectionInfo>, frame: Bytes) -> Result<Dispatched, Refusal> {
+    pub fn dispatch(&self, connection: &Arc<ConnectionInfo>, frame: Bytes) -> Result<DispatchResult, Refusal> {
         let FixedHeader { api_key, api_version, correlation_id } = FixedHeader::take(&mut frame.clone())?;
         if api_key == ApiKey::ApiVersions as i16
             && let Some((row, _)) = Api::find(api_key).filter(|(_, api)| !api.serves(api_version))
         {
             let header = ReplyHeader { correlation_id, tagged: false };
-            return Ok(Dispatched { header, handling: api_versions::unsupported(), api: row, throttle_ms: 0 });
+            return Ok(DispatchResult { header, handling: api_versions::unsupported(), api: row, throttle_ms: 0 });
         }
         let ValidRequest { row, api, version, client_id, body } = ValidRequest::of(frame.clone())?;
         let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
@@ -417,7 +417,7 @@ impl Dispatcher {
         // Clients read the ApiVersions response before they know the broker's versions, so its header is never
         // flexible.
         let tagged = api.is_flexible(version) && api.key != ApiKey::ApiVersions as i16;
-        Ok(Dispatched { header: ReplyHeader { correlation_id, tagged }, handling, api: row, throttle_ms })
+        Ok(DispatchResult { header: ReplyHeader { correlation_id, tagged }, handling, api: row, throttle_ms })
     }
 
     /// Counts a new connection against the `connection_creation_rate` of its address.

@@ -26,6 +26,6 @@ pub type ForwardFuture = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>
 
 /// Sends requests to the dispatchers of other brokers.
 pub trait Forward: fmt::Debug + Send + Sync {
-    /// Passes a message to [`super::answer_forwarded`] on another broker, and returns the response body.
+    /// Passes a message to [`super::handle_forwarded`] on another broker, and returns the response body.
     fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture;
 }

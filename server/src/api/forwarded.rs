@@ -1,7 +1,7 @@
 //! Forwards requests to the controller, and handles those that other brokers forward.
 //!
 //! A request is handled locally if this broker is the controller. While the controller changes, the request is retried
-//! until its timeout. A standalone broker never forwards.
+//! until its timeout. A standasingle broker never forwards.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ use super::{
     forward::{Forward, ForwardError},
     peer_request::PeerRequest,
     propagation,
-    reply::{Handling, Part, Reply},
+    reply::{HandlerAction, Part, Reply},
 };
 use crate::{auth::Principal, controller::Role};
 
@@ -46,12 +46,12 @@ pub(super) struct ControllerRequest {
 
 impl ControllerRequest {
     /// Waits for the controller's response.
-    pub(super) fn handling(self) -> Handling {
-        Handling::Exclusive(Box::pin(self.answer()))
+    pub(super) fn handling(self) -> HandlerAction {
+        HandlerAction::Exclusive(Box::pin(self.response()))
     }
 
     /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout.
-    pub(super) async fn answer(self) -> Result<Reply, String> {
+    pub(super) async fn response(self) -> Result<Reply, String> {
         let wait_ms = self.timeout_ms.clamp(*WAIT_MS.start(), *WAIT_MS.end());
         let deadline = Instant::now() + Duration::from_millis(wait_ms.unsigned_abs().into());
         let controller = self.context.broker.controller.clone();
@@ -60,7 +60,7 @@ impl ControllerRequest {
             let role = controller.role();
             let last = match (role, hint.take()) {
                 (Role::Alone | Role::Active { .. }, _) => {
-                    let finished = timeout_at(deadline + FINISH, self.answer_here()).await;
+                    let finished = timeout_at(deadline + FINISH, self.handle_locally()).await;
                     Some(finished.map_err(|_| format!("{} timed out on the controller", self.api.name))??)
                 }
                 (Role::Observer { leader: None }, None) => None,
@@ -83,7 +83,7 @@ impl ControllerRequest {
                 return Ok(reply);
             }
             if Instant::now() >= deadline {
-                return self.answer_here().await;
+                return self.handle_locally().await;
             }
             tokio::select! {
                 () = controller.role_changed(role) => {}
@@ -110,7 +110,7 @@ impl ControllerRequest {
         }
     }
 
-    async fn answer_here(&self) -> Result<Reply, String> {
+    async fn handle_locally(&self) -> Result<Reply, String> {
         self.api.handle(&self.context, self.body.clone())?.reply().await
     }
 }
@@ -120,7 +120,7 @@ impl ControllerRequest {
 ///
 /// # Errors
 /// This broker is not the controller or does not support the request. Nothing was changed.
-pub async fn answer_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
+pub async fn handle_forwarded(broker: &Arc<BrokerServices>, from: i32, frame: Bytes) -> Result<Bytes, ForwardError> {
     let refused = |why: String| ForwardError::Refused(why);
     let (frame, client) = match PeerRequest::decode(frame).ok_or_else(|| refused("the message is malformed".into()))? {
         PeerRequest::Plain(frame) => (frame, None),
@@ -182,7 +182,7 @@ pub(super) async fn create_topics(
     let ValidRequest { api, body, .. } = ValidRequest::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
     let context = RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), version, None);
     let timeout_ms = request.timeout_ms;
-    let reply = ControllerRequest { api, context, forward, frame, body, timeout_ms }.answer().await?;
-    let Some(Part::Bytes(mut answer)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };
-    CreateTopicsResponse::decode(&mut answer, version).map_err(|error| error.to_string())
+    let reply = ControllerRequest { api, context, forward, frame, body, timeout_ms }.response().await?;
+    let Some(Part::Bytes(mut response)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };
+    CreateTopicsResponse::decode(&mut response, version).map_err(|error| error.to_string())
 }

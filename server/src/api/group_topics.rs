@@ -37,7 +37,7 @@ pub(super) struct TopicResult {
 pub(super) struct GroupTopics<P> {
     /// The topics for the coordinator, each with its index in the response.
     known: Vec<(usize, RequestedTopic<P>)>,
-    answers: Vec<TopicResult>,
+    responses: Vec<TopicResult>,
 }
 
 impl<P> GroupTopics<P> {
@@ -62,29 +62,29 @@ impl<P> GroupTopics<P> {
             let topic = topic.filter(|_| checked.is_ok());
             let error = checked.err().unwrap_or(ResponseError::UnknownTopicOrPartition);
             let has = |partition: &P| topic.is_some_and(|topic| topic.partition(index(partition)).is_some());
-            let (there, missing): (Vec<_>, Vec<_>) = partitions.into_iter().partition(has);
-            (name, topic_id, topic, error, there, missing)
+            let (existing, missing): (Vec<_>, Vec<_>) = partitions.into_iter().partition(has);
+            (name, topic_id, topic, error, existing, missing)
         });
         let split: Vec<_> = split.collect();
         // If any partition fails, Kafka merges the entries of a repeated topic.
         let merges = split.iter().any(|(.., missing)| !missing.is_empty());
         let mut places: HashMap<(String, Uuid), usize> = HashMap::new();
-        let mut sorted = Self { known: Vec::new(), answers: Vec::with_capacity(split.len()) };
-        for (name, topic_id, topic, error, there, missing) in split {
-            if topic.is_some() && there.is_empty() && missing.is_empty() {
+        let mut sorted = Self { known: Vec::new(), responses: Vec::with_capacity(split.len()) };
+        for (name, topic_id, topic, error, existing, missing) in split {
+            if topic.is_some() && existing.is_empty() && missing.is_empty() {
                 continue;
             }
-            let next = sorted.answers.len();
+            let next = sorted.responses.len();
             let known = places.get(&(name.clone(), topic_id)).copied().filter(|_| merges);
             let place = known.unwrap_or(next);
             if place == next {
                 places.insert((name.clone(), topic_id), place);
-                sorted.answers.push(TopicResult { name, topic_id, partitions: Vec::new() });
+                sorted.responses.push(TopicResult { name, topic_id, partitions: Vec::new() });
             }
             let missing = missing.iter().map(|partition| (index(partition), error.code()));
-            sorted.answers[place].partitions.extend(missing);
-            if let Some(topic) = topic.filter(|_| !there.is_empty()) {
-                let known = RequestedTopic { name: topic.name.clone(), topic_id: topic.id, partitions: there };
+            sorted.responses[place].partitions.extend(missing);
+            if let Some(topic) = topic.filter(|_| !existing.is_empty()) {
+                let known = RequestedTopic { name: topic.name.clone(), topic_id: topic.id, partitions: existing };
                 sorted.known.push((place, known));
             }
         }
@@ -96,7 +96,7 @@ impl<P> GroupTopics<P> {
         let indexes = |topic: &RequestedTopic<P>| topic.partitions.iter().map(&index).collect();
         let places = self.known.iter().map(|(place, topic)| (*place, indexes(topic))).collect();
         let requested = self.known.into_iter().map(|(_, topic)| topic).collect();
-        (requested, PendingResponse { places, answers: self.answers })
+        (requested, PendingResponse { places, responses: self.responses })
     }
 }
 
@@ -105,7 +105,7 @@ impl<P> GroupTopics<P> {
 pub(super) struct PendingResponse {
     /// For each topic passed to the coordinator, its index in the response and its partitions.
     places: Vec<(usize, Vec<i32>)>,
-    answers: Vec<TopicResult>,
+    responses: Vec<TopicResult>,
 }
 
 impl PendingResponse {
@@ -116,15 +116,15 @@ impl PendingResponse {
             Ok(results) => {
                 for ((place, _), (_, partitions)) in self.places.into_iter().zip(results) {
                     let codes = partitions.into_iter().map(|(partition, result)| (partition, code(result)));
-                    self.answers[place].partitions.extend(codes);
+                    self.responses[place].partitions.extend(codes);
                 }
             }
             Err(code) => {
                 for (place, partitions) in self.places {
-                    self.answers[place].partitions.extend(partitions.into_iter().map(|partition| (partition, code)));
+                    self.responses[place].partitions.extend(partitions.into_iter().map(|partition| (partition, code)));
                 }
             }
         }
-        self.answers
+        self.responses
     }
 }

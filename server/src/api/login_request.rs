@@ -18,7 +18,7 @@ use super::{
     error_code::NONE,
     header::FixedHeader,
     refusal::Refusal,
-    reply::{Handling, Part, Reply, ReplyHeader},
+    reply::{HandlerAction, Part, Reply, ReplyHeader},
     topic::text,
 };
 use crate::auth::sasl::Mechanism;
@@ -89,7 +89,7 @@ impl LoginRequest {
     pub fn api_versions_response(&self, dispatcher: &Dispatcher, connection: &Arc<ConnectionInfo>) -> ResponseFrame {
         let dispatched = dispatcher.dispatch(connection, self.frame.clone()).map_err(|refusal| refusal.to_string())?;
         match dispatched.handling {
-            Handling::Ready(reply) => response_frame(dispatched.header, &reply),
+            HandlerAction::Ready(reply) => response_frame(dispatched.header, &reply),
             _ => Err("the ApiVersions response is not ready".to_owned()),
         }
     }

@@ -1,8 +1,8 @@
 //! The Kafka APIs, with one handler for each in `handlers` and one table in `dispatch`.
 //!
-//! A handler gets a decoded request and its context, checks permissions through `access`, and returns a [`Handling`]
-//! with a ready or pending response. Responses are sent in request order. Only appends let the connection read further
-//! requests while they wait. `throttle` charges requests to quotas.
+//! A handler gets a decoded request and its context, checks permissions through `access`, and returns a
+//! [`HandlerAction`] with a ready or pending response. Responses are sent in request order. Only appends let the
+//! connection read further requests while they wait. `throttle` charges requests to quotas.
 //!
 //! The dispatcher forwards metadata changes to the controller. `net` handles sockets and frames, and `partition` and
 //! `controller` make the decisions.
@@ -36,8 +36,8 @@ mod resource;
 mod throttle;
 mod topic;
 mod topic_ids;
-mod txn_outside;
 mod txn_partitions;
+mod txn_services;
 mod unacknowledged;
 mod writable_partition;
 
@@ -45,13 +45,13 @@ mod writable_partition;
 pub(crate) mod tests;
 
 pub use context::{ApiConfig, BrokerServices, ConnectionInfo, RequestContext};
-pub use dispatch::{Dispatched, Dispatcher, fuzz_request};
+pub use dispatch::{DispatchResult, Dispatcher, fuzz_request};
 pub use fetch_session::FetchSessions;
 pub use forward::{Forward, ForwardError, ForwardFuture};
-pub use forwarded::answer_forwarded;
+pub use forwarded::handle_forwarded;
 pub use internal_topic::InternalTopic;
 pub use loggers::{Levels, Loggers, ROOT};
 pub use login_request::{LoginRequest, LoginRequestKind, is_sasl_handshake};
 pub use refusal::Refusal;
-pub use reply::{Handling, Part, Reply, ReplyHeader, Waiting};
-pub use txn_outside::TxnOutside;
+pub use reply::{HandlerAction, Part, Reply, ReplyHeader, Waiting};
+pub use txn_services::BrokerTxnServices;

@@ -24,7 +24,7 @@ pub enum Refusal {
     Malformed {
         /// The API.
         api: &'static str,
-        /// Its version.
+        /// The version of the request.
         version: i16,
         /// The violation.
         error: ShapeError,
@@ -34,7 +34,7 @@ pub enum Refusal {
     Undecodable {
         /// The API.
         api: &'static str,
-        /// Its version.
+        /// The version of the request.
         version: i16,
         /// The decoder's message.
         error: String,

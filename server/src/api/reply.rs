@@ -101,7 +101,7 @@ pub type Waiting = Pin<Box<dyn Future<Output = Result<Reply, String>> + Send>>;
 
 /// The action that the connection must take for a request.
 #[must_use]
-pub enum Handling {
+pub enum HandlerAction {
     /// Send this response after all earlier ones.
     Ready(Reply),
     /// Wait for the response while reading further requests.
@@ -114,7 +114,7 @@ pub enum Handling {
     Close(String),
 }
 
-impl Handling {
+impl HandlerAction {
     /// Encodes a response that is ready.
     pub fn ready(message: &impl Encodable, version: i16) -> Self {
         Reply::encode(message, version).map_or_else(Self::Close, Self::Ready)

@@ -15,7 +15,7 @@ use kafka_protocol::{
 use super::*;
 use crate::{
     controller::{
-        Committed, Controller, ControllerConfig, ImageHandle, ImageListener, MetadataLog, ProposeError, Quorum,
+        CommittedRange, Controller, ControllerConfig, ImageHandle, ImageListener, MetadataLog, ProposeError, Quorum,
         QuorumReplica, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES, VoterChange, VoterChangeFuture, VoterError,
     },
     group::{GroupConfig, GroupCoordinator},
@@ -32,12 +32,12 @@ use crate::{
 struct Memory(Arc<Mutex<Vec<MetadataRecord>>>);
 
 impl MetadataLog for Memory {
-    fn propose(&self, records: &[MetadataRecord]) -> BoxFuture<'_, Result<Committed, ProposeError>> {
+    fn propose(&self, records: &[MetadataRecord]) -> BoxFuture<'_, Result<CommittedRange, ProposeError>> {
         let mut log = self.0.lock().unwrap();
         let base_offset = log.len() as i64;
         log.extend_from_slice(records);
         let next_offset = log.len() as i64;
-        Box::pin(async move { Ok(Committed { base_offset, next_offset }) })
+        Box::pin(async move { Ok(CommittedRange { base_offset, next_offset }) })
     }
 
     fn end_offset(&self) -> i64 {
@@ -76,7 +76,7 @@ impl ImageListener for Follow {
     }
 }
 
-/// The standalone broker 1 of the cluster `test-cluster`, registered at registered.test:1.
+/// The standasingle broker 1 of the cluster `test-cluster`, registered at registered.test:1.
 pub(crate) async fn broker(config: ApiConfig) -> BrokerServices {
     let broker = broker_over(1, Memory::default(), config, |controller| controller);
     broker.controller.register_broker("test-cluster", "registered.test", 1, Some("r1")).await.unwrap();
@@ -88,7 +88,7 @@ fn broker_over(
     node_id: i32,
     log: Memory,
     config: ApiConfig,
-    made: impl FnOnce(Controller) -> Controller,
+    created: impl FnOnce(Controller) -> Controller,
 ) -> BrokerServices {
     let (disk, random, clock) = (Arc::new(SimDisk::new()), Random::seeded(7), Clock::manual(1_000_000));
     let config_of_storage = StorageConfig::new(PathBuf::from("/data"), node_id);
@@ -121,7 +121,7 @@ fn broker_over(
     let image = ImageHandle::new(Image::default(), 0);
     let listener = Box::new(Follow(partitions.clone()));
     let controller = Controller::new(config_of_controller, image, random.clone(), Box::new(log), listener);
-    let controller = Arc::new(made(controller));
+    let controller = Arc::new(created(controller));
     let groups = GroupCoordinator::new(GroupConfig::default(), partitions.clone(), clock.clone(), random.clone());
     let transactions = TxnCoordinator::new(TxnConfig::default(), partitions.clone(), clock.clone());
     let fetch_sessions = FetchSessions::new(random);
@@ -159,28 +159,28 @@ impl Client {
 
     /// Sends a request through the dispatcher and returns the decoded response.
     pub(crate) async fn ask<R: Request>(&self, version: i16, request: R) -> R::Response {
-        let answer = self.answer(frame(version, 77, &request)).await.unwrap();
-        let mut answer = answer.slice(4..);
-        let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version)).unwrap();
+        let result = self.response(frame(version, 77, &request)).await.unwrap();
+        let mut result = result.slice(4..);
+        let header = ResponseHeader::decode(&mut result, R::Response::header_version(version)).unwrap();
         assert_eq!(header.correlation_id, 77);
-        let response = R::Response::decode(&mut answer, version).unwrap();
-        assert!(answer.is_empty(), "{} bytes after the answer", answer.len());
+        let response = R::Response::decode(&mut result, version).unwrap();
+        assert!(result.is_empty(), "{} bytes after the answer", result.len());
         response
     }
 
     /// Dispatches a frame without waiting for the response.
-    pub(crate) fn dispatch(&self, frame: Bytes) -> Handling {
+    pub(crate) fn dispatch(&self, frame: Bytes) -> HandlerAction {
         self.dispatcher.dispatch(&self.connection, frame).unwrap().handling
     }
 
     /// The bytes of the response, or why there is none.
-    pub(crate) async fn answer(&self, frame: Bytes) -> Result<Bytes, String> {
+    pub(crate) async fn response(&self, frame: Bytes) -> Result<Bytes, String> {
         let dispatched = self.dispatcher.dispatch(&self.connection, frame).map_err(|refusal| refusal.to_string())?;
         let reply = match dispatched.handling {
-            Handling::Ready(reply) => reply,
-            Handling::Pipelined(waiting) | Handling::Exclusive(waiting) => waiting.await?,
-            Handling::Silent => return Err("silent".into()),
-            Handling::Close(why) => return Err(why),
+            HandlerAction::Ready(reply) => reply,
+            HandlerAction::Pipelined(waiting) | HandlerAction::Exclusive(waiting) => waiting.await?,
+            HandlerAction::Silent => return Err("silent".into()),
+            HandlerAction::Close(why) => return Err(why),
         };
         let mut out = BytesMut::from(&dispatched.header.frame(reply.len()).unwrap()[..]);
         for part in reply.parts {

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::{
     context::RequestContext,
     refusal::Refusal,
-    reply::{Handling, Part, Reply},
+    reply::{HandlerAction, Part, Reply},
 };
 use crate::quota::QuotaKind;
 
@@ -57,8 +57,8 @@ pub(super) fn metered(
     context: &RequestContext,
     api_key: i16,
     request_len: usize,
-    handle: impl FnOnce() -> Result<Handling, Refusal>,
-) -> Result<(Handling, i32), Refusal> {
+    handle: impl FnOnce() -> Result<HandlerAction, Refusal>,
+) -> Result<(HandlerAction, i32), Refusal> {
     if context.quotas.is_empty() || EXEMPT.contains(&api_key) {
         return Ok((handle()?, 0));
     }
@@ -66,13 +66,13 @@ pub(super) fn metered(
     let handling = context.timed(handle)?;
     let throttle_ms = bytes_ms.max(context.throttle_ms(QuotaKind::RequestTime));
     let field = field_position(api_key, context.version);
-    let is_pipelined = matches!(handling, Handling::Pipelined(_));
+    let is_pipelined = matches!(handling, HandlerAction::Pipelined(_));
     Ok(match handling {
-        Handling::Ready(mut reply) => {
+        HandlerAction::Ready(mut reply) => {
             let throttle_ms = raise_field(&mut reply, field, throttle_ms);
-            (Handling::Ready(reply), throttle_ms)
+            (HandlerAction::Ready(reply), throttle_ms)
         }
-        Handling::Pipelined(mut waiting) | Handling::Exclusive(mut waiting) => {
+        HandlerAction::Pipelined(mut waiting) | HandlerAction::Exclusive(mut waiting) => {
             let context = context.clone();
             let waiting = Box::pin(async move {
                 let mut reply = poll_fn(|task| context.timed(|| waiting.as_mut().poll(task))).await?;
@@ -82,7 +82,10 @@ pub(super) fn metered(
                 }
                 Ok(reply)
             });
-            (if is_pipelined { Handling::Pipelined(waiting) } else { Handling::Exclusive(waiting) }, throttle_ms)
+            (
+                if is_pipelined { HandlerAction::Pipelined(waiting) } else { HandlerAction::Exclusive(waiting) },
+                throttle_ms,
+            )
         }
         other => (other, throttle_ms),
     })

@@ -96,7 +96,7 @@ impl Fields {
     fn uvarint(&mut self) -> Result<usize, String> {
         let mut rest: &[u8] = &self.0;
         let before = rest.len();
-        let value = tidemark_record::varint::read_u32(&mut rest).ok_or("no 32-bit number")?;
+        let value = tidemark_record::varint::read_u32(&mut rest).ok_or("a varint is not a 32-bit number")?;
         let len = before - rest.len();
         self.0.advance(len);
         Ok(value as usize)

@@ -61,14 +61,14 @@ pub(super) struct Writer {
 }
 
 /// The partitions that the producer may not write to, each with its error.
-pub(super) type Refused = Vec<(String, i32, ResponseError)>;
+pub(super) type RejectionReason = Vec<(String, i32, ResponseError)>;
 
 /// Verifies or adds the partitions at the transaction's coordinator, which may be another broker.
 pub(super) async fn verify_or_add(
     broker: &Arc<BrokerServices>,
     writer: &Writer,
     partitions: &TopicPartitions,
-) -> Refused {
+) -> RejectionReason {
     let deadline = Instant::now() + ENDS_WITHIN;
     let mut pause = RETRY.0;
     loop {
@@ -82,8 +82,8 @@ pub(super) async fn verify_or_add(
     }
 }
 
-async fn requested(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &TopicPartitions) -> Refused {
-    let all = |error: ResponseError| -> Refused {
+async fn requested(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &TopicPartitions) -> RejectionReason {
+    let all = |error: ResponseError| -> RejectionReason {
         let of_topic = |(topic, of_topic): (&String, &std::collections::BTreeSet<i32>)| {
             of_topic.iter().map(|index| (topic.clone(), *index, error)).collect::<Vec<_>>()
         };
@@ -104,15 +104,15 @@ async fn requested(broker: &Arc<BrokerServices>, writer: &Writer, partitions: &T
         .with_verify_only(writer.protocol != TxnProtocol::Adding)
         .with_topics(topics.collect());
     let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-    let answer = match ask(broker, coordinator, &request, VERSION).await {
-        Ok(answer) => answer,
+    let response = match ask(broker, coordinator, &request, VERSION).await {
+        Ok(response) => response,
         Err(error) => {
             tracing::debug!(transactional_id = writer.transactional_id, coordinator, %error, "the transaction coordinator did not respond");
             return all(ResponseError::NetworkException);
         }
     };
-    let topics = answer.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
-    let mut refused = Refused::new();
+    let topics = response.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
+    let mut refused = RejectionReason::new();
     for topic in topics {
         for result in topic.results_by_partition {
             if let Some(error) = ResponseError::try_from_code(result.partition_error_code) {

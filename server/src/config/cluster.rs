@@ -15,7 +15,7 @@ const QUORUM_SIZES: [usize; 3] = [1, 3, 5];
 /// One voter of the metadata quorum.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Voter {
-    /// Its broker id.
+    /// The voter's broker id.
     pub id: i32,
     /// The host of its port for brokers.
     pub host: String,
@@ -51,11 +51,11 @@ impl ClusterConfig {
     ) -> Result<Option<Self>, ConfigError> {
         let voters = settings.first(&[VOTERS]).map(voters).transpose()?.unwrap_or_default();
         let own = voters.iter().find(|voter| voter.id == node_id);
-        let said = settings.first(&[RAFT_LISTENER]).map(str::to_owned);
+        let configured = settings.first(&[RAFT_LISTENER]).map(str::to_owned);
         // Kafka's sample file for one node has a controller listener, which is ignored without voters.
         let controllers = controller_address(settings).filter(|_| !voters.is_empty());
         let own_address = own.map(|voter| format!("{}:{}", voter.host, voter.port));
-        let Some(address) = said.or(controllers).or_else(|| own_address.clone()) else {
+        let Some(address) = configured.or(controllers).or_else(|| own_address.clone()) else {
             return match voters.is_empty() {
                 true => Ok(None),
                 false => Err(ConfigError::value(
@@ -124,12 +124,12 @@ mod tests {
         assert_eq!(found.voters.iter().map(|voter| voter.id).collect::<Vec<_>>(), [1, 2, 3]);
         assert_eq!(found.raft_listener.to_string(), "127.0.0.1:9101");
         assert_eq!(found.raft_advertised, Some(("127.0.0.1".to_owned(), 9101)));
-        let said = cluster(&[
+        let configured = cluster(&[
             ("controller.quorum.voters", three),
             ("node.id", "4"),
             ("tidemark.raft.listener", "127.0.0.1:0"),
         ]);
-        assert_eq!(said.unwrap().unwrap().raft_advertised, None);
+        assert_eq!(configured.unwrap().unwrap().raft_advertised, None);
         let listed = cluster(&[
             ("controller.quorum.voters", three),
             ("node.id", "7"),

@@ -108,7 +108,7 @@ impl Config {
         let (security, http_listener) = SecurityConfig::resolve(&settings, node_id, plaintext)?;
         let cluster = ClusterConfig::resolve(&settings, node_id, plaintext, security.peers.clone())?;
         let broker_defaults = settings.broker_defaults(node_id, in_force(node_id, &net, cluster.as_ref(), &security));
-        storage.lone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
+        storage.standalone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
         let metadata_snapshot_bytes =
             settings.kafka_value("metadata.log.max.record.bytes.between.snapshots", None, SNAPSHOT_BYTES)?;
         Ok(Self {

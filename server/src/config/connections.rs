@@ -54,8 +54,8 @@ mod tests {
         assert_eq!(request_memory_bytes(100 << 20), 64 << 20);
         let default = resolve(&[]).unwrap().memory_bytes_max;
         assert_eq!(default, request_memory_bytes(memory::total_bytes()));
-        let said = resolve(&[("tidemark.request.memory.bytes", "1048576")]).unwrap();
-        assert_eq!(said.memory_bytes_max, 1 << 20);
+        let configured = resolve(&[("tidemark.request.memory.bytes", "1048576")]).unwrap();
+        assert_eq!(configured.memory_bytes_max, 1 << 20);
         assert!(resolve(&[("tidemark.request.memory.bytes", "a lot")]).is_err());
         for (memory_mb, request_mb) in [(1_u64, 16), (128, 32), (8192, 100)] {
             let small = resolve(&[("tidemark.request.memory.bytes", &(memory_mb << 20).to_string())]).unwrap();

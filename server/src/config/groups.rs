@@ -136,15 +136,16 @@ fn migration_policy(settings: &Settings<'_>) -> Result<Option<MigrationPolicy>, 
 pub(super) fn internal_topic(settings: &Settings<'_>, prefix: &str) -> Result<InternalTopic, ConfigError> {
     let default = InternalTopic::default();
     let key = |name: &str| format!("{prefix}.{name}");
-    let said = |name: &str| settings.first(&[&key(name)]).map(|_| at_least_one(settings, &key(name), 1)).transpose();
-    let factor = said("replication.factor")?.map(i16::try_from).transpose();
+    let configured =
+        |name: &str| settings.first(&[&key(name)]).map(|_| at_least_one(settings, &key(name), 1)).transpose();
+    let factor = configured("replication.factor")?.map(i16::try_from).transpose();
     Ok(InternalTopic {
         partitions: at_least_one(settings, &key("num.partitions"), default.partitions)?,
         replication_factor: factor.map_err(|_| {
             ConfigError::value(&key("replication.factor"), format!("{prefix}.replication.factor is too high"))
         })?,
         segment_bytes: at_least_one(settings, &key("segment.bytes"), default.segment_bytes)?,
-        insync_min: said("min.isr")?,
+        insync_min: configured("min.isr")?,
     })
 }
 

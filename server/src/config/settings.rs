@@ -6,11 +6,13 @@ use std::{
     path::PathBuf,
 };
 
-use super::{address::host_port, authorization::AUTHORIZER_KEYS, config::OWN_KEYS, error::ConfigError, typed::Typed};
+use super::{
+    address::host_port, authorization::AUTHORIZER_KEYS, config::OWN_KEYS, error::ConfigError, typed::SettingType,
+};
 use crate::{
     controller::BALANCE_INTERVAL_MS,
     metadata::topic_config::{
-        BROKER_KEYS, BrokerDefaults, TOPIC_KEYS, Valid, allowed_values, broker_valid, check_value,
+        BROKER_KEYS, BrokerDefaults, Constraint, TOPIC_KEYS, allowed_values, broker_valid, check_value,
     },
     partition::CleanerConfig,
 };
@@ -79,12 +81,12 @@ impl<'a> Settings<'a> {
     }
 
     /// Reads a number or a boolean from `key`, or else from its older name.
-    pub fn kafka_value<T: Typed>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
+    pub fn kafka_value<T: SettingType>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
         let key = if self.first(&[key]).is_some() { key } else { other.unwrap_or(key) };
         self.first(&[key]).map_or(Ok(default), |text| typed(key, text))
     }
 
-    pub fn tidemark_value<T: Typed>(&self, key: &str) -> Result<T, ConfigError> {
+    pub fn tidemark_value<T: SettingType>(&self, key: &str) -> Result<T, ConfigError> {
         let default = OWN_KEYS.iter().find(|(name, _)| *name == key).map_or("", |(_, default)| *default);
         typed(key, self.first(&[key]).unwrap_or(default))
     }
@@ -97,12 +99,16 @@ impl<'a> Settings<'a> {
     }
 
     pub fn cleaner(&self) -> Result<CleanerConfig, ConfigError> {
-        let usual = CleanerConfig::default();
+        let defaults = CleanerConfig::default();
         Ok(CleanerConfig {
-            enabled: self.kafka_value("log.cleaner.enable", None, usual.enabled)?,
-            backoff_ms: self.kafka_value("log.cleaner.backoff.ms", None, usual.backoff_ms)?,
-            map_bytes: self.kafka_value("log.cleaner.dedupe.buffer.size", None, usual.map_bytes)?,
-            bytes_per_second: self.kafka_value("log.cleaner.io.max.bytes.per.second", None, usual.bytes_per_second)?,
+            enabled: self.kafka_value("log.cleaner.enable", None, defaults.enabled)?,
+            backoff_ms: self.kafka_value("log.cleaner.backoff.ms", None, defaults.backoff_ms)?,
+            map_bytes: self.kafka_value("log.cleaner.dedupe.buffer.size", None, defaults.map_bytes)?,
+            bytes_per_second: self.kafka_value(
+                "log.cleaner.io.max.bytes.per.second",
+                None,
+                defaults.bytes_per_second,
+            )?,
         })
     }
 
@@ -130,7 +136,8 @@ impl<'a> Settings<'a> {
         BrokerDefaults { fixed, in_force }
     }
 
-    /// Resolves an address to listen on. An address that other machines can reach is an error unless it `may_be_public`.
+    /// Resolves an address to listen on. An address that other machines can reach is an error unless it
+    /// `may_be_public`.
     pub fn address(&self, key: &'static str, text: &str, may_be_public: bool) -> Result<SocketAddr, ConfigError> {
         let (host, port) = host_port(key, text)?;
         let bad = |why: String| ConfigError::Address { key, value: text.to_owned(), why };
@@ -145,10 +152,10 @@ impl<'a> Settings<'a> {
 }
 
 /// Normalizes a value that requests reject but that released versions accept in the settings file.
-fn tolerated(key: &str, valid: Valid, value: &str) -> Option<String> {
+fn tolerated(key: &str, valid: Constraint, value: &str) -> Option<String> {
     match valid {
-        Valid::ListOf(_) => Some(tidy_list(value)),
-        Valid::Range(_, max)
+        Constraint::ListOf(_) => Some(normalize_list(value)),
+        Constraint::Range(_, max)
             if key == "message.max.bytes" && value.trim().parse::<i32>().is_ok_and(|bytes| i64::from(bytes) > max) =>
         {
             tracing::warn!(
@@ -164,7 +171,7 @@ fn tolerated(key: &str, valid: Valid, value: &str) -> Option<String> {
 }
 
 /// Removes duplicate and empty items.
-fn tidy_list(text: &str) -> String {
+fn normalize_list(text: &str) -> String {
     let mut items: Vec<&str> = Vec::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         if !items.contains(&item) {
@@ -174,6 +181,6 @@ fn tidy_list(text: &str) -> String {
     items.join(",")
 }
 
-fn typed<T: Typed>(key: &str, text: &str) -> Result<T, ConfigError> {
+fn typed<T: SettingType>(key: &str, text: &str) -> Result<T, ConfigError> {
     T::read(text.trim()).ok_or_else(|| ConfigError::not_allowed(key, text, &T::allowed()))
 }

@@ -1,7 +1,7 @@
 //! Parses the text of a setting, and describes the valid values of each type.
 
 /// A type that a setting can have.
-pub(super) trait Typed: Sized {
+pub(super) trait SettingType: Sized {
     /// Returns `None` if the text is invalid.
     fn read(text: &str) -> Option<Self>;
     /// Describes the valid values for an error message.
@@ -10,7 +10,7 @@ pub(super) trait Typed: Sized {
 
 macro_rules! whole_numbers {
     ($($number:ty),*) => {
-        $(impl Typed for $number {
+        $(impl SettingType for $number {
             fn read(text: &str) -> Option<Self> {
                 text.parse().ok()
             }
@@ -23,7 +23,7 @@ macro_rules! whole_numbers {
 
 whole_numbers!(i16, i32, i64, u32, u64, usize);
 
-impl Typed for f64 {
+impl SettingType for f64 {
     fn read(text: &str) -> Option<Self> {
         text.parse().ok()
     }
@@ -33,7 +33,7 @@ impl Typed for f64 {
     }
 }
 
-impl Typed for bool {
+impl SettingType for bool {
     /// Ignores letter case, as Kafka does.
     fn read(text: &str) -> Option<Self> {
         [true, false].into_iter().find(|value| text.eq_ignore_ascii_case(&value.to_string()))

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use uuid::Uuid;
 
 use super::{
-    message::{Answer, Leadership, Refused, Registration, Request},
+    message::{ControllerReply, Leadership, Registration, RejectionReason, Request},
     reports,
     sessions::Heartbeat,
 };
@@ -39,7 +39,7 @@ pub struct View<'a> {
 /// The caller's next action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Send this request to the controller, and pass the response to [`Agent::answered`].
+    /// Send this request to the controller, and pass the response to [`Agent::on_response`].
     Send(Request),
     /// Wait until this time, or until the leaderships, the image or the controller change.
     WaitUntil(i64),
@@ -63,11 +63,11 @@ pub struct Agent {
     pause_until_ms: i64,
     waiting: bool,
     /// Accepted reports that the image does not reflect yet, each with the time at which it is repeated.
-    told: Vec<(Leadership, i64)>,
+    reported: Vec<(Leadership, i64)>,
     /// The local replicas that need a replacement.
     damaged: VecDeque<Damaged>,
     /// The reason and the time of a rejected registration.
-    refused: Option<(Refused, i64)>,
+    refused: Option<(RejectionReason, i64)>,
     controller: Option<i32>,
 }
 
@@ -83,7 +83,7 @@ impl Agent {
             heartbeat_due_ms: i64::MIN,
             pause_until_ms: i64::MIN,
             waiting: false,
-            told: Vec::new(),
+            reported: Vec::new(),
             damaged: VecDeque::new(),
             refused: None,
             controller: None,
@@ -103,7 +103,7 @@ impl Agent {
     /// Returns why the controller currently rejects this broker, and since when by [`View::now_ms`]. Either the broker
     /// belongs to another cluster, or another broker has its id. The latter can last for one session timeout after this
     /// broker restarts with another address.
-    pub fn refused(&self) -> Option<(&Refused, i64)> {
+    pub fn refused(&self) -> Option<(&RejectionReason, i64)> {
         self.refused.as_ref().map(|(why, since_ms)| (why, *since_ms))
     }
 
@@ -137,7 +137,7 @@ impl Agent {
         if view.now_ms < self.pause_until_ms {
             return Step::WaitUntil(self.pause_until_ms);
         }
-        self.told.retain(|(_, until_ms)| view.now_ms < *until_ms);
+        self.reported.retain(|(_, until_ms)| view.now_ms < *until_ms);
         let request = if !self.registered {
             Request::Register(self.registration.clone())
         } else if view.now_ms >= self.heartbeat_due_ms {
@@ -148,7 +148,7 @@ impl Agent {
         } else if let Some((topic_id, partition, replica)) = self.damaged.pop_front() {
             Request::ReplaceReplica { incarnation: self.registration.incarnation, topic_id, partition, replica }
         } else {
-            let again_ms = self.told.iter().map(|(_, until_ms)| *until_ms).min();
+            let again_ms = self.reported.iter().map(|(_, until_ms)| *until_ms).min();
             return Step::WaitUntil(again_ms.map_or(self.heartbeat_due_ms, |again| again.min(self.heartbeat_due_ms)));
         };
         self.waiting = true;
@@ -167,48 +167,56 @@ impl Agent {
 
     fn news(&self, view: &View) -> Option<Vec<Leadership>> {
         let me = self.registration.broker_id;
-        let told = |led: &Leadership| self.told.iter().any(|(told, _)| told == led);
-        let news =
-            view.led.iter().filter(|led| reports::needs_report(view.image, me, led) && !told(led)).take(REPORTED_MAX);
+        let reported = |leadership: &Leadership| self.reported.iter().any(|(reported, _)| reported == leadership);
+        let news = view
+            .led
+            .iter()
+            .filter(|led| reports::needs_report(view.image, me, led) && !reported(led))
+            .take(REPORTED_MAX);
         Some(news.cloned().collect::<Vec<_>>()).filter(|news| !news.is_empty())
     }
 
     /// Processes the response to `request`, or `None` if there was no response.
-    pub fn answered(&mut self, request: &Request, answer: Option<Answer>, now_ms: i64) {
+    pub fn on_response(&mut self, request: &Request, response: Option<ControllerReply>, now_ms: i64) {
         self.waiting = false;
         self.pause_until_ms = i64::MIN;
-        match answer {
-            Some(Answer::Done) if matches!(request, Request::Register(_)) => {
+        match response {
+            Some(ControllerReply::Done) if matches!(request, Request::Register(_)) => {
                 (self.registered, self.refused) = (true, None);
                 self.heartbeat_due_ms = now_ms;
             }
-            Some(Answer::Done) => {
+            Some(ControllerReply::Done) => {
                 if let Request::Report { leaderships, .. } = request {
-                    let told = leaderships.iter().cloned().map(|led| (led, now_ms + REPORT_REPEAT_MS));
-                    self.told.extend(told);
+                    let reported = leaderships.iter().cloned().map(|led| (led, now_ms + REPORT_REPEAT_MS));
+                    self.reported.extend(reported);
                 }
             }
-            Some(Answer::Heard { fenced, may_stop }) => {
+            Some(ControllerReply::Heartbeat { fenced, may_stop }) => {
                 (self.fenced, self.may_stop) = (fenced, may_stop);
-                let hurry = fenced || (self.wants_shutdown && !may_stop);
-                self.heartbeat_due_ms = now_ms + if hurry { RETRY_MS } else { HEARTBEAT_MS };
+                let is_urgent = fenced || (self.wants_shutdown && !may_stop);
+                self.heartbeat_due_ms = now_ms + if is_urgent { RETRY_MS } else { HEARTBEAT_MS };
             }
-            Some(Answer::Refused(Refused::NotRegistered)) => {
+            Some(ControllerReply::Refused(RejectionReason::NotRegistered)) => {
                 (self.registered, self.fenced) = (false, true);
             }
-            Some(Answer::Refused(why @ (Refused::DuplicateBroker | Refused::OtherCluster { .. }))) => {
+            Some(ControllerReply::Refused(
+                why @ (RejectionReason::DuplicateBroker | RejectionReason::OtherCluster { .. }),
+            )) => {
                 let since_ms =
                     self.refused.take().filter(|(before, _)| *before == why).map_or(now_ms, |(_, since)| since);
                 self.refused = Some((why, since_ms));
                 self.pause_until_ms = now_ms + HEARTBEAT_MS;
             }
-            Some(Answer::Refused(Refused::NotController { leader })) => {
+            Some(ControllerReply::Refused(RejectionReason::NotController { leader })) => {
                 self.controller = leader;
                 self.pause_until_ms = now_ms + RETRY_MS;
             }
             // There is no pause, because the replacement of the next replica may succeed.
-            Some(Answer::Refused(Refused::Failed(_))) if matches!(request, Request::ReplaceReplica { .. }) => {}
-            Some(Answer::Refused(_) | Answer::ProducerIds { .. }) | None => self.pause_until_ms = now_ms + RETRY_MS,
+            Some(ControllerReply::Refused(RejectionReason::Failed(_)))
+                if matches!(request, Request::ReplaceReplica { .. }) => {}
+            Some(ControllerReply::Refused(_) | ControllerReply::ProducerIds { .. }) | None => {
+                self.pause_until_ms = now_ms + RETRY_MS
+            }
         }
     }
 }

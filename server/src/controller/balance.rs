@@ -153,18 +153,18 @@ mod tests {
     #[test]
     fn elections_are_validated_as_kafka_does() {
         let mut image = image(&[(1, &[1, 2]), (2, &[1, 2]), (3, &[2, 3]), (-1, &[1])]);
-        let judge = |image: &Image, kind, partition| {
+        let evaluate = |image: &Image, kind, partition| {
             plan_election(image, &BTreeSet::new(), kind, ("t", partition)).map(|transfer| moves(&[transfer]))
         };
         use ElectionKind::{Preferred, Unclean};
-        assert_eq!(judge(&image, Preferred, 0), Err(ElectionNotNeeded));
-        assert_eq!(judge(&image, Preferred, 1), Ok(vec![(1, 2, 1)]));
-        assert_eq!(judge(&image, Preferred, 2), Err(PreferredLeaderNotAvailable), "not in sync");
-        assert_eq!(judge(&image, Preferred, 3), Err(PreferredLeaderNotAvailable));
-        assert_eq!(judge(&image, Preferred, 4), Err(NoSuchPartition("No such partition as t-4".into())));
-        assert_eq!(judge(&image, Unclean, 1), Err(ElectionNotNeeded));
-        assert_eq!(judge(&image, Unclean, 3), Err(EligibleLeadersNotAvailable));
+        assert_eq!(evaluate(&image, Preferred, 0), Err(ElectionNotNeeded));
+        assert_eq!(evaluate(&image, Preferred, 1), Ok(vec![(1, 2, 1)]));
+        assert_eq!(evaluate(&image, Preferred, 2), Err(PreferredLeaderNotAvailable), "not in sync");
+        assert_eq!(evaluate(&image, Preferred, 3), Err(PreferredLeaderNotAvailable));
+        assert_eq!(evaluate(&image, Preferred, 4), Err(NoSuchPartition("No such partition as t-4".into())));
+        assert_eq!(evaluate(&image, Unclean, 1), Err(ElectionNotNeeded));
+        assert_eq!(evaluate(&image, Unclean, 3), Err(EligibleLeadersNotAvailable));
         fence(&mut image, 2);
-        assert_eq!(judge(&image, Unclean, 1), Err(EligibleLeadersNotAvailable), "its leader is silent");
+        assert_eq!(evaluate(&image, Unclean, 1), Err(EligibleLeadersNotAvailable), "its leader is silent");
     }
 }

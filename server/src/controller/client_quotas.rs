@@ -22,7 +22,7 @@ pub struct QuotaChange {
 
 impl QuotaChange {
     /// Returns the parts of the entity in sorted order, for comparisons.
-    pub fn whom(&self) -> Vec<(String, Option<String>)> {
+    pub fn sorted_parts(&self) -> Vec<(String, Option<String>)> {
         let mut parts = self.entity.clone();
         parts.sort_unstable();
         parts
@@ -70,7 +70,7 @@ impl Controller {
 fn plan(image: &Image, changes: &[QuotaChange]) -> Vec<Result<Vec<MetadataRecord>, ControllerError>> {
     let mut seen = HashSet::new();
     let planned = changes.iter().map(|change| {
-        if !seen.insert(change.whom()) {
+        if !seen.insert(change.sorted_parts()) {
             return Err(InvalidRequest("Ignoring duplicate entity".into()));
         }
         plan_one(image, change)

@@ -223,18 +223,18 @@ impl Controller {
         let mut seen = HashSet::new();
         let doubled: HashSet<&Resource> =
             resources.iter().map(|(resource, _)| resource).filter(|resource| !seen.insert(*resource)).collect();
-        let mut answers = Vec::with_capacity(resources.len());
+        let mut responses = Vec::with_capacity(resources.len());
         for (resource, changes) in resources {
             if doubled.contains(resource) {
-                answers.push(Err(InvalidRequest("Each resource must appear at most once.".into())));
+                responses.push(Err(InvalidRequest("Each resource must appear at most once.".into())));
                 continue;
             }
-            answers.push(match self.plan_changes(resource, changes, received_by) {
+            responses.push(match self.plan_changes(resource, changes, received_by) {
                 Ok(records) if !validate_only => self.commit(&records).await,
                 planned => planned.map(drop),
             });
         }
-        answers
+        responses
     }
 
     fn plan_changes(

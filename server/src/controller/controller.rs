@@ -18,7 +18,7 @@ use super::{
     peers::{NoPeers, Peers},
     producer_ids::ProducerIdBlock,
     quorum::Quorum,
-    role::{Role, Tenure},
+    role::{Role, RolePeriod},
     sessions::Sessions,
     transfers::InFlight,
 };
@@ -65,7 +65,7 @@ pub struct Controller {
     pub(super) producer_ids: Mutex<ProducerIdBlock>,
     pub(super) log: Box<dyn MetadataLog>,
     pub(super) peers: Box<dyn Peers>,
-    pub(super) tenure: watch::Sender<Tenure>,
+    pub(super) role_period: watch::Sender<RolePeriod>,
     /// The change lock, which is held from the validation of a change to its commit.
     pub(super) change_lock: Mutex<()>,
     pub(super) in_flight: Arc<InFlight>,
@@ -97,7 +97,7 @@ impl Controller {
             publisher: Publisher::new(image.clone(), listener),
             producer_ids: Mutex::new(ProducerIdBlock::default()),
             peers: Box::new(NoPeers),
-            tenure: watch::Sender::new(Tenure::ALONE),
+            role_period: watch::Sender::new(RolePeriod::ALONE),
             change_lock: Mutex::new(()),
             in_flight: Arc::default(),
             since_snapshot: AtomicU64::new(log.size_bytes()),

@@ -25,7 +25,7 @@ pub enum ProposeError {
 
 /// The offsets of a committed batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedRange {
     /// Offset of its first record.
     pub base_offset: i64,
     /// Offset after its last record.
@@ -33,13 +33,13 @@ pub struct Committed {
 }
 
 /// The future of [`MetadataLog::propose`].
-pub type ProposeFuture<'a> = Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>>;
+pub type ProposeFuture<'a> = Pin<Box<dyn Future<Output = Result<CommittedRange, ProposeError>> + Send + 'a>>;
 
 /// The future of [`MetadataLog::change_voters`].
 pub type VoterChangeFuture<'a> = Pin<Box<dyn Future<Output = Result<(), VoterError>> + Send + 'a>>;
 
 /// The future of [`MetadataLog::start_at`]. After an error, the start offset is unchanged.
-pub type Starting<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
+pub type StartFuture<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
 
 /// The log of metadata records.
 pub trait MetadataLog: Send + Sync {
@@ -58,7 +58,7 @@ pub trait MetadataLog: Send + Sync {
     }
 
     /// Advances the log start offset, so that earlier records can be deleted. Resolves when the change is durable.
-    fn start_at(&self, _: i64) -> Starting<'_> {
+    fn start_at(&self, _: i64) -> StartFuture<'_> {
         Box::pin(std::future::ready(Err("this log cannot delete records".to_owned())))
     }
 

@@ -2,13 +2,13 @@
 //!
 //! A message consists of a version byte, a kind byte and fields. Every count is checked against the remaining bytes.
 
-mod answer;
-mod order;
+mod leader_request;
+mod response;
 
 use uuid::Uuid;
 
-pub use answer::{Answer, Refused};
-pub use order::{Order, OrderAnswer};
+pub use leader_request::{LeaderRequest, LeaderResponse};
+pub use response::{ControllerReply, RejectionReason};
 
 use super::sessions::Heartbeat;
 use crate::metadata::{Endpoint, FieldReader, FieldWriter, ListenerEndpoint, Replica};
@@ -32,7 +32,7 @@ pub struct Registration {
     pub incarnation: Uuid,
     /// The id of the broker's data directory.
     pub directory_id: Uuid,
-    /// The cluster that it belongs to.
+    /// The id of the broker's cluster.
     pub cluster_id: String,
     /// Address for clients.
     pub client: Endpoint,

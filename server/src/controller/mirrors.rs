@@ -105,19 +105,22 @@ impl Controller {
             Err(error) => return changes.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut image = Image::clone(&self.image.load());
-        let (mut records, mut answers) = (Vec::new(), Vec::with_capacity(changes.len()));
+        let (mut records, mut responses) = (Vec::new(), Vec::with_capacity(changes.len()));
         for change in changes {
             let judged = self.plan_mirror(&image, change);
-            answers.push(judged.map(|(topic, planned)| {
+            responses.push(judged.map(|(topic, planned)| {
                 planned.iter().for_each(|record| image.apply(record));
                 records.extend(planned);
                 topic
             }));
         }
         if let Err(error) = self.commit(&records).await {
-            answers.iter_mut().filter(|answer| answer.is_ok()).for_each(|answer| *answer = Err(error.clone()));
+            responses
+                .iter_mut()
+                .filter(|response| response.is_ok())
+                .for_each(|response| *response = Err(error.clone()));
         }
-        answers
+        responses
     }
 
     fn plan_mirror(
@@ -314,12 +317,12 @@ mod tests {
     #[tokio::test]
     async fn a_copy_is_created_with_the_partitions_and_settings_of_its_source() {
         let (controller, _) = controller().await;
-        let made = change(&controller, claim("edge", 1)).await.unwrap();
-        assert_eq!((made.partitions, made.mirror.epoch, made.mirror.state), (5, 1, MirrorState::Mirroring));
-        assert_eq!(made.configs_left_out, ["made.up", "segment.bytes"]);
+        let created = change(&controller, claim("edge", 1)).await.unwrap();
+        assert_eq!((created.partitions, created.mirror.epoch, created.mirror.state), (5, 1, MirrorState::Mirroring));
+        assert_eq!(created.configs_left_out, ["made.up", "segment.bytes"]);
         let image = controller.image();
         let topic = image.topic("plant.sensors").unwrap();
-        assert_eq!((topic.id, topic.configs["cleanup.policy"].as_str()), (made.id, "compact"));
+        assert_eq!((topic.id, topic.configs["cleanup.policy"].as_str()), (created.id, "compact"));
         assert!(topic.mirror.as_ref().unwrap().is_read_only());
     }
 

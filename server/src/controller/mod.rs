@@ -51,8 +51,10 @@ pub use controller::{BALANCE_INTERVAL_MS, Controller, ControllerConfig, SESSION_
 pub use error::ControllerError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use handle::{ImageHandle, ImageListener};
-pub use log::{Committed, MetadataLog, ProposeError, ProposeFuture, Starting, VoterChangeFuture};
-pub use message::{Answer, Leadership, MessageError, Order, OrderAnswer, Refused, Registration, Request};
+pub use log::{CommittedRange, MetadataLog, ProposeError, ProposeFuture, StartFuture, VoterChangeFuture};
+pub use message::{
+    ControllerReply, LeaderRequest, LeaderResponse, Leadership, MessageError, Registration, RejectionReason, Request,
+};
 pub use mirrors::{MirrorChange, MirrorClaim, MirrorStep, MirroredTopic};
 pub use peers::{MessageKind, PeerCallFuture, Peers};
 pub use quorum::{Quorum, QuorumReplica};

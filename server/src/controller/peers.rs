@@ -10,8 +10,8 @@ pub type PeerCallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> +
 pub enum MessageKind {
     /// A [`Request`](super::Request), for the controller.
     Request,
-    /// An [`Order`](super::Order), for a partition's leader.
-    Order,
+    /// An [`LeaderRequest`](super::Order), for a partition's leader.
+    LeaderRequest,
 }
 
 /// Calls other brokers' controllers and leaders.

@@ -59,15 +59,15 @@ impl Placer {
             ));
         }
         let replicas = |turn: usize| {
-            let fallback = deal(&self.fenced, turn);
-            deal(&self.usable, turn).into_iter().chain(fallback).take(factor).collect()
+            let fallback = rotation(&self.fenced, turn);
+            rotation(&self.usable, turn).into_iter().chain(fallback).take(factor).collect()
         };
         Ok((start..start + partitions).map(replicas).collect())
     }
 }
 
 /// Orders all brokers for one turn of the rotation: the first of each rack, then the second of each, and so on.
-fn deal(racks: &Racks, turn: usize) -> Vec<i32> {
+fn rotation(racks: &Racks, turn: usize) -> Vec<i32> {
     if racks.is_empty() {
         return Vec::new();
     }
@@ -76,10 +76,11 @@ fn deal(racks: &Racks, turn: usize) -> Vec<i32> {
     let hands: Vec<Vec<i32>> = (0..racks.len())
         .map(|place| {
             let rack = &racks[(first + place) % racks.len()];
-            let (led, shift) = (round % rack.len(), (round / rack.len()) % rack.len().saturating_sub(1).max(1));
-            let others = rack.iter().cycle().skip(led + 1).take(rack.len() - 1).copied().collect::<Vec<_>>();
+            let (leader_index, shift) =
+                (round % rack.len(), (round / rack.len()) % rack.len().saturating_sub(1).max(1));
+            let others = rack.iter().cycle().skip(leader_index + 1).take(rack.len() - 1).copied().collect::<Vec<_>>();
             let shifted = others.iter().cycle().skip(shift).take(others.len()).copied();
-            std::iter::once(rack[led]).chain(shifted).collect()
+            std::iter::once(rack[leader_index]).chain(shifted).collect()
         })
         .collect();
     let longest = hands.iter().map(Vec::len).max().unwrap_or(0);

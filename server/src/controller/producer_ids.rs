@@ -6,7 +6,7 @@ use super::{
     controller::Controller,
     error::ControllerError,
     log::ProposeError,
-    message::{Answer, Refused, Request},
+    message::{ControllerReply, RejectionReason, Request},
     peers::MessageKind,
     role::Role,
 };
@@ -32,7 +32,7 @@ impl Controller {
         if block.next == block.end {
             let (first, count) = match self.role() {
                 Role::Alone | Role::Active { .. } => self.take_producer_ids().await?,
-                Role::Observer { leader } => self.ask_for_producer_ids(leader).await?,
+                Role::Observer { leader } => self.request_producer_ids(leader).await?,
             };
             *block = ProducerIdBlock { next: first, end: first + i64::from(count) };
         }
@@ -48,18 +48,18 @@ impl Controller {
         Ok((first, BLOCK_SIZE))
     }
 
-    async fn ask_for_producer_ids(&self, leader: Option<i32>) -> Result<(i64, i32), ControllerError> {
+    async fn request_producer_ids(&self, leader: Option<i32>) -> Result<(i64, i32), ControllerError> {
         let nobody = || ProposeError::NotController { leader: None };
         let image = self.image.load();
         let (to, me) = leader.zip(image.broker(self.config.node_id)).ok_or_else(nobody)?;
         let request = Request::TakeProducerIds { broker_id: me.id, incarnation: me.incarnation };
-        let answer = self.peers.call(to, MessageKind::Request, request.encode()).await;
-        match answer.map(|answer| Answer::decode(&answer)) {
-            Ok(Ok(Answer::ProducerIds { first, count })) if first >= 0 && count > 0 => Ok((first, count)),
-            Ok(Ok(Answer::Refused(Refused::NotController { leader }))) => {
+        let response = self.peers.call(to, MessageKind::Request, request.encode()).await;
+        match response.map(|response| ControllerReply::decode(&response)) {
+            Ok(Ok(ControllerReply::ProducerIds { first, count })) if first >= 0 && count > 0 => Ok((first, count)),
+            Ok(Ok(ControllerReply::Refused(RejectionReason::NotController { leader }))) => {
                 Err(ProposeError::NotController { leader }.into())
             }
-            Ok(Ok(Answer::Refused(Refused::Failed(why)))) => Err(ProposeError::Storage(why).into()),
+            Ok(Ok(ControllerReply::Refused(RejectionReason::Failed(why)))) => Err(ProposeError::Storage(why).into()),
             _ => Err(nobody().into()),
         }
     }

@@ -35,21 +35,24 @@ impl Controller {
         };
         let mut image = Image::clone(&self.image.load());
         let mut records = Vec::new();
-        let mut answers = Vec::with_capacity(moves.len());
+        let mut responses = Vec::with_capacity(moves.len());
         for wanted in moves {
             let planned = plan(&image, wanted, allow_factor_change).and_then(|planned| {
                 let new = added(&image, wanted).into_iter();
                 check_replicas(&image, new, self.config.replicas_per_broker_max).map(|()| planned)
             });
-            answers.push(planned.map(|planned| {
+            responses.push(planned.map(|planned| {
                 planned.iter().for_each(|record| image.apply(record));
                 records.extend(planned);
             }));
         }
         if let Err(error) = self.commit(&records).await {
-            answers.iter_mut().filter(|answer| answer.is_ok()).for_each(|answer| *answer = Err(error.clone()));
+            responses
+                .iter_mut()
+                .filter(|response| response.is_ok())
+                .for_each(|response| *response = Err(error.clone()));
         }
-        answers
+        responses
     }
 
     /// Replaces a lost replica with its next incarnation on the same broker.
@@ -260,8 +263,8 @@ mod tests {
     fn reached(image: &mut Image) {
         let topic = image.topic("t").unwrap();
         let (topic_id, members) = (topic.id, topic.partitions[0].wanted().to_vec());
-        let led = Leadership { topic_id, partition: 0, leader_epoch: 9, isr: Vec::new(), members };
-        reports::plan(image, 1, &led).iter().for_each(|record| image.apply(record));
+        let leadership = Leadership { topic_id, partition: 0, leader_epoch: 9, isr: Vec::new(), members };
+        reports::plan(image, 1, &leadership).iter().for_each(|record| image.apply(record));
     }
 
     #[test]

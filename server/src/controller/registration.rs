@@ -9,9 +9,9 @@ use super::{
     controller::Controller,
     error::ControllerError,
     features,
-    message::{Answer, Refused, Registration},
+    message::{ControllerReply, Registration, RejectionReason},
     reassignment,
-    sessions::{Heartbeat, Next},
+    sessions::{FencingChange, Heartbeat},
     voters::VoterChange,
 };
 use crate::metadata::{Broker, Endpoint, MetadataRecord};
@@ -36,8 +36,8 @@ impl Controller {
         }
         let broker_id = self.config.node_id;
         let known = image.broker(broker_id).is_some_and(|known| {
-            let lone = known.raft.is_none() && !known.fenced;
-            known.host == host && known.port == port && known.rack.as_deref() == rack && lone
+            let standalone = known.raft.is_none() && !known.fenced;
+            known.host == host && known.port == port && known.rack.as_deref() == rack && standalone
         });
         if !known {
             let (host, rack, incarnation) = (host.to_owned(), rack.map(str::to_owned), self.random.uuid());
@@ -62,7 +62,7 @@ impl Controller {
     /// Registers a broker process. It stays fenced until its heartbeat shows that its image has caught up. A broker
     /// with a new data directory has lost all its logs, so its replicas are replaced, even if it was unregistered in
     /// between.
-    pub(super) async fn register(&self, registration: &Registration) -> Result<Answer, ControllerError> {
+    pub(super) async fn register(&self, registration: &Registration) -> Result<ControllerReply, ControllerError> {
         let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let Registration { broker_id, incarnation, directory_id, cluster_id, client, listeners, raft, rack } =
@@ -72,24 +72,24 @@ impl Controller {
             records.extend(new_cluster(cluster_id));
         } else if image.cluster_id() != cluster_id {
             let expected = image.cluster_id().to_owned();
-            return Ok(Answer::Refused(Refused::OtherCluster { expected, found: cluster_id }));
+            return Ok(ControllerReply::Refused(RejectionReason::OtherCluster { expected, found: cluster_id }));
         }
         if let Some(known) = image.broker(broker_id) {
             if known.incarnation == incarnation {
-                return Ok(Answer::Done);
+                return Ok(ControllerReply::Done);
             }
             let (live, replaced) = {
                 let sessions = self.sessions();
                 (sessions.is_live(known, self.now_ms()), sessions.was_replaced(broker_id, incarnation))
             };
-            let goes = known.fenced || self.leaving().contains(&broker_id) || is_restart(known, &client, &raft);
-            if live && (replaced || !goes) {
+            let is_stopping = known.fenced || self.leaving().contains(&broker_id) || is_restart(known, &client, &raft);
+            if live && (replaced || !is_stopping) {
                 tracing::warn!(
                     broker_id,
                     host = client.host,
                     "registration rejected: another running broker has this id"
                 );
-                return Ok(Answer::Refused(Refused::DuplicateBroker));
+                return Ok(ControllerReply::Refused(RejectionReason::DuplicateBroker));
             }
         }
         if image.directory_of(broker_id).is_some_and(|known| known != directory_id) {
@@ -112,36 +112,36 @@ impl Controller {
         self.commit(&records).await?;
         let caught_up_at = self.image.applied();
         self.sessions().begin(broker_id, incarnation, caught_up_at, self.now_ms());
-        Ok(Answer::Done)
+        Ok(ControllerReply::Done)
     }
 
     /// Handles a heartbeat. A broker may shut down once none of its leaderships can move to another broker.
-    pub(super) async fn heartbeat(&self, heartbeat: &Heartbeat) -> Result<Answer, ControllerError> {
+    pub(super) async fn heartbeat(&self, heartbeat: &Heartbeat) -> Result<ControllerReply, ControllerError> {
         self.lead().await?;
         let image = self.image.load();
         let Heartbeat { broker_id, incarnation, wants_shutdown, .. } = *heartbeat;
         let Some(broker) = image.broker(broker_id).filter(|known| known.incarnation == incarnation) else {
-            return Ok(Answer::Refused(Refused::NotRegistered));
+            return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
         };
         // The session is renewed before any wait, so that a slow change does not make it expire.
-        let next = self.sessions().heard(heartbeat, broker, self.now_ms());
+        let next = self.sessions().on_heartbeat(heartbeat, broker, self.now_ms());
         let drain = if wants_shutdown { balance::to_drain(&image, broker_id, &self.leaving()) } else { Vec::new() };
         let may_stop = wants_shutdown && drain.is_empty();
         self.order(drain);
         let fenced = match next {
-            Next::Unfence => {
+            FencingChange::Unfence => {
                 self.commit_one(MetadataRecord::UnfenceBroker { broker_id, incarnation }).await?;
                 tracing::info!(broker_id, "broker has caught up and is unfenced");
                 false
             }
             _ if broker.fenced => true,
-            _ if may_stop || next == Next::Fence => {
+            _ if may_stop || next == FencingChange::Fence => {
                 self.commit_one(MetadataRecord::FenceBroker { broker_id, incarnation }).await?;
                 true
             }
             _ => false,
         };
-        Ok(Answer::Heard { fenced, may_stop })
+        Ok(ControllerReply::Heartbeat { fenced, may_stop })
     }
 
     /// Commits a record that needs no validation against the image.

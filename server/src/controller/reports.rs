@@ -46,8 +46,8 @@ fn held(info: &PartitionInfo, members: &[Replica], brokers: &[i32]) -> Vec<i32> 
 }
 
 /// Returns whether the leader's state differs from the metadata, and must be reported.
-pub(super) fn needs_report(image: &Image, broker_id: i32, led: &Leadership) -> bool {
-    !plan(image, broker_id, led).is_empty()
+pub(super) fn needs_report(image: &Image, broker_id: i32, leadership: &Leadership) -> bool {
+    !plan(image, broker_id, leadership).is_empty()
 }
 
 #[cfg(test)]
@@ -59,14 +59,14 @@ mod tests {
 
     const TOPIC: Uuid = Uuid::from_u128(1);
 
-    fn led(leader_epoch: i32, isr: &[i32], members: &[Replica]) -> Leadership {
+    fn leadership(leader_epoch: i32, isr: &[i32], members: &[Replica]) -> Leadership {
         Leadership { topic_id: TOPIC, partition: 0, leader_epoch, isr: isr.to_vec(), members: members.to_vec() }
     }
 
-    fn report(image: &mut Image, broker_id: i32, led: &Leadership) -> usize {
-        let records = plan(image, broker_id, led);
+    fn report(image: &mut Image, broker_id: i32, leadership: &Leadership) -> usize {
+        let records = plan(image, broker_id, leadership);
         records.iter().for_each(|record| image.apply(record));
-        assert!(!needs_report(image, broker_id, led), "one report is enough");
+        assert!(!needs_report(image, broker_id, leadership), "one report is enough");
         records.len()
     }
 
@@ -74,22 +74,22 @@ mod tests {
     fn the_newest_epoch_counts_and_a_reached_target_ends_the_move() {
         let (mut image, replicas) = (Image::default(), first_replicas(&[1, 2, 3]));
         image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
-        let made = MetadataRecord::CreatePartition { topic_id: TOPIC, partition: 0, replicas: replicas.clone() };
-        image.apply(&made);
-        assert_eq!(report(&mut image, 2, &led(4, &[2, 3], &replicas)), 1);
-        assert_eq!(report(&mut image, 1, &led(3, &[1], &replicas)), 0, "an older leader");
-        assert_eq!(report(&mut image, 1, &led(4, &[1], &replicas)), 0, "an epoch has one leader");
-        assert_eq!(report(&mut image, 2, &led(4, &[3, 1, 2], &replicas)), 1);
-        assert_eq!(report(&mut image, 2, &led(4, &[2, 9, 3, 1, 1], &replicas)), 0, "the same, said otherwise");
+        let created = MetadataRecord::CreatePartition { topic_id: TOPIC, partition: 0, replicas: replicas.clone() };
+        image.apply(&created);
+        assert_eq!(report(&mut image, 2, &leadership(4, &[2, 3], &replicas)), 1);
+        assert_eq!(report(&mut image, 1, &leadership(3, &[1], &replicas)), 0, "an older leader");
+        assert_eq!(report(&mut image, 1, &leadership(4, &[1], &replicas)), 0, "an epoch has one leader");
+        assert_eq!(report(&mut image, 2, &leadership(4, &[3, 1, 2], &replicas)), 1);
+        assert_eq!(report(&mut image, 2, &leadership(4, &[2, 9, 3, 1, 1], &replicas)), 0, "the same, said otherwise");
         assert_eq!(image.topic("t").unwrap().partitions[0].isr, [1, 2, 3]);
         let target = vec![Replica::new(4, 1), Replica::new(2, 0), Replica::new(3, 0)];
         image.apply(&MetadataRecord::PartitionTarget { topic_id: TOPIC, partition: 0, target: Some(target.clone()) });
-        assert_eq!(report(&mut image, 2, &led(4, &[1, 2, 3], &replicas)), 0, "the target is not reached yet");
+        assert_eq!(report(&mut image, 2, &leadership(4, &[1, 2, 3], &replicas)), 0, "the target is not reached yet");
         let reached: Vec<Replica> = target.iter().rev().copied().collect();
-        assert_eq!(report(&mut image, 2, &led(4, &[2, 3, 4], &reached)), 3);
+        assert_eq!(report(&mut image, 2, &leadership(4, &[2, 3, 4], &reached)), 3);
         let info = &image.topic("t").unwrap().partitions[0];
         assert_eq!((&info.replicas, &info.target), (&target, &None), "in the order that was asked for");
-        let elsewhere = Leadership { partition: 7, ..led(9, &[1], &replicas) };
+        let elsewhere = Leadership { partition: 7, ..leadership(9, &[1], &replicas) };
         assert_eq!(report(&mut image, 1, &elsewhere), 0);
     }
 
@@ -98,14 +98,14 @@ mod tests {
         let (mut image, replicas) = (Image::default(), first_replicas(&[1, 2, 3]));
         image.apply(&MetadataRecord::CreateTopic { topic_id: TOPIC, name: "t".into() });
         image.apply(&MetadataRecord::CreatePartition { topic_id: TOPIC, partition: 0, replicas: replicas.clone() });
-        report(&mut image, 2, &led(4, &[1, 2, 3], &replicas));
+        report(&mut image, 2, &leadership(4, &[1, 2, 3], &replicas));
         plan_refill(&image, 3).iter().for_each(|record| image.apply(record));
         let isr = |image: &Image| image.topic("t").unwrap().partitions[0].isr.clone();
-        assert_eq!(report(&mut image, 2, &led(4, &[1, 2, 3], &replicas)), 0, "its last answer was a moment ago");
-        report(&mut image, 2, &led(4, &[1, 2, 3], &[]));
+        assert_eq!(report(&mut image, 2, &leadership(4, &[1, 2, 3], &replicas)), 0, "its last answer was a moment ago");
+        report(&mut image, 2, &leadership(4, &[1, 2, 3], &[]));
         assert_eq!(isr(&image), [1, 2]);
         let refilled = image.topic("t").unwrap().partitions[0].wanted().to_vec();
-        report(&mut image, 2, &led(4, &[1, 2, 3], &refilled));
+        report(&mut image, 2, &leadership(4, &[1, 2, 3], &refilled));
         assert_eq!(isr(&image), [1, 2, 3]);
     }
 }

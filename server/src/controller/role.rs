@@ -28,13 +28,13 @@ pub enum Role {
 
 /// A role, with the log end offset at its beginning.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tenure {
+pub(super) struct RolePeriod {
     pub(super) role: Role,
     /// Earlier controllers proposed the records below this offset.
     from_offset: i64,
 }
 
-impl Tenure {
+impl RolePeriod {
     pub(super) const ALONE: Self = Self { role: Role::Alone, from_offset: 0 };
 }
 
@@ -44,13 +44,13 @@ pub(super) type ChangeGuard<'a> = MutexGuard<'a, ()>;
 impl Controller {
     /// Returns this broker's role.
     pub fn role(&self) -> Role {
-        self.tenure.borrow().role
+        self.role_period.borrow().role
     }
 
     /// Resolves when the role differs from `known`.
     pub async fn role_changed(&self, known: Role) {
         // This cannot fail, because the controller owns the sender.
-        let _ = self.tenure.subscribe().wait_for(|tenure| tenure.role != known).await;
+        let _ = self.role_period.subscribe().wait_for(|role_period| role_period.role != known).await;
     }
 
     /// Returns the id of the active controller, if it is known.
@@ -69,8 +69,8 @@ impl Controller {
             self.restart_sessions();
             self.since_snapshot.store(self.log.size_bytes(), Ordering::Relaxed);
         }
-        let from_offset = if began { self.log.end_offset() } else { self.tenure.borrow().from_offset };
-        self.tenure.send_replace(Tenure { role, from_offset });
+        let from_offset = if began { self.log.end_offset() } else { self.role_period.borrow().from_offset };
+        self.role_period.send_replace(RolePeriod { role, from_offset });
     }
 
     /// Waits until the image contains all records that were in the log when this broker became the controller.
@@ -78,8 +78,8 @@ impl Controller {
     /// # Errors
     /// [`ProposeError::NotController`].
     pub(super) async fn lead(&self) -> Result<(), ControllerError> {
-        let tenure = *self.tenure.borrow();
-        self.see(tenure.role, tenure.from_offset).await
+        let role_period = *self.role_period.borrow();
+        self.see(role_period.role, role_period.from_offset).await
     }
 
     /// Waits until the image contains all records below `offset`. Fails if the role changes.

@@ -6,7 +6,7 @@ use super::{
     controller::Controller,
     error::ControllerError,
     log::ProposeError,
-    message::{Answer, Leadership, Refused, Request},
+    message::{ControllerReply, Leadership, RejectionReason, Request},
     reports,
     role::Role,
 };
@@ -15,24 +15,24 @@ use crate::metadata::Image;
 impl Controller {
     /// Responds to a broker's message. A message that is malformed or names another sender is rejected.
     pub async fn serve(&self, from: i32, message: &[u8]) -> Vec<u8> {
-        let answer = match Request::decode(message) {
-            Err(error) => Answer::Refused(Refused::Failed(error.to_string())),
-            Ok(request) if request.broker_id() != from => {
-                Answer::Refused(Refused::Failed("the request names another broker than its sender".into()))
-            }
+        let response = match Request::decode(message) {
+            Err(error) => ControllerReply::Refused(RejectionReason::Failed(error.to_string())),
+            Ok(request) if request.broker_id() != from => ControllerReply::Refused(RejectionReason::Failed(
+                "the request names another broker than its sender".into(),
+            )),
             Ok(request) => {
                 // A change can take longer than a session timeout, so the session is renewed before and after it.
                 let incarnation = request.incarnation();
                 self.sessions().renew(from, incarnation, self.now_ms());
-                let answer = self.handle(request).await.unwrap_or_else(refusal);
+                let response = self.handle(request).await.unwrap_or_else(refusal);
                 self.sessions().renew(from, incarnation, self.now_ms());
-                answer
+                response
             }
         };
-        answer.encode()
+        response.encode()
     }
 
-    async fn handle(&self, request: Request) -> Result<Answer, ControllerError> {
+    async fn handle(&self, request: Request) -> Result<ControllerReply, ControllerError> {
         match request {
             Request::Register(registration) => self.register(&registration).await,
             Request::Heartbeat(heartbeat) => self.heartbeat(&heartbeat).await,
@@ -41,16 +41,16 @@ impl Controller {
             }
             Request::TakeProducerIds { broker_id, incarnation } => {
                 if !self.is_registered(broker_id, incarnation) {
-                    return Ok(Answer::Refused(Refused::NotRegistered));
+                    return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
                 }
                 let (first, count) = self.take_producer_ids().await?;
-                Ok(Answer::ProducerIds { first, count })
+                Ok(ControllerReply::ProducerIds { first, count })
             }
             Request::ReplaceReplica { incarnation, topic_id, partition, replica } => {
                 if !self.is_registered(replica.broker_id, incarnation) {
-                    return Ok(Answer::Refused(Refused::NotRegistered));
+                    return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
                 }
-                self.replace_replica(topic_id, partition, replica).await.map(|()| Answer::Done)
+                self.replace_replica(topic_id, partition, replica).await.map(|()| ControllerReply::Done)
             }
         }
     }
@@ -65,20 +65,20 @@ impl Controller {
         broker_id: i32,
         incarnation: Uuid,
         leaderships: &[Leadership],
-    ) -> Result<Answer, ControllerError> {
+    ) -> Result<ControllerReply, ControllerError> {
         let _guard = self.lock_changes().await?;
         if !self.is_registered(broker_id, incarnation) {
-            return Ok(Answer::Refused(Refused::NotRegistered));
+            return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
         }
         let mut image = Image::clone(&self.image.load());
         let mut records = Vec::new();
-        for led in leaderships {
-            let planned = reports::plan(&image, broker_id, led);
+        for leadership in leaderships {
+            let planned = reports::plan(&image, broker_id, leadership);
             planned.iter().for_each(|record| image.apply(record));
             records.extend(planned);
         }
         self.commit(&records).await?;
-        Ok(Answer::Done)
+        Ok(ControllerReply::Done)
     }
 
     /// Fences brokers with expired sessions, and periodically moves leaderships to the preferred replicas. The brokers
@@ -94,9 +94,9 @@ impl Controller {
     }
 }
 
-fn refusal(error: ControllerError) -> Answer {
-    Answer::Refused(match error {
-        ControllerError::Propose(ProposeError::NotController { leader }) => Refused::NotController { leader },
-        other => Refused::Failed(other.to_string()),
+fn refusal(error: ControllerError) -> ControllerReply {
+    ControllerReply::Refused(match error {
+        ControllerError::Propose(ProposeError::NotController { leader }) => RejectionReason::NotController { leader },
+        other => RejectionReason::Failed(other.to_string()),
     })
 }

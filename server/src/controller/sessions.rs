@@ -45,7 +45,7 @@ pub struct Heartbeat {
 
 /// The change of fencing that a heartbeat causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum FencingChange {
     Stay,
     Unfence,
     Fence,
@@ -97,7 +97,7 @@ impl Sessions {
     }
 
     /// Processes a heartbeat of a registered incarnation.
-    pub(super) fn heard(&mut self, heartbeat: &Heartbeat, broker: &Broker, now_ms: i64) -> Next {
+    pub(super) fn on_heartbeat(&mut self, heartbeat: &Heartbeat, broker: &Broker, now_ms: i64) -> FencingChange {
         let session = self.brokers.entry(broker.id).or_insert(Session {
             incarnation: broker.incarnation,
             renewed_ms: now_ms,
@@ -111,9 +111,9 @@ impl Sessions {
         session.leaving = heartbeat.wants_shutdown;
         let ready = heartbeat.metadata_offset >= session.caught_up_at;
         match (broker.fenced, heartbeat.wants_fence) {
-            (false, true) => Next::Fence,
-            (true, false) if ready && !heartbeat.wants_shutdown => Next::Unfence,
-            _ => Next::Stay,
+            (false, true) => FencingChange::Fence,
+            (true, false) if ready && !heartbeat.wants_shutdown => FencingChange::Unfence,
+            _ => FencingChange::Stay,
         }
     }
 
@@ -178,9 +178,9 @@ mod tests {
     fn a_broker_is_unfenced_once_it_has_caught_up_and_silent_after_a_whole_session() {
         let (fenced, unfenced, mut sessions) = (image(true), image(false), Sessions::new(SESSION_MS));
         sessions.begin(1, Uuid::from_u128(1), 40, 0);
-        assert_eq!(sessions.heard(&heartbeat(1, 39), fenced.broker(1).unwrap(), 10), Next::Stay);
-        assert_eq!(sessions.heard(&heartbeat(1, 40), fenced.broker(1).unwrap(), 2000), Next::Unfence);
-        assert_eq!(sessions.heard(&heartbeat(1, 41), unfenced.broker(1).unwrap(), 4000), Next::Stay);
+        assert_eq!(sessions.on_heartbeat(&heartbeat(1, 39), fenced.broker(1).unwrap(), 10), FencingChange::Stay);
+        assert_eq!(sessions.on_heartbeat(&heartbeat(1, 40), fenced.broker(1).unwrap(), 2000), FencingChange::Unfence);
+        assert_eq!(sessions.on_heartbeat(&heartbeat(1, 41), unfenced.broker(1).unwrap(), 4000), FencingChange::Stay);
         assert!(sessions.silent(&unfenced, 4000 + SESSION_MS - 1).is_empty());
         assert_eq!(sessions.silent(&unfenced, 4000 + SESSION_MS), [(1, Uuid::from_u128(1))]);
         assert!(sessions.silent(&fenced, 4000 + SESSION_MS).is_empty(), "it is fenced already");
@@ -200,11 +200,11 @@ mod tests {
     fn a_broker_that_stops_or_wants_fencing_stays_fenced() {
         let (fenced, unfenced, mut sessions) = (image(true), image(false), Sessions::new(SESSION_MS));
         let leaves = Heartbeat { wants_shutdown: true, ..heartbeat(2, 1) };
-        assert_eq!(sessions.heard(&leaves, fenced.broker(2).unwrap(), 0), Next::Stay);
+        assert_eq!(sessions.on_heartbeat(&leaves, fenced.broker(2).unwrap(), 0), FencingChange::Stay);
         assert_eq!(sessions.leaving(), BTreeSet::from([2]));
-        let shy = Heartbeat { wants_fence: true, ..heartbeat(2, 1) };
-        assert_eq!(sessions.heard(&shy, unfenced.broker(2).unwrap(), 0), Next::Fence);
+        let fence_request = Heartbeat { wants_fence: true, ..heartbeat(2, 1) };
+        assert_eq!(sessions.on_heartbeat(&fence_request, unfenced.broker(2).unwrap(), 0), FencingChange::Fence);
         assert!(sessions.leaving().is_empty(), "the broker no longer wants to stop");
-        assert_eq!(sessions.heard(&shy, fenced.broker(2).unwrap(), 0), Next::Stay);
+        assert_eq!(sessions.on_heartbeat(&fence_request, fenced.broker(2).unwrap(), 0), FencingChange::Stay);
     }
 }

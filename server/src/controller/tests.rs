@@ -24,14 +24,14 @@ impl MetadataLog for Memory {
         let base_offset = log.len() as i64;
         log.extend_from_slice(records);
         let next_offset = log.len() as i64;
-        Box::pin(async move { Ok(Committed { base_offset, next_offset }) })
+        Box::pin(async move { Ok(CommittedRange { base_offset, next_offset }) })
     }
 
     fn end_offset(&self) -> i64 {
         self.0.lock().unwrap().len() as i64
     }
 
-    fn start_at(&self, offset: i64) -> Starting<'_> {
+    fn start_at(&self, offset: i64) -> StartFuture<'_> {
         self.1.store(offset, Ordering::Relaxed);
         Box::pin(std::future::ready(Ok(())))
     }
@@ -76,13 +76,13 @@ fn new_topic(name: &str) -> NewTopic {
 #[tokio::test]
 async fn topics_are_created_and_replay_gives_the_same_image() {
     let (controller, memory) = controller().await;
-    let made =
+    let created =
         controller.create_topics(&[new_topic("a.b"), new_topic("a_b"), new_topic("c"), new_topic("c")], false).await;
-    assert_eq!(made[0].as_ref().unwrap().partitions, 3);
-    assert!(made[1].is_ok(), "names of one request do not collide with each other");
+    assert_eq!(created[0].as_ref().unwrap().partitions, 3);
+    assert!(created[1].is_ok(), "names of one request do not collide with each other");
     assert!(
-        matches!(made[2], Err(ControllerError::InvalidRequest(_)))
-            && matches!(made[3], Err(ControllerError::InvalidRequest(_)))
+        matches!(created[2], Err(ControllerError::InvalidRequest(_)))
+            && matches!(created[3], Err(ControllerError::InvalidRequest(_)))
     );
     let late = controller.create_topics(&[new_topic("a.b"), new_topic("e_f"), new_topic("a_B")], false).await;
     assert!(matches!(late[0], Err(ControllerError::TopicExists(_))) && late[1].is_ok() && late[2].is_ok());
@@ -125,8 +125,8 @@ async fn each_bad_topic_gets_its_own_error() {
         (new_topic("../x"), |e| matches!(e, ControllerError::InvalidTopic(_))),
     ];
     for (topic, expected) in cases {
-        let answer = controller.create_topics(std::slice::from_ref(&topic), false).await.remove(0);
-        assert!(expected(answer.as_ref().unwrap_err()), "{topic:?}: {answer:?}");
+        let response = controller.create_topics(std::slice::from_ref(&topic), false).await.remove(0);
+        assert!(expected(response.as_ref().unwrap_err()), "{topic:?}: {response:?}");
     }
     assert_eq!(controller.image().topics().len(), 0);
 }
@@ -145,9 +145,9 @@ async fn growing_deleting_and_settings() {
     let set = |key: &str, op, value: &str| {
         (Resource::Topic("t".into()), vec![ConfigChange { key: key.into(), op, value: Some(value.into()) }])
     };
-    let answers =
+    let responses =
         controller.incremental_alter_configs(&[set("cleanup.policy", ConfigOp::Append, "compact")], 1, false).await;
-    assert_eq!(answers, [Ok(())]);
+    assert_eq!(responses, [Ok(())]);
     controller.incremental_alter_configs(&[set("retention.ms", ConfigOp::Set, "5")], 1, false).await;
     assert_eq!(controller.image().topic("t").unwrap().configs["cleanup.policy"], "delete,compact");
     let replaced = [(Resource::Topic("t".into()), vec![("segment.bytes".to_owned(), Some("2000000".to_owned()))])];

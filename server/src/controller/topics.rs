@@ -82,7 +82,7 @@ impl Controller {
             Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
         };
         let mut image = Image::clone(&self.image.load());
-        if self.partitions_asked(topics) > PARTITIONS_PER_REQUEST_MAX {
+        if self.requested_partitions(topics) > PARTITIONS_PER_REQUEST_MAX {
             let what = "Excessively large number of partitions per request.";
             return topics.iter().map(|_| Err(ControllerError::PolicyViolation(what.into()))).collect();
         }
@@ -90,35 +90,35 @@ impl Controller {
         let doubled: HashSet<&str> =
             topics.iter().map(|topic| topic.name.as_str()).filter(|name| !names.insert(*name)).collect();
         let mut records = Vec::new();
-        let mut answers = Vec::with_capacity(topics.len());
+        let mut responses = Vec::with_capacity(topics.len());
         for topic in topics {
             let judged = if doubled.contains(topic.name.as_str()) {
                 Err(InvalidRequest("Duplicate topic name.".into()))
             } else {
                 self.plan_topic(&image, topic)
             };
-            answers.push(judged.map(|(created, planned)| {
+            responses.push(judged.map(|(created, planned)| {
                 planned.iter().for_each(|record| image.apply(record));
                 records.extend(planned);
                 created
             }));
         }
         if !validate_only && let Err(error) = self.commit(&records).await {
-            for answer in answers.iter_mut().filter(|answer| answer.is_ok()) {
-                *answer = Err(error.clone());
+            for response in responses.iter_mut().filter(|response| response.is_ok()) {
+                *response = Err(error.clone());
             }
         }
-        answers
+        responses
     }
 
     /// The number of partitions that these topics would have together.
-    pub fn partitions_asked(&self, topics: &[NewTopic]) -> usize {
-        let asked = |topic: &NewTopic| match topic.partitions {
+    pub fn requested_partitions(&self, topics: &[NewTopic]) -> usize {
+        let requested = |topic: &NewTopic| match topic.partitions {
             -1 if topic.assignments.is_empty() => self.config.default_partitions.max(0) as usize,
             -1 => topic.assignments.len(),
             count => usize::try_from(count).unwrap_or(0),
         };
-        topics.iter().map(asked).sum()
+        topics.iter().map(requested).sum()
     }
 
     pub(super) fn plan_topic(
@@ -203,9 +203,9 @@ impl Controller {
         let mut names = HashSet::new();
         let doubled: HashSet<&str> =
             topics.iter().map(|topic| topic.name.as_str()).filter(|name| !names.insert(*name)).collect();
-        let mut answers = Vec::with_capacity(topics.len());
+        let mut responses = Vec::with_capacity(topics.len());
         for topic in topics {
-            answers.push(if doubled.contains(topic.name.as_str()) {
+            responses.push(if doubled.contains(topic.name.as_str()) {
                 Err(InvalidRequest("Duplicate topic name.".into()))
             } else {
                 match self.plan_growth(&self.image.load(), topic) {
@@ -214,7 +214,7 @@ impl Controller {
                 }
             });
         }
-        answers
+        responses
     }
 
     fn plan_growth(&self, image: &Image, topic: &GrowTopic) -> Result<Vec<MetadataRecord>, ControllerError> {
@@ -267,13 +267,13 @@ impl Controller {
         };
         let image = self.image.load();
         let mut gone = HashSet::new();
-        let mut answers: Vec<Result<(String, Uuid), ControllerError>> = Vec::with_capacity(topics.len());
+        let mut responses: Vec<Result<(String, Uuid), ControllerError>> = Vec::with_capacity(topics.len());
         for topic in topics {
             let (found, unknown) = match topic {
                 TopicRef::Name(name) => (image.topic(name), ControllerError::UnknownTopic),
                 TopicRef::Id(id) => (image.topic_by_id(*id), ControllerError::UnknownTopicId),
             };
-            answers.push(match found {
+            responses.push(match found {
                 None => Err(unknown),
                 Some(found) if !gone.insert(found.id) => Err(InvalidRequest("Duplicate topic name.".into())),
                 Some(found) => Ok((found.name.clone(), found.id)),
@@ -281,9 +281,12 @@ impl Controller {
         }
         let records: Vec<_> = gone.into_iter().map(|topic_id| MetadataRecord::DeleteTopic { topic_id }).collect();
         if let Err(error) = self.commit(&records).await {
-            answers.iter_mut().filter(|answer| answer.is_ok()).for_each(|answer| *answer = Err(error.clone()));
+            responses
+                .iter_mut()
+                .filter(|response| response.is_ok())
+                .for_each(|response| *response = Err(error.clone()));
         }
-        answers
+        responses
     }
 }
 

@@ -16,7 +16,7 @@ use super::{
     balance::{self, ElectionKind, Transfer},
     controller::Controller,
     error::ControllerError,
-    message::{Order, OrderAnswer},
+    message::{LeaderRequest, LeaderResponse},
     peers::MessageKind,
 };
 use crate::tasks::{self, TaskKind};
@@ -75,10 +75,10 @@ impl Controller {
     pub(super) fn order(&self, transfers: Vec<Transfer>) {
         for transfer in transfers {
             let Some(slot) = self.in_flight.enter((transfer.topic_id, transfer.partition)) else { continue };
-            let answer = self.send(transfer);
-            tasks::spawn(TaskKind::Order, async move {
+            let response = self.send(transfer);
+            tasks::spawn(TaskKind::LeaderRequest, async move {
                 let Transfer { topic_id, partition, from, to } = transfer;
-                if let Err(why) = answer.await {
+                if let Err(why) = response.await {
                     tracing::info!(%topic_id, partition, from, to = to.broker_id, why, "the leadership could not be transferred");
                 }
                 drop(slot);
@@ -89,12 +89,16 @@ impl Controller {
     /// Orders a leader to transfer its leadership, and resolves when it has done so.
     fn send(&self, transfer: Transfer) -> impl Future<Output = Result<(), String>> + Send + 'static + use<> {
         let Transfer { topic_id, partition, from, to } = transfer;
-        let calling = self.peers.call(from, MessageKind::Order, Order::Transfer { topic_id, partition, to }.encode());
+        let calling = self.peers.call(
+            from,
+            MessageKind::LeaderRequest,
+            LeaderRequest::Transfer { topic_id, partition, to }.encode(),
+        );
         async move {
-            match OrderAnswer::decode(&calling.await?).map_err(|error| error.to_string())? {
-                OrderAnswer::Done => Ok(()),
-                OrderAnswer::NotLeader => Err("the broker no longer leads the partition".to_owned()),
-                OrderAnswer::Failed(why) => Err(why),
+            match LeaderResponse::decode(&calling.await?).map_err(|error| error.to_string())? {
+                LeaderResponse::Done => Ok(()),
+                LeaderResponse::NotLeader => Err("the broker no longer leads the partition".to_owned()),
+                LeaderResponse::Failed(why) => Err(why),
             }
         }
     }
@@ -108,24 +112,24 @@ impl Controller {
         let judged: Vec<Result<Transfer, ControllerError>> = match self.lock_changes().await {
             Ok(_guard) => {
                 let (image, leaving) = (self.image.load(), self.leaving());
-                let judge = |(topic, partition): &(String, i32)| {
+                let evaluate = |(topic, partition): &(String, i32)| {
                     balance::plan_election(&image, &leaving, kind, (topic, *partition))
                 };
-                partitions.iter().map(judge).collect()
+                partitions.iter().map(evaluate).collect()
             }
             Err(error) => partitions.iter().map(|_| Err(error.clone())).collect(),
         };
-        let mut answers = Vec::with_capacity(judged.len());
+        let mut responses = Vec::with_capacity(judged.len());
         for some in judged.chunks(ORDERS_MAX) {
             let sent = some.iter().map(|judged| async {
                 let transfer = judged.clone()?;
                 self.send(transfer).await.map_err(|why| {
-                    tracing::info!(topic_id = %transfer.topic_id, partition = transfer.partition, why, "election failed");
+                    tracing::info!(topic_id = %transfer.topic_id, partition = transfer.partition, why, "a leader election failed");
                     ControllerError::PreferredLeaderNotAvailable
                 })
             });
-            answers.extend(join_all(sent).await);
+            responses.extend(join_all(sent).await);
         }
-        answers
+        responses
     }
 }

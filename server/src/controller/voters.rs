@@ -25,7 +25,7 @@ pub enum VoterChange {
     Add {
         /// The id of the observer.
         broker_id: i32,
-        /// How long it may take to catch up.
+        /// How long the new voter may take to catch up.
         within: Duration,
     },
     /// Makes a voter an observer.
@@ -109,14 +109,14 @@ impl Controller {
 
     async fn change_voter(&self, voter: &VoterKey, change: VoterChange) -> Result<(), ControllerError> {
         let broker_id = voter.broker_id;
-        let said = |error: &VoterError| format!("Broker {broker_id}: {error}.");
+        let describe = |error: &VoterError| format!("Broker {broker_id}: {error}.");
         self.log.change_voters(change).await.map_err(|error| match error {
-            VoterError::Votes => ControllerError::DuplicateVoter(said(&error)),
-            VoterError::HasNoVote | VoterError::DoesNotFollow => ControllerError::VoterNotFound(said(&error)),
-            VoterError::OnlyVoter => ControllerError::InvalidRequest(said(&error)),
+            VoterError::Votes => ControllerError::DuplicateVoter(describe(&error)),
+            VoterError::HasNoVote | VoterError::DoesNotFollow => ControllerError::VoterNotFound(describe(&error)),
+            VoterError::OnlyVoter => ControllerError::InvalidRequest(describe(&error)),
             VoterError::Alone => ControllerError::FixedVoters(error.to_string()),
             VoterError::NotLeader { leader } => ProposeError::NotController { leader }.into(),
-            VoterError::NotInTime(_) => ControllerError::TimedOut(said(&error)),
+            VoterError::NotInTime(_) => ControllerError::TimedOut(describe(&error)),
         })
     }
 }

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_record::{BatchHeader, Records, batch, builder, compression::INFLATED_BYTES_MAX};
 use tokio::time::Instant;
 
-use super::machine::Machine;
+use super::state_machine::StateMachine;
 use crate::partition::{FetchError, FetchParams, FetchWaiter, Partition};
 
 /// How long to wait for a commit before checking the role again.
@@ -32,7 +32,7 @@ pub(super) enum LoadError {
 ///
 /// # Errors
 /// See [`LoadError`].
-pub(super) async fn load<M: Machine>(
+pub(super) async fn load<M: StateMachine>(
     partition: &Arc<Partition>,
     leads: impl Fn() -> bool,
     buffer_bytes: usize,
@@ -90,20 +90,20 @@ fn read(partition: &Partition, offset: i64, max_bytes: usize) -> Result<bytes::B
 }
 
 /// The progress of a load.
-struct Walk<M: Machine> {
+struct Walk<M: StateMachine> {
     partition: i32,
     loading: M::LoadState,
     records: u64,
     unreadable: u64,
 }
 
-impl<M: Machine> Default for Walk<M> {
+impl<M: StateMachine> Default for Walk<M> {
     fn default() -> Self {
         Self { partition: -1, loading: M::LoadState::default(), records: 0, unreadable: 0 }
     }
 }
 
-impl<M: Machine> Walk<M> {
+impl<M: StateMachine> Walk<M> {
     /// Loads the complete batches at the start of `rest`, and returns the offset after the last one.
     fn take(&mut self, mut rest: &[u8]) -> Option<i64> {
         let mut next_offset = None;

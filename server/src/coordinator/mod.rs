@@ -1,8 +1,8 @@
 //! The runtime shared by the group and transaction coordinators. Their state lives in an internal topic. For each
-//! partition, the leader runs a [`Machine`] that is built from the partition's records.
+//! partition, the leader runs a [`StateMachine`] that is built from the partition's records.
 //!
 //! ```text
-//! Shards (one internal topic) ─▶ Shard (one per partition) ─▶ Machine ─▶ ShardLog ─▶ Partition::append
+//! Shards (one internal topic) ─▶ Shard (one per partition) ─▶ StateMachine ─▶ ShardLog ─▶ Partition::append
 //!                                   ▲
 //!                                ShardTask: follows the leadership, loads, applies commits, runs timers
 //! ```
@@ -19,15 +19,15 @@
 mod error;
 mod fields;
 mod load;
-mod machine;
 mod shard;
 mod shard_log;
 mod shard_task;
 mod shards;
+mod state_machine;
 
 pub use error::CoordinatorError;
 pub use fields::{Reader, RecordError, Writer};
-pub use machine::{Limits, Machine, Now, OperationContext};
 pub use shard::Shard;
 pub use shard_log::{RecordBytes, ShardLog};
 pub use shards::{Shards, partition_for};
+pub use state_machine::{CurrentTime, Limits, OperationContext, StateMachine};

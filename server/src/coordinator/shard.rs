@@ -13,12 +13,12 @@ use tokio::{
 
 use super::{
     error::CoordinatorError,
-    machine::{Limits, Machine, Now, OperationContext},
+    state_machine::{CurrentTime, Limits, OperationContext, StateMachine},
 };
 use crate::os::clock::Clock;
 
 /// One shard. Its lock is held briefly and never across an await.
-pub struct Shard<M: Machine> {
+pub struct Shard<M: StateMachine> {
     pub(super) index: i32,
     pub(super) limits: Limits,
     config: Arc<M::Config>,
@@ -30,7 +30,7 @@ pub struct Shard<M: Machine> {
 }
 
 /// Whether this broker holds the shard's state.
-enum ShardState<M: Machine> {
+enum ShardState<M: StateMachine> {
     /// This broker does not lead the partition.
     Inactive,
     /// The state is loading. The queued actions run once it is loaded.
@@ -39,15 +39,15 @@ enum ShardState<M: Machine> {
     Active(Box<M>),
 }
 
-type DeferredAction<M> = Box<dyn FnOnce(&mut M, OperationContext<'_, <M as Machine>::Config>) + Send>;
+type DeferredAction<M> = Box<dyn FnOnce(&mut M, OperationContext<'_, <M as StateMachine>::Config>) + Send>;
 
-impl<M: Machine> fmt::Debug for Shard<M> {
+impl<M: StateMachine> fmt::Debug for Shard<M> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_struct("Shard").field("index", &self.index).finish_non_exhaustive()
     }
 }
 
-impl<M: Machine> Shard<M> {
+impl<M: StateMachine> Shard<M> {
     pub(super) fn new(index: i32, config: Arc<M::Config>, limits: Limits, clock: Clock) -> Self {
         let (began, state) = (Instant::now(), Mutex::new(ShardState::Inactive));
         Self { index, limits, config, clock, began, state, wakes: Notify::new() }
@@ -59,7 +59,7 @@ impl<M: Machine> Shard<M> {
 
     pub(super) fn at(&self) -> OperationContext<'_, M::Config> {
         let mono_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        OperationContext { now: Now { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
+        OperationContext { now: CurrentTime { mono_ms, wall_ms: self.clock.wall_ms() }, config: &self.config }
     }
 
     /// Runs a closure on the state, on the caller's task.
@@ -71,10 +71,10 @@ impl<M: Machine> Shard<M> {
         match &mut *state {
             ShardState::Inactive => Err(CoordinatorError::NotCoordinator.into()),
             ShardState::Loading { .. } => Err(CoordinatorError::LoadInProgress.into()),
-            ShardState::Active(led) => {
-                let due_before = led.due_ms();
-                let result = act(led, self.at());
-                if led.due_ms() < due_before {
+            ShardState::Active(active) => {
+                let due_before = active.due_ms();
+                let result = act(active, self.at());
+                if active.due_ms() < due_before {
                     self.wakes.notify_one();
                 }
                 Ok(result)
@@ -89,7 +89,7 @@ impl<M: Machine> Shard<M> {
     pub async fn committed<T>(&self, done: oneshot::Receiver<T>) -> Result<T, M::Error> {
         let within = Duration::from_millis(self.limits.commit_timeout_ms);
         match tokio::time::timeout(within, done).await {
-            Ok(Ok(said)) => Ok(said),
+            Ok(Ok(value)) => Ok(value),
             Ok(Err(_)) => Err(CoordinatorError::NotCoordinator.into()),
             Err(_) => Err(CoordinatorError::NotAvailable.into()),
         }
@@ -111,12 +111,12 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Activates the loaded state.
-    pub(super) fn begin(&self, mut led: M) {
+    pub(super) fn begin(&self, mut active: M) {
         let mut state = self.state();
         if let ShardState::Loading(later) = &mut *state {
-            later.drain(..).for_each(|act| act(&mut led, self.at()));
+            later.drain(..).for_each(|act| act(&mut active, self.at()));
         }
-        *state = ShardState::Active(Box::new(led));
+        *state = ShardState::Active(Box::new(active));
     }
 
     /// Drops the state, which fails all waiting requests.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tidemark_record::BatchBuilder;
 use tokio::sync::mpsc;
 
-use super::{error::CoordinatorError, machine::Machine};
+use super::{error::CoordinatorError, state_machine::StateMachine};
 use crate::{
     metrics::LogLimit,
     partition::{Append, AppendOptions, Partition, VerifiedAt},
@@ -36,7 +36,7 @@ pub(super) struct PendingWrite<W> {
 }
 
 /// The log of a shard during one leader epoch.
-pub struct ShardLog<M: Machine> {
+pub struct ShardLog<M: StateMachine> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: i32,
     pub(super) queue: mpsc::Sender<PendingWrite<M::WriteContent>>,
@@ -46,13 +46,13 @@ pub struct ShardLog<M: Machine> {
     pub(super) refusals: LogLimit,
 }
 
-impl<M: Machine> fmt::Debug for ShardLog<M> {
+impl<M: StateMachine> fmt::Debug for ShardLog<M> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_struct("ShardLog").field("partition", &self.partition_index()).finish_non_exhaustive()
     }
 }
 
-impl<M: Machine> ShardLog<M> {
+impl<M: StateMachine> ShardLog<M> {
     /// The partition of the internal topic.
     pub fn partition_index(&self) -> i32 {
         self.partition.partition_index()
@@ -106,7 +106,7 @@ impl<M: Machine> ShardLog<M> {
     }
 
     /// Like [`Self::append`], for an encoded batch such as a marker. The transaction checks may run later, when the
-    /// batch reaches the log (see [`Machine::refused`]).
+    /// batch reaches the log (see [`StateMachine::refused`]).
     ///
     /// # Errors
     /// On an error, nothing was appended.

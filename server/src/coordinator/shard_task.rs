@@ -15,9 +15,9 @@ use uuid::Uuid;
 use super::{
     error::CoordinatorError,
     load::{LoadError, PAUSE, load},
-    machine::Machine,
     shard::Shard,
     shard_log::{PendingWrite, ShardLog, WRITES_MAX},
+    state_machine::StateMachine,
 };
 use crate::{
     metrics::LogLimit,
@@ -30,17 +30,17 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Drives one shard.
-pub(super) struct ShardTask<M: Machine> {
+pub(super) struct ShardTask<M: StateMachine> {
     pub shard: Arc<Shard<M>>,
     pub partitions: Arc<Partitions>,
     pub topic_id: Uuid,
 }
 
-impl<M: Machine> ShardTask<M> {
+impl<M: StateMachine> ShardTask<M> {
     /// Follows the partition's leadership for as long as the shard exists.
     pub async fn run(self) {
         loop {
-            match self.led() {
+            match self.leadership() {
                 None => self.wait(None, Instant::now() + POLL_INTERVAL).await,
                 Some((partition, epoch)) => self.lead(&partition, epoch).await,
             }
@@ -48,14 +48,14 @@ impl<M: Machine> ShardTask<M> {
     }
 
     /// The partition and its leader epoch, if this broker leads it.
-    fn led(&self) -> Option<(Arc<Partition>, i32)> {
+    fn leadership(&self) -> Option<(Arc<Partition>, i32)> {
         let partition = self.partitions.get(self.topic_id, self.shard.index)?;
         let role = partition.role();
         role.leads().then(|| (partition, role.epoch()))
     }
 
     fn still_leads(&self, partition: &Arc<Partition>, epoch: i32) -> bool {
-        self.led().is_some_and(|(now, epoch_now)| Arc::ptr_eq(&now, partition) && epoch_now == epoch)
+        self.leadership().is_some_and(|(now, epoch_now)| Arc::ptr_eq(&now, partition) && epoch_now == epoch)
     }
 
     /// Waits until the partition's role may have changed, a deadline has moved earlier, or `until` is reached.
@@ -67,13 +67,13 @@ impl<M: Machine> ShardTask<M> {
         }
         // Check again now that the waiter is registered, so that no change is missed.
         let changed = match leads {
-            None => self.led().is_some(),
+            None => self.leadership().is_some(),
             Some((partition, epoch)) => !self.still_leads(partition, epoch),
         };
         if !changed {
             tokio::select! {
                 // A deleted or failed partition wakes the waiter immediately, so pause to avoid spinning.
-                told = waiter.wait(until) => if told { tokio::time::sleep(PAUSE).await },
+                woken = waiter.wait(until) => if woken { tokio::time::sleep(PAUSE).await },
                 () = self.shard.wakes.notified() => {}
             }
         }
@@ -86,7 +86,14 @@ impl<M: Machine> ShardTask<M> {
         match load::<M>(partition, leads, shard.limits.load_buffer_bytes).await {
             Ok((loading, records)) => {
                 let took_ms = began.elapsed().as_millis();
-                tracing::info!(partition = shard.index, epoch, records, took_ms, "coordinates {}", M::NAME);
+                tracing::info!(
+                    partition = shard.index,
+                    epoch,
+                    records,
+                    took_ms,
+                    "this broker now coordinates {} for this partition",
+                    M::NAME
+                );
                 let (queue, written) = mpsc::channel(WRITES_MAX);
                 let batch_bytes_max = shard.limits.batch_bytes_max;
                 let pending_bytes = Arc::<AtomicUsize>::default();
@@ -116,9 +123,9 @@ impl<M: Machine> ShardTask<M> {
         while self.still_leads(partition, epoch) {
             // With `i64::MIN`, nothing expires.
             let expiry_ms = self.partitions.expiry_ms().unwrap_or(i64::MIN);
-            let due_ms = self.shard.with(|led, at| {
-                led.tick(at, expiry_ms);
-                led.due_ms().saturating_sub(at.now.mono_ms)
+            let due_ms = self.shard.with(|active, at| {
+                active.tick(at, expiry_ms);
+                active.due_ms().saturating_sub(at.now.mono_ms)
             });
             let due = Duration::from_millis(due_ms.unwrap_or(0)).min(POLL_INTERVAL);
             self.wait(Some((partition, epoch)), Instant::now() + due).await;
@@ -161,7 +168,7 @@ impl<M: Machine> ShardTask<M> {
                 }
                 Err(error) if CoordinatorError::from(&error).is_refusal() => {
                     let error = CoordinatorError::from(&error).into();
-                    if self.shard.with(|led, at| led.refused(what, error, at)).is_err() {
+                    if self.shard.with(|active, at| active.refused(what, error, at)).is_err() {
                         return;
                     }
                     continue;
@@ -171,7 +178,7 @@ impl<M: Machine> ShardTask<M> {
                     return;
                 }
             }
-            if self.shard.with(|led, at| led.settle(what, at)).is_err() {
+            if self.shard.with(|active, at| active.settle(what, at)).is_err() {
                 return;
             }
         }

@@ -7,9 +7,9 @@ use uuid::Uuid;
 
 use super::{
     error::CoordinatorError,
-    machine::{Limits, Machine},
     shard::Shard,
     shard_task::ShardTask,
+    state_machine::{Limits, StateMachine},
 };
 use crate::{
     metadata::Image,
@@ -26,7 +26,7 @@ pub fn partition_for(key: &str, partitions: i32) -> i32 {
 }
 
 /// The shards of an internal topic on this broker. All are inactive until [`Self::run`] is called.
-pub struct Shards<M: Machine> {
+pub struct Shards<M: StateMachine> {
     topic_name: &'static str,
     config: Arc<M::Config>,
     limits: Limits,
@@ -37,20 +37,20 @@ pub struct Shards<M: Machine> {
 }
 
 /// The shards for one topic id.
-struct InternalTopic<M: Machine> {
+struct InternalTopic<M: StateMachine> {
     id: Uuid,
     /// The shards by partition. Their number is fixed when this broker first sees the topic, because a change would map
     /// existing keys to the wrong partitions.
     shards: Vec<Arc<Shard<M>>>,
 }
 
-impl<M: Machine> fmt::Debug for Shards<M> {
+impl<M: StateMachine> fmt::Debug for Shards<M> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_struct("Shards").field("topic", &self.topic_name).finish_non_exhaustive()
     }
 }
 
-impl<M: Machine> Shards<M> {
+impl<M: StateMachine> Shards<M> {
     /// Creates the shards for the named topic on this broker's partitions.
     pub fn new(
         topic_name: &'static str,
@@ -70,18 +70,18 @@ impl<M: Machine> Shards<M> {
             let topic = topics.borrow_and_update().clone();
             for shard in topic.iter().flat_map(|topic| &topic.shards) {
                 let (shard, partitions) = (shard.clone(), self.partitions.clone());
-                let keeper =
+                let task =
                     ShardTask { shard, partitions, topic_id: topic.as_ref().map_or(Uuid::nil(), |topic| topic.id) };
-                shard_tasks.push(tasks::spawn(TaskKind::Coordinator, keeper.run()));
+                shard_tasks.push(tasks::spawn(TaskKind::Coordinator, task.run()));
             }
             let stopped = tokio::select! {
                 changed = topics.changed() => changed.is_err(),
                 _ = stop.wait_for(|stopped| *stopped) => true,
             };
-            for keeper in shard_tasks.drain(..) {
-                keeper.abort();
+            for task in shard_tasks.drain(..) {
+                task.abort();
                 // The aborted task ends at its next await.
-                let _ = keeper.await;
+                let _ = task.await;
             }
             topic.iter().flat_map(|topic| &topic.shards).for_each(|shard| shard.resign());
             if stopped {

@@ -12,7 +12,7 @@ pub struct GroupConfig {
     pub session_timeout_max_ms: i32,
     /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members.
     pub initial_rebalance_delay_ms: i32,
-    /// `group.max.size`: members of one group.
+    /// `group.max.size`: the most members that a classic group may have.
     pub group_size_max: i32,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_bytes_max: usize,
@@ -41,7 +41,7 @@ pub struct ConsumerGroupConfig {
     pub times_min: ConsumerTimes,
     /// `max.…`: the upper bounds for a group's overrides.
     pub times_max: ConsumerTimes,
-    /// `max.size`: members of one group.
+    /// `max.size`: the most members that a consumer group may have.
     pub group_size_max: i32,
     /// `assignors`. The first is the default.
     pub assignors: Vec<Assignor>,

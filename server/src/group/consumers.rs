@@ -7,14 +7,14 @@ use tokio::sync::oneshot;
 
 use super::{
     classic,
-    consumer::{self, Changes, ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatAnswer, Step},
+    consumer::{self, Changes, ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatResponse, Step},
     error::GroupError,
     groups::GroupEntry,
     kind::GroupKind,
     message::{JoinError, JoinGroup, JoinResponse},
+    pending_write::GroupWrite,
     record::RecordKey,
     shard::{GroupShard, OperationContext},
-    written::GroupWrite,
 };
 use crate::coordinator::RecordBytes;
 
@@ -27,7 +27,7 @@ impl GroupShard {
         &mut self,
         request: ConsumerHeartbeat,
         at: OperationContext<'_>,
-    ) -> Result<PendingResponse<ConsumerHeartbeatAnswer>, GroupError> {
+    ) -> Result<PendingResponse<ConsumerHeartbeatResponse>, GroupError> {
         let id = request.group_id.clone();
         match self.groups.get(&id).map(|entry| &entry.group) {
             Some(GroupKind::Consumer(_)) => self.change(&id, at, |group, step| group.heartbeat(request, step)),
@@ -143,7 +143,7 @@ impl GroupShard {
         &mut self,
         request: ConsumerHeartbeat,
         at: OperationContext<'_>,
-    ) -> Result<PendingResponse<ConsumerHeartbeatAnswer>, GroupError> {
+    ) -> Result<PendingResponse<ConsumerHeartbeatResponse>, GroupError> {
         let id = request.group_id.clone();
         let (topics, times, mut changes) = (at.config.topics(), at.config.consumer_times(&id), Changes::default());
         let mut step = Step { now: at.now, config: at.config, times, topics: &topics, out: &mut changes };
@@ -157,7 +157,7 @@ impl GroupShard {
             }
             _ => consumer::Group::new(&id),
         };
-        let answer = group.heartbeat(request, &mut step)?;
+        let response = group.heartbeat(request, &mut step)?;
         changes.check()?;
         let former = match entry.filter(|entry| entry.is_written) {
             Some(entry) => entry.group.tombstones(&id).map_err(|_| GroupError::Unknown)?,
@@ -169,7 +169,7 @@ impl GroupShard {
         self.groups.remove(&id);
         self.groups.insert(&id, GroupEntry::new(GroupKind::Consumer(group), offsets.unwrap_or_default(), true));
         self.groups.note(&id);
-        Ok((answer, Some(done)))
+        Ok((response, Some(done)))
     }
 
     /// Converts an empty consumer group to a classic group when a classic member joins.

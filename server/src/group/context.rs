@@ -67,25 +67,26 @@ impl Times {
     fn of(image: &Image, broker_id: i32, config: &ConsumerGroupConfig) -> Self {
         let ConsumerGroupConfig { times: usual, times_min: min, times_max: max, .. } = config;
         // This is the only one of the three that Kafka allows as a dynamic broker setting.
-        let said = image.broker_config(broker_id, "group.consumer.assignment.interval.ms");
+        let configured = image.broker_config(broker_id, "group.consumer.assignment.interval.ms");
         let bounds = (min.assignment_interval_ms, max.assignment_interval_ms);
-        let usual = ConsumerTimes { assignment_interval_ms: ms(said, usual.assignment_interval_ms, bounds), ..*usual };
+        let usual =
+            ConsumerTimes { assignment_interval_ms: ms(configured, usual.assignment_interval_ms, bounds), ..*usual };
         let own = image.owner_configs().iter().filter_map(|(owner, configs)| {
             let ConfigOwner::Group(group_id) = owner else { return None };
-            let said = |key: &str| configs.get(key).map(String::as_str);
+            let configured = |key: &str| configs.get(key).map(String::as_str);
             let times = ConsumerTimes {
                 session_timeout_ms: ms(
-                    said("consumer.session.timeout.ms"),
+                    configured("consumer.session.timeout.ms"),
                     usual.session_timeout_ms,
                     (min.session_timeout_ms, max.session_timeout_ms),
                 ),
                 heartbeat_interval_ms: ms(
-                    said("consumer.heartbeat.interval.ms"),
+                    configured("consumer.heartbeat.interval.ms"),
                     usual.heartbeat_interval_ms,
                     (min.heartbeat_interval_ms, max.heartbeat_interval_ms),
                 ),
                 assignment_interval_ms: ms(
-                    said("consumer.assignment.interval.ms"),
+                    configured("consumer.assignment.interval.ms"),
                     usual.assignment_interval_ms,
                     bounds,
                 ),
@@ -97,8 +98,8 @@ impl Times {
 }
 
 /// Parses a setting and clamps it to this broker's bounds, which may differ from those under which it was set.
-fn ms(said: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
-    said.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |ms| ms.min(max).max(min))
+fn ms(configured: Option<&str>, usual: i32, (min, max): (i32, i32)) -> i32 {
+    configured.and_then(|text| text.trim().parse::<i32>().ok()).map_or(usual, |ms| ms.min(max).max(min))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use tokio::sync::{oneshot, watch};
 use super::{
     classic::Group,
     config::GroupConfig,
-    consumer::{ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatAnswer},
+    consumer::{ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatResponse},
     context::GroupContext,
     error::GroupError,
     message::{
@@ -60,7 +60,7 @@ impl GroupCoordinator {
         for gone in old.topics().filter(|topic| new.topic_by_id(topic.id).is_none()) {
             for shard in self.shards.all() {
                 let topic = gone.name.clone();
-                shard.when_active(move |led, at| led.forget_topic(&topic, at));
+                shard.when_active(move |active, at| active.forget_topic(&topic, at));
             }
         }
     }
@@ -91,15 +91,15 @@ impl GroupCoordinator {
         Group::check_session_timeout(request.session_timeout_ms, &self.context).map_err(refused)?;
         let (sender, joined) = oneshot::channel();
         let new_id = || self.random.uuid().to_string();
-        let among_consumers = shard.with(|led, at| {
-            if led.has_consumers(&request.group_id) {
-                return Some(led.join_consumers(request, new_id, at));
+        let among_consumers = shard.with(|active, at| {
+            if active.has_consumers(&request.group_id) {
+                return Some(active.join_consumers(request, new_id, at));
             }
-            led.join(request, sender, new_id, at);
+            active.join(request, sender, new_id, at);
             None
         });
-        if let Some(answer) = among_consumers.map_err(refused)? {
-            let (joined, done) = answer?;
+        if let Some(response) = among_consumers.map_err(refused)? {
+            let (joined, done) = response?;
             return Self::once_written(&shard, done).await.map(|()| joined).map_err(refused);
         }
         joined.await.unwrap_or_else(|_| Err(refused(GroupError::NotCoordinator)))
@@ -119,13 +119,13 @@ impl GroupCoordinator {
     pub async fn consumer_heartbeat(
         &self,
         mut request: ConsumerHeartbeat,
-    ) -> Result<ConsumerHeartbeatAnswer, GroupError> {
+    ) -> Result<ConsumerHeartbeatResponse, GroupError> {
         if request.member_id.is_empty() {
             request.member_id = self.random.uuid().to_string();
         }
         let shard = self.named(&request.group_id)?;
-        let (answer, done) = shard.with(|led, at| led.consumer_heartbeat(request, at))??;
-        Self::once_written(&shard, done).await.map(|()| answer)
+        let (response, done) = shard.with(|active, at| active.consumer_heartbeat(request, at))??;
+        Self::once_written(&shard, done).await.map(|()| response)
     }
 
     /// A consumer group and its members.
@@ -133,7 +133,7 @@ impl GroupCoordinator {
     /// # Errors
     /// [`GroupError::GroupIdNotFound`], for a classic group too.
     pub fn describe_consumer_group(&self, group_id: &str) -> Result<ConsumerGroupDescription, GroupError> {
-        self.shard(group_id)?.with(|led, at| led.describe_consumers(group_id, at))?
+        self.shard(group_id)?.with(|active, at| active.describe_consumers(group_id, at))?
     }
 
     /// Handles SyncGroup and waits for the leader's assignment.
@@ -143,7 +143,7 @@ impl GroupCoordinator {
     pub async fn sync(&self, request: SyncGroup) -> Result<SyncResponse, GroupError> {
         let shard = self.named(&request.group_id)?;
         let (sender, synced) = oneshot::channel();
-        shard.with(|led, at| led.sync(request, sender, at))?;
+        shard.with(|active, at| active.sync(request, sender, at))?;
         synced.await.unwrap_or(Err(GroupError::NotCoordinator))
     }
 
@@ -152,11 +152,11 @@ impl GroupCoordinator {
     /// # Errors
     /// See [`GroupError`]; with [`GroupError::RebalanceInProgress`] the session is kept as well.
     pub fn heartbeat(&self, request: &Heartbeat) -> Result<(), GroupError> {
-        match self.named(&request.group_id)?.with(|led, at| led.heartbeat(request, at)) {
+        match self.named(&request.group_id)?.with(|active, at| active.heartbeat(request, at)) {
             // The member need not look for another coordinator. A later heartbeat is checked once the groups are
             // loaded.
             Err(GroupError::CoordinatorLoadInProgress) => Ok(()),
-            answer => answer?,
+            response => response?,
         }
     }
 
@@ -165,7 +165,7 @@ impl GroupCoordinator {
     /// # Errors
     /// Fails if this broker cannot serve the group.
     pub fn leave(&self, group_id: &str, members: Vec<LeavingMember>) -> Result<Vec<LeftMember>, GroupError> {
-        self.named(group_id)?.with(|led, at| led.leave(group_id, members, at))?
+        self.named(group_id)?.with(|active, at| active.leave(group_id, members, at))?
     }
 
     /// Stores offsets and waits until they are committed in [`OFFSETS_TOPIC`].
@@ -175,7 +175,7 @@ impl GroupCoordinator {
     /// unknown group, which is ILLEGAL_GENERATION before v9.
     pub async fn commit_offsets(&self, request: CommitOffsets) -> Result<PartitionResults, GroupError> {
         let shard = self.shard(&request.group_id)?;
-        let (results, done) = shard.with(|led, at| led.commit(request, at))??;
+        let (results, done) = shard.with(|active, at| active.commit(request, at))??;
         if let Some(done) = done {
             shard.committed(done).await??;
         }
@@ -193,7 +193,7 @@ impl GroupCoordinator {
         producer_id: i64,
         producer_epoch: i16,
     ) -> Result<Option<VerifiedAt>, GroupError> {
-        Ok(self.named(group_id)?.with(|led, _| led.log.verify_transaction(producer_id, producer_epoch))??)
+        Ok(self.named(group_id)?.with(|active, _| active.log.verify_transaction(producer_id, producer_epoch))??)
     }
 
     /// Writes a transaction marker to a partition of [`OFFSETS_TOPIC`]. The returned future resolves once the marker is
@@ -209,7 +209,7 @@ impl GroupCoordinator {
     ) -> Result<impl Future<Output = Result<(), GroupError>> + Send + 'static, GroupError> {
         let index = usize::try_from(partition).map_err(|_| GroupError::NotCoordinator)?;
         let shard = self.shards.all().get(index).cloned().ok_or(GroupError::NotCoordinator)?;
-        let done = shard.with(|led, _| led.write_marker(marker, options))??;
+        let done = shard.with(|active, _| active.write_marker(marker, options))??;
         Ok(async move { shard.committed(done).await? })
     }
 
@@ -218,7 +218,7 @@ impl GroupCoordinator {
     /// # Errors
     /// Fails if this broker cannot serve the group.
     pub fn fetch_offsets(&self, request: &FetchOffsets) -> Result<FetchedOffsets, GroupError> {
-        self.shard(&request.group_id)?.with(|led, _| led.fetch(request))?
+        self.shard(&request.group_id)?.with(|active, _| active.fetch(request))?
     }
 
     /// Deletes offsets of topics that the group does not subscribe to.
@@ -231,7 +231,7 @@ impl GroupCoordinator {
         topics: Vec<(String, Vec<i32>)>,
     ) -> Result<PartitionResults, GroupError> {
         let shard = self.shard(group_id)?;
-        let (results, done) = shard.with(|led, at| led.delete_offsets(group_id, topics, at))??;
+        let (results, done) = shard.with(|active, at| active.delete_offsets(group_id, topics, at))??;
         if let Some(done) = done {
             shard.committed(done).await?;
         }
@@ -243,7 +243,7 @@ impl GroupCoordinator {
     /// # Errors
     /// [`GroupError::GroupIdNotFound`] where Kafka shows a dead group (and below v6 no error).
     pub fn describe(&self, group_id: &str) -> Result<GroupDescription, GroupError> {
-        self.shard(group_id)?.with(|led, _| led.describe(group_id))?
+        self.shard(group_id)?.with(|active, _| active.describe(group_id))?
     }
 
     /// Groups coordinated here.
@@ -258,7 +258,7 @@ impl GroupCoordinator {
             |group: &ListedGroup| is_one_of(&filter.states, group.state) && is_one_of(&filter.types, group.group_type);
         let mut listed = Vec::new();
         for shard in self.shards.all() {
-            match shard.with(|led, _| led.list().filter(is_wanted).collect::<Vec<_>>()) {
+            match shard.with(|active, _| active.list().filter(is_wanted).collect::<Vec<_>>()) {
                 Ok(groups) => listed.extend(groups),
                 Err(GroupError::NotCoordinator) => {}
                 Err(error) => return Err(error),
@@ -273,7 +273,7 @@ impl GroupCoordinator {
     /// Returns [`GroupError::NonEmptyGroup`], [`GroupError::GroupIdNotFound`] or the error of the write.
     pub async fn delete_group(&self, group_id: &str) -> Result<(), GroupError> {
         let shard = self.shard(group_id)?;
-        let done = shard.with(|led, at| led.delete_group(group_id, at))??;
+        let done = shard.with(|active, at| active.delete_group(group_id, at))??;
         shard.committed(done).await
     }
 

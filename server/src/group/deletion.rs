@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 use super::{
     error::GroupError,
     message::PartitionResults,
+    pending_write::{GroupWrite, WriteSender, offset_record},
     shard::{GroupShard, OperationContext},
-    written::{GroupWrite, WriteSender, offset_record},
 };
 use crate::coordinator::RecordBytes;
 
@@ -53,8 +53,9 @@ impl GroupShard {
                 true => Err(GroupError::GroupSubscribedToTopic),
                 false => Ok(()),
             };
-            let there = partitions.iter().filter(|partition| result.is_ok() && entry.offsets.has(&topic, **partition));
-            offsets.extend(there.map(|partition| (topic.clone(), *partition)));
+            let existing =
+                partitions.iter().filter(|partition| result.is_ok() && entry.offsets.has(&topic, **partition));
+            offsets.extend(existing.map(|partition| (topic.clone(), *partition)));
             let of_topic = partitions.into_iter().map(|partition| (partition, result)).collect();
             results.push((topic, of_topic));
         }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    classic::{self, Now},
+    classic::{self, CurrentTime},
     kind::GroupKind,
     offset_store::GroupOffsets,
 };
@@ -53,9 +53,10 @@ impl Groups {
     }
 
     /// Returns the group, creating it if necessary.
-    pub fn get_or_make(&mut self, id: &str, now: Now) -> &mut GroupEntry {
-        let made = || GroupEntry::new(GroupKind::Classic(classic::Group::new(id, now)), GroupOffsets::default(), false);
-        self.by_id.entry(id.into()).or_insert_with(made)
+    pub fn get_or_make(&mut self, id: &str, now: CurrentTime) -> &mut GroupEntry {
+        let created =
+            || GroupEntry::new(GroupKind::Classic(classic::Group::new(id, now)), GroupOffsets::default(), false);
+        self.by_id.entry(id.into()).or_insert_with(created)
     }
 
     pub fn insert(&mut self, id: &str, entry: GroupEntry) {

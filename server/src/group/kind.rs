@@ -18,10 +18,10 @@ pub(super) enum GroupKind {
 }
 
 macro_rules! either {
-    ($self:expr, $group:ident => $answer:expr) => {
+    ($self:expr, $group:ident => $response:expr) => {
         match $self {
-            GroupKind::Classic($group) => $answer,
-            GroupKind::Consumer($group) => $answer,
+            GroupKind::Classic($group) => $response,
+            GroupKind::Consumer($group) => $response,
         }
     };
 }

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use tidemark_record::{BatchHeader, EndTransactionMarker, Record, TransactionResult};
 
 use super::{
-    classic::{Group, Now},
+    classic::{CurrentTime, Group},
     consumer,
     groups::{GroupEntry, Groups},
     kind::GroupKind,
@@ -79,7 +79,7 @@ impl LoadState {
     }
 
     /// The groups of partition `partition`.
-    pub fn finish(mut self, partition: i32, now: Now) -> Groups {
+    pub fn finish(mut self, partition: i32, now: CurrentTime) -> Groups {
         let mut groups = Groups::default();
         for (id, group) in self.consumers {
             let (_, offsets) = self.by_id.remove(&id).unwrap_or_default();

@@ -153,7 +153,7 @@ pub struct CommitOffsets {
     /// The generation or member epoch, or -1 for a standalone consumer.
     pub generation_id: i32,
     /// v9 and later: the client knows member epochs.
-    pub speaks_member_epochs: bool,
+    pub supports_member_epochs: bool,
     /// The member id, which is empty for a standalone consumer.
     pub member_id: String,
     /// The instance id of a static member.
@@ -218,9 +218,9 @@ pub struct FetchOffsets {
     pub group_id: String,
     /// The requesting member, if any (v9 and later).
     pub member_id: Option<String>,
-    /// Its epoch; -1: none.
+    /// The member's epoch, or -1 if there is none.
     pub member_epoch: i32,
-    /// Partitions by topic, or all that were committed.
+    /// The requested partitions by topic. `None` requests all committed offsets.
     pub topics: Option<Vec<TopicFetch>>,
     /// Reports offsets as unstable while a pending commit or open transaction may change them.
     pub require_stable: bool,
@@ -231,7 +231,7 @@ pub struct FetchOffsets {
 pub struct TopicFetch {
     /// The name.
     pub topic: String,
-    /// Its id, where it is known; else nil.
+    /// The topic id, or nil if it is unknown.
     pub topic_id: Uuid,
     /// The partitions.
     pub partitions: Vec<i32>,

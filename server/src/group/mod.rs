@@ -26,19 +26,19 @@ mod load;
 mod message;
 mod name_pattern;
 mod offset_store;
+mod pending_write;
 mod record;
 mod shard;
 mod topic_filter;
 mod transactions;
-mod written;
 
 #[cfg(test)]
 mod tests;
 
 pub use config::{ConsumerGroupConfig, ConsumerTimes, GroupConfig, MigrationPolicy};
 pub use consumer::{
-    Assignor, ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatAnswer, ConsumerMemberDescription, LEAVES,
-    LEAVES_FOR_NOW, NamedPartitions,
+    Assignor, ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatResponse, ConsumerMemberDescription,
+    LEAVES, LEAVES_FOR_NOW, NamedPartitions,
 };
 pub use coordinator::{GroupCoordinator, OFFSETS_TOPIC};
 pub use error::GroupError;

@@ -52,7 +52,7 @@ impl GroupOffsets {
     }
 
     /// Drops a pending offset whose write was rejected.
-    pub fn take_back(&mut self, topic: &str, partition: i32) {
+    pub fn roll_back(&mut self, topic: &str, partition: i32) {
         let entry = self.offsets.get_or_default(topic, partition);
         entry.pending = entry.pending.saturating_sub(1);
         self.sweep(topic, partition);

@@ -7,7 +7,7 @@ use tidemark_record::{BatchHeader, Record};
 use tokio::sync::oneshot;
 
 use super::{
-    classic::{Answer, Effects, Group, Now, Step, Store, Token},
+    classic::{CurrentTime, DelayedResponse, Effects, Group, Step, Store, Token},
     consumer,
     context::GroupContext,
     error::GroupError,
@@ -18,10 +18,10 @@ use super::{
         CommitOffsets, FetchOffsets, FetchedOffsets, GroupDescription, Heartbeat, JoinError, JoinGroup, JoinResponse,
         LeavingMember, LeftMember, ListedGroup, PartitionResults, SyncGroup, SyncResponse, TopicCommit,
     },
+    pending_write::{GroupWrite, offset_record},
     record::{OffsetCommitValue, RecordError, RecordKey},
-    written::{GroupWrite, offset_record},
 };
-use crate::coordinator::{self, Machine, ShardLog};
+use crate::coordinator::{self, ShardLog, StateMachine};
 
 /// Sends the response to a waiting JoinGroup request.
 pub(super) type JoinSender = oneshot::Sender<Result<JoinResponse, JoinError>>;
@@ -64,7 +64,7 @@ impl GroupShard {
         let Some(GroupEntry { group: GroupKind::Classic(group), .. }) = self.groups.get_mut(id) else { return None };
         let result = act(group, &mut Step { now, config, out: &mut effects });
         loop {
-            effects.answers.drain(..).for_each(|answer| self.answer(answer));
+            effects.responses.drain(..).for_each(|response| self.response(response));
             let stores = std::mem::take(&mut effects.stores);
             if stores.is_empty() {
                 break;
@@ -81,7 +81,7 @@ impl GroupShard {
         Some(result)
     }
 
-    fn write_group(&mut self, id: &str, store: &Store, now: Now) -> Result<(), GroupError> {
+    fn write_group(&mut self, id: &str, store: &Store, now: CurrentTime) -> Result<(), GroupError> {
         let record = RecordKey::of_group(id).and_then(|key| Ok((key, Some(store.value.encode()?))));
         let record = record.map_err(|error| {
             tracing::warn!(group = id, %error, "cannot encode a group record");
@@ -95,17 +95,17 @@ impl GroupShard {
         Ok(())
     }
 
-    fn answer(&mut self, answer: Answer) {
+    fn response(&mut self, response: DelayedResponse) {
         // The receiver may have been dropped.
-        match answer {
-            Answer::Join(token, answer) => {
+        match response {
+            DelayedResponse::Join(token, response) => {
                 if let Some(Waiter::Join(sender)) = self.waiting.remove(&token) {
-                    let _ = sender.send(answer);
+                    let _ = sender.send(response);
                 }
             }
-            Answer::Sync(token, answer) => {
+            DelayedResponse::Sync(token, response) => {
                 if let Some(Waiter::Sync(sender)) = self.waiting.remove(&token) {
-                    let _ = sender.send(answer);
+                    let _ = sender.send(response);
                 }
             }
         }
@@ -153,8 +153,8 @@ impl GroupShard {
                 Some(synced.map(|(synced, _)| synced))
             }
         };
-        if let Some(answer) = refused {
-            let _ = sender.send(answer);
+        if let Some(response) = refused {
+            let _ = sender.send(response);
             return;
         }
         let token = self.wait(Waiter::Sync(sender));
@@ -164,11 +164,11 @@ impl GroupShard {
     /// See [`Group::heartbeat`].
     pub fn heartbeat(&mut self, request: &Heartbeat, at: OperationContext<'_>) -> Result<(), GroupError> {
         if let Some(GroupEntry { group: GroupKind::Consumer(_), .. }) = self.groups.get(&request.group_id) {
-            let beaten = self.change(&request.group_id, at, |group, step| Ok(group.classic_heartbeat(request, step)));
-            return beaten.and_then(|(answer, _)| answer);
+            let result = self.change(&request.group_id, at, |group, step| Ok(group.classic_heartbeat(request, step)));
+            return result.and_then(|(response, _)| response);
         }
-        let answer = self.step(&request.group_id, at, |group, step| group.heartbeat(request, step));
-        answer.unwrap_or(Err(GroupError::UnknownMemberId))
+        let response = self.step(&request.group_id, at, |group, step| group.heartbeat(request, step));
+        response.unwrap_or(Err(GroupError::UnknownMemberId))
     }
 
     /// See [`Group::leave`].
@@ -245,9 +245,9 @@ impl GroupShard {
         let offsets = self.groups.get(&request.group_id).map_or(&nothing, |entry| &entry.offsets);
         let stable = request.require_stable;
         let Some(topics) = &request.topics else { return Ok(offsets.fetch_all(stable)) };
-        let of_topic = |asked: &super::message::TopicFetch| {
-            let fetch = |partition: &i32| offsets.fetch(&asked.topic, asked.topic_id, *partition, stable);
-            (asked.topic.clone(), asked.partitions.iter().map(fetch).collect())
+        let of_topic = |requested: &super::message::TopicFetch| {
+            let fetch = |partition: &i32| offsets.fetch(&requested.topic, requested.topic_id, *partition, stable);
+            (requested.topic.clone(), requested.partitions.iter().map(fetch).collect())
         };
         Ok(topics.iter().map(of_topic).collect())
     }
@@ -271,7 +271,7 @@ impl GroupShard {
     }
 }
 
-impl Machine for GroupShard {
+impl StateMachine for GroupShard {
     const NAME: &'static str = "groups";
     type Config = GroupContext;
     type Error = GroupError;
@@ -285,13 +285,13 @@ impl Machine for GroupShard {
     fn begin(loading: LoadState, log: ShardLog<Self>, at: OperationContext<'_>) -> Self {
         let groups = loading.finish(log.partition_index(), at.now);
         let retention_ms = at.now.mono_ms + at.config.retention_check_interval_ms;
-        let mut led = Self { groups, log, waiting: HashMap::new(), next_token: 0, retention_ms };
-        let ids: Vec<Arc<str>> = led.groups.iter().map(|(id, _)| id.clone()).collect();
+        let mut active = Self { groups, log, waiting: HashMap::new(), next_token: 0, retention_ms };
+        let ids: Vec<Arc<str>> = active.groups.iter().map(|(id, _)| id.clone()).collect();
         for id in ids {
-            led.step(&id, at, Group::begin);
-            led.step_consumers(&id, at, consumer::Group::begin);
+            active.step(&id, at, Group::begin);
+            active.step_consumers(&id, at, consumer::Group::begin);
         }
-        led
+        active
     }
 
     fn settle(&mut self, what: GroupWrite, at: OperationContext<'_>) {
@@ -333,7 +333,7 @@ impl Machine for GroupShard {
         match what {
             GroupWrite::Offsets { group_id, offsets, done, .. } => {
                 if let Some(entry) = self.groups.get_mut(&group_id) {
-                    offsets.iter().for_each(|(topic, partition, _)| entry.offsets.take_back(topic, *partition));
+                    offsets.iter().for_each(|(topic, partition, _)| entry.offsets.roll_back(topic, *partition));
                 }
                 let _ = done.send(Err(error));
             }

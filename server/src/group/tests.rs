@@ -22,8 +22,8 @@ use crate::{
     raft::{ReplicaKind, Storage, StorageConfig},
 };
 
-mod crowds;
-mod life;
+mod large_groups;
+mod lifecycle;
 mod recovery;
 mod size;
 
@@ -33,7 +33,7 @@ const TOPIC_ID: Uuid = Uuid::from_u128(51);
 const PARTITIONS: i32 = 3;
 const NOW: i64 = 1_800_000_000_000;
 /// A timeout that is long enough even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A broker's partitions and its coordinator.
 struct Fixture {
@@ -117,7 +117,7 @@ impl Fixture {
     }
 
     async fn until(&self, is_so: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !is_so() {
             assert!(Instant::now() < deadline, "the condition did not become true in time");
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -132,7 +132,7 @@ impl Fixture {
     }
 
     async fn join(&self, group: &str, member_id: &str) -> Result<JoinResponse, JoinError> {
-        timeout(PATIENCE, self.coordinator.join(join(group, member_id))).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.join(join(group, member_id))).await.expect("an answer")
     }
 
     async fn sync(
@@ -151,7 +151,7 @@ impl Fixture {
             protocol_name: None,
             assignments: assignments.iter().map(assigned).collect(),
         };
-        timeout(PATIENCE, self.coordinator.sync(request)).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.sync(request)).await.expect("an answer")
     }
 
     /// A stable group of one member.
@@ -172,16 +172,16 @@ impl Fixture {
     }
 
     async fn commit(&self, request: CommitOffsets) -> Result<PartitionResults, GroupError> {
-        timeout(PATIENCE, self.coordinator.commit_offsets(request)).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.commit_offsets(request)).await.expect("an answer")
     }
 
     fn offset(&self, group: &str, topic: &str) -> i64 {
-        let asked = TopicFetch { topic: topic.to_owned(), topic_id: Uuid::nil(), partitions: vec![0] };
+        let requested = TopicFetch { topic: topic.to_owned(), topic_id: Uuid::nil(), partitions: vec![0] };
         let request = FetchOffsets {
             group_id: group.to_owned(),
             member_id: None,
             member_epoch: -1,
-            topics: Some(vec![asked]),
+            topics: Some(vec![requested]),
             require_stable: false,
         };
         self.coordinator.fetch_offsets(&request).unwrap()[0].1[0].offset
@@ -231,7 +231,7 @@ fn simple(group: &str, topic: &str, offset: i64) -> CommitOffsets {
     CommitOffsets {
         group_id: group.to_owned(),
         generation_id: -1,
-        speaks_member_epochs: false,
+        supports_member_epochs: false,
         member_id: String::new(),
         group_instance_id: None,
         retention_time_ms: None,

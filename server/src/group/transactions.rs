@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 use super::{
     error::GroupError,
     message::OffsetsTransaction,
+    pending_write::GroupWrite,
     shard::{GroupShard, OperationContext},
-    written::GroupWrite,
 };
 use crate::{coordinator::RecordBytes, partition::AppendOptions};
 
@@ -40,9 +40,9 @@ impl GroupShard {
         options: &AppendOptions,
     ) -> Result<oneshot::Receiver<Result<(), GroupError>>, GroupError> {
         let header = BatchHeader::parse(marker).map_err(|_| GroupError::Unknown)?;
-        let said = EndTransactionMarker::of(&header, marker).ok_or(GroupError::Unknown)?;
+        let decoded = EndTransactionMarker::of(&header, marker).ok_or(GroupError::Unknown)?;
         let (done, judged) = oneshot::channel();
-        let committed = said.result == TransactionResult::Commit;
+        let committed = decoded.result == TransactionResult::Commit;
         let what = GroupWrite::Marker { producer_id: header.producer_id, committed, done };
         self.log.append_under(marker, options, what)?;
         Ok(judged)

@@ -40,7 +40,7 @@ pub struct LogEnd {
     pub running_crc: u32,
 }
 
-/// What a checkpoint keeps of a replica that is a member of a Raft group.
+/// The checkpointed state of a Raft member.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberCheckpoint {
     /// The Raft node id.
@@ -65,15 +65,15 @@ pub struct ReplicaCheckpoint {
     pub topic_id: [u8; 16],
     /// The partition.
     pub partition: i32,
-    /// Its directory's name.
+    /// The name of the replica's directory.
     pub dir: String,
     /// The replica's journal records below this position are in the synced segments.
     pub captured: Lsn,
-    /// Its entries bypass the journal.
+    /// Whether the replica's entries bypass the journal.
     pub unjournaled: bool,
     /// The log start offset.
     pub log_start_offset: i64,
-    /// Its newest vote: term, node, committed.
+    /// The latest vote as (term, node, committed).
     pub vote: Option<(u64, u64, bool)>,
     /// Where its synced segments end.
     pub end: LogEnd,

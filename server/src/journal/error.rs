@@ -64,7 +64,7 @@ pub enum JournalError {
     /// Disk space or file descriptors ran out. The record was not written, and the journal remains usable.
     #[error("journal {path}: {cause}; nothing was written")]
     Full {
-        /// The file that could not be made.
+        /// The file that could not be created.
         path: PathBuf,
         /// The operating system's error.
         cause: io::Error,

@@ -101,7 +101,7 @@ pub(super) fn temporary_path_of(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:020}{TEMPORARY_SUFFIX}"))
 }
 
-/// Whether a file of this name was being made when the process ended.
+/// Whether the name is that of a file whose creation was interrupted.
 pub(super) fn is_temporary(name: &str) -> bool {
     name.ends_with(TEMPORARY_SUFFIX)
 }

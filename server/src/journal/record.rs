@@ -73,7 +73,7 @@ pub enum Record<'a> {
     LogStart {
         /// The replica.
         replica: ReplicaId,
-        /// Records below it are gone.
+        /// Records below this offset are deleted.
         log_start_offset: i64,
     },
     /// A Raft vote.
@@ -84,7 +84,7 @@ pub enum Record<'a> {
         term: u64,
         /// The node that received the vote.
         node: u64,
-        /// Whether a quorum granted it.
+        /// Whether a quorum granted the vote.
         committed: bool,
     },
     /// A new start of this broker.

@@ -279,7 +279,7 @@ impl Recovery {
         for path in &unused {
             at(path, disk.remove_file(path))?;
         }
-        parts.iter().try_for_each(|part| part.file.mend())?;
+        parts.iter().try_for_each(|part| part.file.overwrite())?;
         for part in parts.iter().filter(|part| part.salvaged) {
             let header = part.header.encode();
             at(&part.file.path, part.file.file.write_all_at(&[IoSlice::new(&header)], 0))?;

@@ -159,9 +159,9 @@ fn corruption_below_a_synced_mark_is_damage_and_never_a_clean_end() {
     for victim in 0..4_usize {
         let (start, end) = (ends[victim], ends[victim + 1]);
         for byte in start..start + 72 + 61 {
-            let rotten = disk.process_killed();
-            rotten.corrupt(&file, 64 + byte as usize, 0x10);
-            let recovery = open(&rotten).unwrap();
+            let corrupted = disk.process_killed();
+            corrupted.corrupt(&file, 64 + byte as usize, 0x10);
+            let recovery = open(&corrupted).unwrap();
             let [damage] = recovery.damage() else {
                 panic!("record {victim} byte {}: {:?}", byte - start, recovery.damage())
             };
@@ -204,20 +204,21 @@ fn a_corrupt_file_header_loses_nothing() {
     assert!(files.len() > 3);
     for file in &files {
         for byte in 0..64 {
-            let rotten = disk.process_killed();
-            rotten.corrupt(file, byte, 0x20);
+            let corrupted = disk.process_killed();
+            corrupted.corrupt(file, byte, 0x20);
             for _ in 0..2 {
-                let recovery = open(&rotten).unwrap_or_else(|error| panic!("{} byte {byte}: {error}", file.display()));
+                let recovery =
+                    open(&corrupted).unwrap_or_else(|error| panic!("{} byte {byte}: {error}", file.display()));
                 assert_eq!(recovery.damage(), []);
                 assert_eq!(replayed(&recovery), whole, "{} byte {byte}", file.display());
                 drop(recovery.start(2, SALT).unwrap());
             }
         }
         // If the first record is corrupt too, this counts as damage unless replay does not need the file.
-        let rotten = disk.process_killed();
-        rotten.corrupt(file, 20, 1);
-        rotten.corrupt(file, 64, 1);
-        let recovery = open(&rotten).unwrap();
+        let corrupted = disk.process_killed();
+        corrupted.corrupt(file, 20, 1);
+        corrupted.corrupt(file, 64, 1);
+        let recovery = open(&corrupted).unwrap();
         assert!(replayed(&recovery) == whole || !recovery.damage().is_empty(), "{}", file.display());
         assert!(replayed(&recovery).contains(&59), "{}", file.display());
     }
@@ -309,9 +310,9 @@ fn one_damaged_checkpoint_file_falls_back_and_two_are_refused() {
     let (_, from, appended) = run(&disk, 12);
     let (a, b) = (Path::new(DIR).join("checkpoint-a"), Path::new(DIR).join("checkpoint-b"));
     for victim in [&a, &b] {
-        let rotten = disk.process_killed();
-        rotten.corrupt(victim, 40, 1);
-        let recovery = open(&rotten).unwrap();
+        let corrupted = disk.process_killed();
+        corrupted.corrupt(victim, 40, 1);
+        let recovery = open(&corrupted).unwrap();
         let first = recovery.checkpoint().unwrap().next_replica_id;
         assert!(first <= from);
         assert_eq!(recovery.bad_checkpoint(), Some(victim.as_path()));
@@ -392,14 +393,14 @@ fn a_payload_that_imitates_a_record_is_not_replayed() {
         // The record's own header is torn, its payload is not.
         disk.corrupt(&journal_files(&disk)[0], 64 + torn_at.0 as usize + 20, 1);
         let recovery = open(&disk.process_killed()).unwrap();
-        let mut made = false;
+        let mut created = false;
         recovery
             .replay(|_, record| {
-                made |= matches!(record, OwnedRecord::CreateReplica { .. });
+                created |= matches!(record, OwnedRecord::CreateReplica { .. });
                 Ok::<(), JournalError>(())
             })
             .unwrap();
-        assert_eq!((made, recovery.damage().is_empty()), (passes, !passes), "salt {salt}");
+        assert_eq!((created, recovery.damage().is_empty()), (passes, !passes), "salt {salt}");
         assert!(passes || recovery.end() == torn_at);
     }
 }

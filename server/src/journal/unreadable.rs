@@ -67,7 +67,7 @@ impl JournalFile {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn mend(&self) -> Result<(), JournalError> {
+    pub fn overwrite(&self) -> Result<(), JournalError> {
         for offset in std::mem::take(&mut *self.unreadable.0.lock().unwrap_or_else(PoisonError::into_inner)) {
             let filler = &FILLER[..BLOCK.min(self.len.saturating_sub(offset)) as usize];
             at(&self.path, self.file.write_all_at(&[IoSlice::new(filler)], offset))?;

@@ -62,7 +62,7 @@ pub(super) struct Start {
     pub config: JournalConfig,
     pub generation: u64,
     pub replay_from: Lsn,
-    /// Checksum of the record before it.
+    /// The checksum of the record before the replay start.
     pub replay_chain: u32,
     pub parts: Vec<(JournalFile, Lsn)>,
     pub position: u64,
@@ -428,7 +428,7 @@ impl Shared {
                         emergency::release(&self.disk, &self.dir);
                         self.create_file(sequence, self.config.initial_file_bytes.max(wanted))?
                     }
-                    made => made?,
+                    created => created?,
                 }
             }
         };
@@ -509,7 +509,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Marks the journal as failed for good and notifies all waiters.
+    /// Marks the journal as failed permanently and notifies all waiters.
     fn fail(&self, mut state: MutexGuard<'_, State>, action: &'static str, error: JournalError) -> JournalError {
         let cause = match error {
             JournalError::Io { cause, .. } => cause,

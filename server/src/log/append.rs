@@ -11,7 +11,7 @@ use super::{
     error::{AppendError, LogError, SequenceError},
     frame::{self, InternalKind},
     log::Log,
-    producer_state::{ProducerTerms, SequenceCheck},
+    producer_state::{ProducerConditions, SequenceCheck},
 };
 use crate::os::{checksum, disk::is_shortage};
 
@@ -29,7 +29,7 @@ pub struct AppendedFrame {
     pub index: u64,
     /// The leader epoch.
     pub leader_epoch: i32,
-    /// Its first 16 bytes as written; the rest is as it was given.
+    /// The first 16 bytes of the frame as written. The other bytes are unchanged.
     pub prefix: [u8; PATCHED_LEN],
     /// CRC-32C of the whole frame as written.
     pub frame_crc: u32,
@@ -49,7 +49,7 @@ impl Log {
         &self,
         batch: &[u8],
         header: &BatchHeader,
-        terms: &ProducerTerms,
+        terms: &ProducerConditions,
     ) -> Result<SequenceCheck, SequenceError> {
         self.producers.check(header, EndTransactionMarker::of(header, batch), terms)
     }

@@ -83,14 +83,14 @@ impl Log {
     pub fn frames(&self, start: u64, end: u64, what: FrameBytes) -> Result<Vec<IndexedFrame>, LogError> {
         let (mut next, end) = (start.max(self.first_index()?), end.min(self.next_index()));
         let mut out = Vec::new();
-        let mut room = match what {
+        let mut bytes_left = match what {
             FrameBytes::Whole(bytes_max) => bytes_max,
             FrameBytes::Headers => usize::MAX,
         };
-        while next < end && (room > 0 || out.is_empty()) {
+        while next < end && (bytes_left > 0 || out.is_empty()) {
             let place = self.place_of_index(next)?;
             let before = out.len();
-            self.frames_of_segment(place, (next, end), (what, &mut room), &mut out)?;
+            self.frames_of_segment(place, (next, end), (what, &mut bytes_left), &mut out)?;
             if out.len() == before {
                 break;
             }
@@ -140,7 +140,7 @@ impl Log {
         &self,
         place: usize,
         (start, end): (u64, u64),
-        (what, room): (FrameBytes, &mut usize),
+        (what, bytes_left): (FrameBytes, &mut usize),
         out: &mut Vec<IndexedFrame>,
     ) -> Result<(), LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
@@ -160,11 +160,11 @@ impl Log {
             }
             if index >= start {
                 let len = frame.header.size_in_bytes();
-                if len > *room && !(out.is_empty() && found.is_empty()) {
-                    *room = 0;
+                if len > *bytes_left && !(out.is_empty() && found.is_empty()) {
+                    *bytes_left = 0;
                     break;
                 }
-                *room = room.saturating_sub(len);
+                *bytes_left = bytes_left.saturating_sub(len);
                 found.push((index, frame));
             }
             index += 1;

@@ -275,7 +275,7 @@ impl Checker {
             None => {}
         }
         self.check.next_index = None;
-        self.rows.doubted = true;
+        self.rows.is_unverifiable = true;
     }
 
     fn finish(&mut self, active: bool) {
@@ -308,7 +308,7 @@ struct Rows {
     next: usize,
     missing_file: bool,
     /// After damage, running checksums and Raft indexes can no longer be verified.
-    doubted: bool,
+    is_unverifiable: bool,
     findings: Vec<Finding>,
 }
 
@@ -317,7 +317,7 @@ impl Rows {
         let path = dir.join(file_name(base_offset, "index"));
         let missing_file = !disk.exists(&path);
         let rows = if missing_file { Vec::new() } else { SegmentIndex::read_rows(disk, &path)? };
-        Ok(Self { rows, base_offset, next: 0, missing_file, doubted: false, findings: Vec::new() })
+        Ok(Self { rows, base_offset, next: 0, missing_file, is_unverifiable: false, findings: Vec::new() })
     }
 
     fn find(&mut self, position: u64, what: String) {
@@ -336,7 +336,7 @@ impl Rows {
     /// Reports a mismatch of the running checksum, which also covers the offsets and leader epochs outside the batch
     /// checksums.
     fn changed(&mut self, before: u32) {
-        self.doubted = true;
+        self.is_unverifiable = true;
         let what = format!("checksum mismatch before byte {before}: an offset or a leader epoch has changed");
         self.findings.push(Finding {
             kind: FindingKind::Damage,
@@ -355,13 +355,13 @@ impl Rows {
                 }
                 Some(row) if row.position > frame.position => break,
                 Some(row) if row.position < frame.position => {
-                    if !self.doubted {
+                    if !self.is_unverifiable {
                         self.find(row.position.into(), format!("row {} of the index points into a frame", self.next));
                     }
                 }
                 Some(row) => {
                     let same_place = row.offset == frame.offset && row.internal_len == frame.internal_len;
-                    let trusted = !self.doubted && index_known;
+                    let trusted = !self.is_unverifiable && index_known;
                     let same_sums = row.index == frame.index && row.timestamp == frame.timestamp;
                     if !same_place || trusted && !same_sums {
                         self.find(
@@ -383,7 +383,7 @@ impl Rows {
     }
 
     fn finish(&mut self, end: &Row, active: bool, whole: bool) {
-        if active || !whole || self.doubted {
+        if active || !whole || self.is_unverifiable {
             return;
         }
         if self.missing_file {

@@ -17,11 +17,11 @@ use crate::os::disk::{OpenMode, SharedDisk, SharedFile};
 /// One file of a log, up to a length. It stays readable after it was removed.
 #[derive(Debug, Clone)]
 pub struct PinnedFile {
-    /// Its name in the log's directory.
+    /// The file's name in the log directory.
     pub name: String,
     /// The file.
     pub file: SharedFile,
-    /// Bytes of it that belong to the copy.
+    /// The number of bytes that belong to the copy.
     pub len: u64,
 }
 
@@ -104,7 +104,7 @@ impl Log {
         Ok(segment.size.into())
     }
 
-    /// Whether a name is one that [`Self::pin`] gives.
+    /// Whether [`Self::pin`] can return a file with this name.
     pub fn is_pinned_name(name: &str) -> bool {
         let digits = |stem: &str| stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
         let stem = name.split_once('.').filter(|(_, kind)| ["log", "snapshot", txn_index::SUFFIX].contains(kind));
@@ -147,7 +147,7 @@ impl Log {
     }
 
     /// Tells the log that its directory has another name now.
-    pub fn moved_to(&mut self, dir: PathBuf) {
+    pub fn set_directory(&mut self, dir: PathBuf) {
         self.close_files(true);
         self.dir = dir;
     }

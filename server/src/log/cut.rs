@@ -160,7 +160,7 @@ impl Log {
         checksum_of(&segment.file(disk, dir)?, &segment.path(dir), (from.into(), segment.size.into()), crc)
     }
 
-    /// CRC-32C of a segment's bytes, all of them read.
+    /// Reads a whole segment and returns its CRC-32C.
     fn crc_of_all(&self, place: usize) -> Result<u32, LogError> {
         let (disk, dir, segment) = (&*self.disk, &*self.dir, &self.segments[place]);
         checksum_of(&segment.file(disk, dir)?, &segment.path(dir), (0, segment.size.into()), 0)

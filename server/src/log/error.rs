@@ -48,7 +48,7 @@ pub enum LogError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
 }
@@ -84,7 +84,7 @@ pub enum AppendError {
         /// The log end offset that the caller expected.
         expected: i64,
     },
-    /// Replay gave a frame that is not the next one.
+    /// A replayed frame does not have the next Raft index.
     #[error("got frame {index}, but expected frame {next}")]
     WrongIndex {
         /// The index of the frame.
@@ -131,7 +131,7 @@ pub enum SequenceError {
     OutOfOrder {
         /// The producer.
         producer_id: i64,
-        /// Its batch's base sequence.
+        /// The base sequence of the batch.
         sequence: i32,
         /// The last accepted sequence.
         last: i32,
@@ -141,7 +141,7 @@ pub enum SequenceError {
     InvalidEpoch {
         /// The producer.
         producer_id: i64,
-        /// Its batch's epoch.
+        /// The producer epoch of the batch.
         epoch: i16,
         /// The producer's current epoch.
         current: i16,
@@ -165,7 +165,7 @@ pub enum SequenceError {
     Unknown {
         /// The producer.
         producer_id: i64,
-        /// Its batch's base sequence.
+        /// The base sequence of the batch.
         sequence: i32,
     },
     /// A batch outside of the transaction that is open: INVALID_TXN_STATE (48).

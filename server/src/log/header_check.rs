@@ -42,7 +42,7 @@ impl<'a> HeaderCheck<'a> {
     }
 
     /// Whether the frame is plausible at this position.
-    pub fn takes(&mut self, frame: &WalkedFrame) -> bool {
+    pub fn accepts(&mut self, frame: &WalkedFrame) -> bool {
         let header = &frame.header;
         let epoch = header.partition_leader_epoch;
         let at_row = self.row.is_none_or(|row| {
@@ -86,12 +86,12 @@ impl Log {
         let mut fit = HeaderCheck::new(self, place, row);
         let segment_end = fit.end;
         // Without an index, the check would have to scan the whole segment.
-        let (stop, stretch_end) = match (row, next_row) {
+        let (stop, range_end) = match (row, next_row) {
             (_, Some(next)) => (next.position, next.offset),
             (Some(_), None) => (segment.size, segment_end),
             (None, None) => (0, segment_end),
         };
-        let damaged = || ReadError::Damaged { from: offset, to: stretch_end };
+        let damaged = || ReadError::Damaged { from: offset, to: range_end };
         let mut walk = segment.walk_from_row(disk, dir, row)?;
         let mut found = None;
         loop {
@@ -102,9 +102,9 @@ impl Log {
                 Err(error) => return Err(error.into()),
             };
             let before = frame.position < stop.into();
-            fit.end = if before { stretch_end } else { segment_end };
+            fit.end = if before { range_end } else { segment_end };
             let base_offset = frame.header.base_offset;
-            if before && frame.end() > stop.into() || !fit.is_followed_at(base_offset, &walk)? || !fit.takes(&frame) {
+            if before && frame.end() > stop.into() || !fit.is_followed_at(base_offset, &walk)? || !fit.accepts(&frame) {
                 return Err(damaged());
             }
             if found.is_none() && !frame.header.is_internal() && frame.header.next_offset() > offset {
@@ -112,7 +112,7 @@ impl Log {
             }
             if found.is_some() && frame.end() >= stop.into() {
                 // Past this range, no index row gives the next frame's offset.
-                let next_offset = if before { stretch_end } else { i64::MAX };
+                let next_offset = if before { range_end } else { i64::MAX };
                 return if fit.is_followed_at(next_offset, &walk)? { Ok(found) } else { Err(damaged()) };
             }
         }

@@ -29,11 +29,11 @@ pub(super) struct Row {
     pub index: u64,
     /// Base offset of the frame.
     pub offset: i64,
-    /// Largest timestamp of the segment's frames before it; -1 if none.
+    /// The largest timestamp in the segment before this frame, or -1 if there is none.
     pub timestamp: i64,
     /// Where the frame starts.
     pub position: u32,
-    /// CRC-32C of the segment's bytes before it.
+    /// The CRC-32C of the segment's bytes before this frame.
     pub running_crc: u32,
     /// Bytes of an internal frame; 0 for a batch; [`COMPACTED`] in the last row of a compacted segment.
     pub internal_len: u32,

@@ -54,7 +54,7 @@ impl EpochCache {
     }
 
     /// The largest epoch at or below `epoch` and the offset where it ends; `None` for an epoch above all. Below all of
-    /// them the answer is the epoch asked for and where the first begins (`LeaderEpochFileCache.endOffsetFor`).
+    /// them the response is the epoch asked for and where the first begins (`LeaderEpochFileCache.endOffsetFor`).
     pub fn end_offset_for(&self, epoch: i32, log_end_offset: i64) -> Option<(i32, i64)> {
         let next = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let found = next.checked_sub(1).and_then(|place| self.entries.get(place));

@@ -272,7 +272,7 @@ impl Log {
         &self.quarantined
     }
 
-    /// Marks an offset range as bad: it is answered with an error, and the rest is served.
+    /// Marks an offset range as corrupt. Reads of that range fail, and other reads still work.
     pub fn quarantine(&mut self, mut from: i64, mut to: i64) {
         let touches = |(other_from, other_to): &(i64, i64)| *other_from <= to && from <= *other_to;
         let (joined, mut apart): (Vec<_>, Vec<_>) = self.quarantined.drain(..).partition(touches);
@@ -316,7 +316,7 @@ impl Log {
         self.epochs.entries()
     }
 
-    /// The offset where an epoch begins: the log's end for one that wrote nothing yet.
+    /// Returns the first offset of an epoch, or the log end offset if the epoch has no records yet.
     pub fn epoch_start(&self, epoch: i32) -> i64 {
         let known = self.epochs.entries().iter().rfind(|entry| entry.epoch == epoch);
         known.map_or(self.next_offset, |entry| entry.start_offset)

@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! <topic>-<partition>/
-//!   00000000000000000000.log        header frame, batches and rare internal frames, one behind the other
+//!   00000000000000000000.log        header frame, batches and rare internal frames, one after the other
 //!   00000000000000000000.index      a row every 4 KiB and for every internal frame: (raft index, offset, largest
 //!                                   timestamp before it, position, running CRC); the timestamps make it the time index too
-//!   00000000000000000000.txnindex   aborted transactions whose marker lies in the segment; made with the first
+//!   00000000000000000000.txnindex   aborted transactions whose marker lies in the segment; created on demand
 //!   00000000000000000000.snapshot   producer state at a segment's start, or at a checkpoint
 //!   leader-epoch-checkpoint         (epoch, first offset)
 //!   partition.metadata              topic id
@@ -67,7 +67,7 @@ pub use frame::{CompactionTrailer, InternalKind, SegmentHeader};
 pub use leader_epoch::EpochEntry;
 pub use log::{ALONE, Capture, Log};
 pub use open::{Extent, OpenReport};
-pub use producer_state::{ProducerInfo, ProducerTerms, SequenceCheck, VerifiedAt};
+pub use producer_state::{ProducerConditions, ProducerInfo, SequenceCheck, VerifiedAt};
 pub use read::{FileSlice, ReadSlices};
 pub use scan::{FrameScan, ScanItem};
 pub use scrub::{CorruptRange, ScrubMark, ScrubProgress, SegmentScrub, Suspect};

@@ -93,13 +93,13 @@ impl Log {
         };
         log.check_sealed(first_walked, &mut report)?;
         // A producer snapshot past the checkpoint may be stale, if a power cut undid its deletion.
-        let vouched = match extent {
+        let trusted = match extent {
             Extent::Checkpoint(end) | Extent::Beyond(end) => end.next_offset,
             Extent::Before(_) | Extent::Received => log.next_offset,
             Extent::LastSegment | Extent::AllSegments => 0,
         };
-        log.drop_snapshots_beyond(vouched)?;
-        log.restored(&mut report)?;
+        log.drop_snapshots_beyond(trusted)?;
+        log.restore_state(&mut report)?;
         if report.unreadable && log.may_roll() {
             log.roll()?;
         }
@@ -132,7 +132,7 @@ impl Log {
         log.last_leader_epoch = end.last_leader_epoch;
         log.start_segment()?;
         log.drop_snapshots_beyond(end.next_offset)?;
-        log.restored(&mut OpenReport::default())?;
+        log.restore_state(&mut OpenReport::default())?;
         Ok(log)
     }
 
@@ -158,7 +158,7 @@ impl Log {
     }
 
     /// Restores the state that is derived from the segments.
-    fn restored(&mut self, report: &mut OpenReport) -> Result<(), LogError> {
+    fn restore_state(&mut self, report: &mut OpenReport) -> Result<(), LogError> {
         self.size_bytes = self.segments.iter().map(|segment| u64::from(segment.size)).sum();
         self.log_start_offset = self.segments.front().map_or(0, |first| first.base_offset);
         self.load_epochs(report)?;

@@ -48,7 +48,7 @@ impl OpenTransactions {
         undecided.chain(open).min()
     }
 
-    /// Open transactions; a producer has one at most.
+    /// Returns the number of open transactions. Each producer has at most one.
     pub fn open_count(&self) -> usize {
         self.open.len()
     }

@@ -41,7 +41,7 @@ struct Producer {
     txn_start_offset: Option<i64>,
     /// The coordinator epoch of the last marker, or -1.
     coordinator_epoch: i32,
-    /// Offset of its last marker; -1 without one.
+    /// The offset of the producer's last marker, or -1 if there is none.
     last_marker_offset: i64,
     batches: VecDeque<Batch>,
 }
@@ -81,7 +81,7 @@ pub enum SequenceCheck {
 
 /// Additional conditions for a producer's batch, besides its sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ProducerTerms {
+pub struct ProducerConditions {
     /// The point at which the coordinator was asked whether this partition is in the transaction. A batch that starts a
     /// transaction is rejected if a marker was appended since. `None` disables the check.
     pub verified: Option<VerifiedAt>,
@@ -134,7 +134,7 @@ impl ProducerStates {
         &self,
         header: &BatchHeader,
         marker: Option<EndTransactionMarker>,
-        terms: &ProducerTerms,
+        terms: &ProducerConditions,
     ) -> Result<SequenceCheck, SequenceError> {
         if !header.has_producer_id() {
             return Ok(SequenceCheck::Fresh);
@@ -167,7 +167,7 @@ impl ProducerStates {
         header.has_producer_id() && header.base_sequence > 0 && !self.producers.contains_key(&header.producer_id)
     }
 
-    fn check_verified(&self, header: &BatchHeader, terms: &ProducerTerms) -> Result<(), SequenceError> {
+    fn check_verified(&self, header: &BatchHeader, terms: &ProducerConditions) -> Result<(), SequenceError> {
         let (producer_id, epoch) = (header.producer_id, header.producer_epoch);
         match terms.verified {
             Some(verified) if header.attributes.is_transactional() => match self.verify(producer_id, epoch)? {
@@ -280,7 +280,7 @@ impl ProducerStates {
         self.transactions.first_unstable(high_watermark)
     }
 
-    /// Forgets producers silent for longer than `expiration_ms`; never one with an open transaction.
+    /// Removes producers that were idle for longer than `expiration_ms`, unless they have an open transaction.
     pub fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.producers.retain(|_, producer| {
             producer.txn_start_offset.is_some() || now_ms.saturating_sub(producer.last_timestamp) < expiration_ms
@@ -378,7 +378,7 @@ impl Producer {
         &self,
         header: &BatchHeader,
         marker: EndTransactionMarker,
-        terms: &ProducerTerms,
+        terms: &ProducerConditions,
     ) -> Result<(), SequenceError> {
         let (producer_id, epoch, current) = (header.producer_id, header.producer_epoch, self.epoch);
         // A marker with the current epoch may be a retry. While a transaction is open, it must belong to an earlier

@@ -69,7 +69,7 @@ impl Log {
         self.active().max_timestamp
     }
 
-    /// Moves the log start forward; it never goes back. Returns the start now.
+    /// Raises the log start offset and returns it. The offset never decreases.
     pub fn set_log_start(&mut self, offset: i64) -> i64 {
         self.log_start_offset = self.log_start_offset.max(offset.min(self.next_offset));
         self.epochs.truncate_from_start(self.log_start_offset);

@@ -65,7 +65,7 @@ pub struct ScrubProgress {
     pub bytes: u64,
     /// The corrupt ranges.
     pub bad: Vec<CorruptRange>,
-    /// Where to go on; `None` at the segment's end.
+    /// The position at which the check continues, or `None` at the end of the segment.
     pub rest: Option<ScrubMark>,
 }
 
@@ -111,11 +111,11 @@ impl Log {
         };
         let (Some(start), Some(end)) = (row_at(bad.positions.0), row_at(bad.positions.1)) else { return false };
         let Some(place) = self.place_of(bad.segment) else { return false };
-        self.set_aside_between(place, &start, &end).is_some()
+        self.quarantine_between(place, &start, &end).is_some()
     }
 
     /// Quarantines the range around a suspect location if it is corrupt. Returns its offsets if the damage is new.
-    pub fn set_aside_at(&mut self, suspect: Suspect<'_>) -> Option<(i64, i64)> {
+    pub fn quarantine_at(&mut self, suspect: Suspect<'_>) -> Option<(i64, i64)> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         let (place, start) = match suspect {
             Suspect::Byte(file, position) => {
@@ -132,7 +132,7 @@ impl Log {
         let is_active = place + 1 == self.segments.len();
         let end = segment.row_at_or_behind(disk, dir, start.position.saturating_add(1));
         let end = end.or_else(|| is_active.then(|| segment.last_row(self.next_index, self.next_offset)))?;
-        self.set_aside_between(place, &start, &end)
+        self.quarantine_between(place, &start, &end)
     }
 
     /// Whether one of its segments has this file open.
@@ -140,7 +140,7 @@ impl Log {
         self.segments.iter().any(|segment| segment.is_open_as(file))
     }
 
-    fn set_aside_between(&mut self, place: usize, start: &Row, end: &Row) -> Option<(i64, i64)> {
+    fn quarantine_between(&mut self, place: usize, start: &Row, end: &Row) -> Option<(i64, i64)> {
         let segment = &self.segments[place];
         let (from, to) = (start.offset.max(self.log_start_offset), end.offset);
         let known = self.quarantined.iter().any(|(first, behind)| *first <= from && to <= *behind);

@@ -40,9 +40,9 @@ pub(super) struct Segment {
     pub size: u32,
     /// Raft index of the first frame after the header frame.
     pub first_index: u64,
-    /// Timestamp of its first batch; -1 before there is one.
+    /// The timestamp of the first batch, or -1 if there is none.
     pub first_timestamp: i64,
-    /// Largest timestamp of its batches; -1 before there is one.
+    /// The largest timestamp of all batches, or -1 if there is none.
     pub max_timestamp: i64,
     pub running_crc: u32,
     pub bytes_since_row: u32,

@@ -69,7 +69,7 @@ fn read_batches(log: &Log, mut offset: i64, upper: i64) -> Vec<(i64, Vec<u8>)> {
     }
 }
 
-/// What the log should hold.
+/// The expected contents of the log.
 #[derive(Default)]
 struct Model {
     batches: Vec<(u64, i64, Vec<u8>)>,
@@ -316,10 +316,10 @@ fn a_torn_tail_is_cut_and_corruption_below_the_end_is_set_aside() {
     let (log, report) = Log::open(Arc::new(torn), Path::new(DIR), identity(), config(), Extent::LastSegment).unwrap();
     assert_eq!((log.log_end_offset(), report.truncated_bytes), (25, bytes.len() as u64));
 
-    let rotten = disk.process_killed();
-    rotten.corrupt(&path, places[5] as usize + 100, 1);
+    let corrupted = disk.process_killed();
+    corrupted.corrupt(&path, places[5] as usize + 100, 1);
     let (log, report) =
-        Log::open(Arc::new(rotten), Path::new(DIR), identity(), config(), Extent::Checkpoint(&end)).unwrap();
+        Log::open(Arc::new(corrupted), Path::new(DIR), identity(), config(), Extent::Checkpoint(&end)).unwrap();
     assert_eq!(log.log_end_offset(), 30, "never truncated");
     let (from, to) = report.damaged.unwrap();
     assert!(from <= 25 && to == 30);
@@ -392,13 +392,14 @@ fn a_corrupt_last_offset_hides_no_record() {
         let path = Path::new(DIR).join(format!("{base:020}.log"));
         for last_offset_delta in [-1_i32, 0, 1, 2, 4] {
             let masks = (3 ^ last_offset_delta).to_be_bytes();
-            let spoil = || (23..).zip(masks).for_each(|(byte, mask)| disk.corrupt(&path, place as usize + byte, mask));
-            spoil();
+            let corrupt =
+                || (23..).zip(masks).for_each(|(byte, mask)| disk.corrupt(&path, place as usize + byte, mask));
+            corrupt();
             for offset in 4 * batch..4 * batch + 4 {
                 let read = log.read(offset, 1, true, i64::MAX);
                 assert!(matches!(read, Err(ReadError::Damaged { .. })), "{offset} of {last_offset_delta}: {read:?}");
             }
-            spoil();
+            corrupt();
         }
     }
 }
@@ -557,23 +558,23 @@ fn a_sealed_segment_that_is_lost_or_cut_short_leaves_a_hole_that_is_refused() {
     assert!(bases.len() >= 4);
     let path = |base: i64| Path::new(DIR).join(format!("{base:020}.log"));
     let (first, victim, next) = (bases[0], bases[1], bases[2]);
-    let spoiled = |spoil: &dyn Fn(&SimDisk)| {
-        let spoiled = disk.process_killed();
-        spoil(&spoiled);
+    let corrupted = |corrupt: &dyn Fn(&SimDisk)| {
+        let corrupted = disk.process_killed();
+        corrupt(&corrupted);
         let extent = Extent::Checkpoint(&end);
-        let (mut log, _) = Log::open(Arc::new(spoiled), Path::new(DIR), identity(), config(), extent).unwrap();
+        let (mut log, _) = Log::open(Arc::new(corrupted), Path::new(DIR), identity(), config(), extent).unwrap();
         log.restore_log_start(0);
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, 200));
         log
     };
-    let lost = spoiled(&|disk| disk.remove_file(&path(victim)).unwrap());
+    let lost = corrupted(&|disk| disk.remove_file(&path(victim)).unwrap());
     assert_eq!(lost.quarantined(), [(victim, next)]);
-    let short = spoiled(&|disk| {
+    let short = corrupted(&|disk| {
         disk.open(&path(victim), OpenMode::ReadWrite).unwrap().set_len(104 + bytes.len() as u64 * 2 + 9).unwrap();
     });
     assert_eq!(short.quarantined(), [(victim + 10, next)]);
     assert_eq!(short.offset_for_timestamp(0, 200).unwrap().unwrap().offset, 0);
-    let beginning = spoiled(&|disk| disk.remove_file(&path(first)).unwrap());
+    let beginning = corrupted(&|disk| disk.remove_file(&path(first)).unwrap());
     assert_eq!(beginning.quarantined(), [(0, victim)]);
     for log in [lost, short, beginning] {
         let (from, to) = log.quarantined()[0];

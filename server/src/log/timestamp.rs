@@ -11,9 +11,9 @@ use super::{
 pub struct TimestampOffset {
     /// The offset.
     pub offset: i64,
-    /// Its timestamp, milliseconds since 1970.
+    /// The record's timestamp in milliseconds since 1970.
     pub timestamp: i64,
-    /// The epoch that wrote it.
+    /// The leader epoch of the record's batch.
     pub leader_epoch: i32,
 }
 
@@ -112,7 +112,7 @@ impl Log {
         let mut fit = HeaderCheck::new(self, place, row);
         while let Some(frame) = walk.next_frame()? {
             let header = frame.header;
-            if !fit.takes(&frame) {
+            if !fit.accepts(&frame) {
                 return Err(fit.damaged());
             }
             let recordless = header.is_internal() || header.records_count == 0;

@@ -28,8 +28,9 @@ impl Log {
         first.map_or(high_watermark, |first| first.max(self.log_start_offset).min(high_watermark))
     }
 
-    /// Returns the guard for verifying a transaction with its coordinator (see [`super::ProducerTerms::verified`]).
-    /// `None` means that the transaction is open here and no verification is needed.
+    /// Returns the guard for verifying a transaction with its coordinator (see
+    /// [`super::ProducerConditions::verified`]). `None` means that the transaction is open here and no verification is
+    /// needed.
     ///
     /// # Errors
     /// Returns [`SequenceError::InvalidEpoch`] if the producer has been fenced.

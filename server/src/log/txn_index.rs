@@ -87,7 +87,7 @@ impl TxnIndex {
         self.unsaved.push(aborted);
     }
 
-    /// Writes what is not written yet; the caller syncs the file.
+    /// Writes the pending entries. The caller syncs the file.
     pub fn flush(&mut self, disk: &dyn Disk, path: &Path) -> Result<Option<SharedFile>, LogError> {
         if self.unsaved.is_empty() {
             return Ok(None);

@@ -25,7 +25,7 @@ pub enum MetadataRecord {
     },
     /// Registers a broker and its addresses.
     RegisterBroker {
-        /// Its node id.
+        /// The broker's node id.
         broker_id: i32,
         /// Identifies one run of the broker's process.
         incarnation: Uuid,
@@ -37,7 +37,7 @@ pub enum MetadataRecord {
         listeners: Vec<ListenerEndpoint>,
         /// `broker.rack`.
         rack: Option<String>,
-        /// The address for other brokers. A standalone broker has none.
+        /// The address for other brokers. A standasingle broker has none.
         raft: Option<Endpoint>,
         /// The id of the data directory, or nil if unknown.
         directory_id: Uuid,
@@ -46,28 +46,28 @@ pub enum MetadataRecord {
     },
     /// Creates a topic without partitions.
     CreateTopic {
-        /// Its id.
+        /// The topic id.
         topic_id: Uuid,
-        /// Its name.
+        /// The topic name.
         name: String,
     },
     /// Adds a partition to a topic.
     CreatePartition {
-        /// Its topic.
+        /// The topic id.
         topic_id: Uuid,
-        /// Its number.
+        /// The partition index.
         partition: i32,
         /// The members of the Raft group, starting with the preferred leader.
         replicas: Vec<Replica>,
     },
     /// Deletes a topic with its partitions and settings.
     DeleteTopic {
-        /// Its id.
+        /// The topic id.
         topic_id: Uuid,
     },
     /// Sets a topic's setting, or resets it if the value is `None`.
     TopicConfig {
-        /// Its topic.
+        /// The topic id.
         topic_id: Uuid,
         /// The key.
         key: String,
@@ -76,7 +76,7 @@ pub enum MetadataRecord {
     },
     /// Sets or removes a dynamic broker setting.
     BrokerConfig {
-        /// The broker, or -1 for all.
+        /// The broker id, or -1 for all brokers.
         broker_id: i32,
         /// The key.
         key: String,
@@ -109,9 +109,9 @@ pub enum MetadataRecord {
     },
     /// Records a report from a partition's leader. A report with an older epoch is ignored.
     PartitionState {
-        /// Its topic.
+        /// The topic id.
         topic_id: Uuid,
-        /// Its number.
+        /// The partition index.
         partition: i32,
         /// The leader's broker id, or -1.
         leader: i32,
@@ -122,9 +122,9 @@ pub enum MetadataRecord {
     },
     /// Records the current members of a partition's Raft group.
     PartitionReplicas {
-        /// Its topic.
+        /// The topic id.
         topic_id: Uuid,
-        /// Its number.
+        /// The partition index.
         partition: i32,
         /// The members, starting with the preferred leader.
         replicas: Vec<Replica>,
@@ -135,9 +135,9 @@ pub enum MetadataRecord {
     Snapshot,
     /// Sets the target of a partition's reassignment.
     PartitionTarget {
-        /// Its topic.
+        /// The topic id.
         topic_id: Uuid,
-        /// Its number.
+        /// The partition index.
         partition: i32,
         /// The wanted members, starting with the preferred leader. `None` keeps the current members.
         target: Option<Vec<Replica>>,

@@ -15,7 +15,7 @@ pub const NO_BROKER: i32 = -1;
 /// because Raft must not mistake it for a member that remembers its votes and entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Replica {
-    /// The broker that holds it.
+    /// The broker that holds the replica.
     pub broker_id: i32,
     /// Distinguishes the replicas of this partition that the broker has had over time.
     pub incarnation: u32,
@@ -138,7 +138,7 @@ impl PartitionInfo {
         self.replicas = replicas.to_vec();
         self.dropped.clear();
         self.note_lost();
-        self.saw_incarnations(replicas);
+        self.record_incarnations(replicas);
         self.last_incarnation = self.last_incarnation.max(last_incarnation);
     }
 
@@ -150,21 +150,21 @@ impl PartitionInfo {
         let kept = |replica: &Replica| !self.replicas.contains(replica) && self.wanted_on(replica.broker_id).is_none();
         self.dropped = self.dropped.iter().copied().filter(|replica| target.is_some() && kept(replica)).collect();
         self.note_lost();
-        self.saw_incarnations(target.unwrap_or_default());
+        self.record_incarnations(target.unwrap_or_default());
     }
 
     /// Marks a member as lost once another incarnation is wanted on its broker.
     fn note_lost(&mut self) {
         let wanted = self.target.as_deref().unwrap_or_default();
         let other = |member: &Replica| {
-            let mut there = wanted.iter().filter(|replica| replica.broker_id == member.broker_id);
-            there.any(|replica| replica.incarnation != member.incarnation)
+            let mut existing = wanted.iter().filter(|replica| replica.broker_id == member.broker_id);
+            existing.any(|replica| replica.incarnation != member.incarnation)
         };
         let lost = self.replicas.iter().filter(|member| other(member) || self.lost.contains(member));
         self.lost = lost.copied().collect();
     }
 
-    fn saw_incarnations(&mut self, replicas: &[Replica]) {
+    fn record_incarnations(&mut self, replicas: &[Replica]) {
         self.last_incarnation = self.last_incarnation.max(highest(replicas));
     }
 }
@@ -184,7 +184,7 @@ fn outside(these: &[Replica], those: &[Replica]) -> Vec<i32> {
 pub struct Topic {
     /// The topic's id, which is never reused.
     pub id: Uuid,
-    /// Its name.
+    /// The topic name.
     pub name: String,
     /// The partitions by index.
     pub partitions: Vec<PartitionInfo>,

@@ -20,7 +20,7 @@ struct State {
 }
 
 impl LogLimit {
-    /// `Some(lines left out since the last one)` if a line may be written now.
+    /// Returns the number of suppressed lines if a line may be logged now, and otherwise `None`.
     pub fn allow(&self) -> Option<u64> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if state.last.is_some_and(|last| last.elapsed() < INTERVAL) {

@@ -10,16 +10,16 @@ use tokio::{
 };
 
 use super::{
-    answers::{Answer, Answers, State},
     close::Close,
     endpoint::{Channel, ClientEndpoint},
     frame::{Frame, FrameReader},
     login::{SaslExchange, Session, SessionCheck},
+    response_queue::{QueuedResponse, ResponseQueue, State},
     serve::Net,
     writer::Writer,
 };
 use crate::{
-    api::{ConnectionInfo, Dispatched, Handling, Part},
+    api::{ConnectionInfo, DispatchResult, HandlerAction, Part},
     os::{budget::Budget, network::Stream},
 };
 
@@ -34,7 +34,7 @@ pub(super) struct Connection {
     session: Session,
     /// A SaslHandshake request that waits until all earlier responses have been sent.
     reauthentication: Option<Bytes>,
-    answers: Answers,
+    responses: ResponseQueue,
     writer: Writer,
     shutdown: watch::Receiver<bool>,
     /// Set when reading has stopped. The connection closes after the pending responses, or at the deadline.
@@ -44,7 +44,7 @@ pub(super) struct Connection {
 }
 
 enum Event {
-    AnswerReady(Result<(), Close>),
+    ResponseReady(Result<(), Close>),
     Frame(Result<Frame, Close>),
     PeerClosed(Close),
     Shutdown,
@@ -69,7 +69,7 @@ impl Connection {
         shutdown: watch::Receiver<bool>,
     ) -> Self {
         let Channel { info, stream, reader, session } = channel;
-        let (info, answers, writer) = (Arc::new(info), Answers::default(), Writer::default());
+        let (info, responses, writer) = (Arc::new(info), ResponseQueue::default(), Writer::default());
         Self {
             net,
             budget,
@@ -79,7 +79,7 @@ impl Connection {
             endpoint,
             session,
             reauthentication: None,
-            answers,
+            responses,
             writer,
             shutdown,
             ending: None,
@@ -103,7 +103,7 @@ impl Connection {
             if let Err(close) = self.write_unless_late().await {
                 return close;
             }
-            if self.answers.is_empty()
+            if self.responses.is_empty()
                 && let Some((close, _)) = self.ending.take()
             {
                 return close;
@@ -112,7 +112,7 @@ impl Connection {
                 return close;
             }
             // A client that uses acks=0 may send so fast that this task would never yield otherwise.
-            if self.answers.is_empty() {
+            if self.responses.is_empty() {
                 yield_now().await;
             }
         }
@@ -128,12 +128,12 @@ impl Connection {
     }
 
     async fn step(&mut self) -> Result<(), Close> {
-        if let Some(handshake) = self.reauthentication.take_if(|_| self.answers.is_empty()) {
+        if let Some(handshake) = self.reauthentication.take_if(|_| self.responses.is_empty()) {
             return Box::pin(self.reauthenticate(handshake)).await;
         }
-        let Self { net, budget, stream, reader, answers, shutdown, ending, reauthentication, muted_until, .. } = self;
-        let waits = !answers.is_empty();
-        let may_read = ending.is_none() && reauthentication.is_none() && answers.may_read(net.config.pipelined_max);
+        let Self { net, budget, stream, reader, responses, shutdown, ending, reauthentication, muted_until, .. } = self;
+        let waits = !responses.is_empty();
+        let may_read = ending.is_none() && reauthentication.is_none() && responses.may_read(net.config.pipelined_max);
         let drain_deadline = ending.as_ref().map(|(_, deadline)| *deadline);
         let read = async {
             if may_read {
@@ -149,7 +149,7 @@ impl Connection {
         };
         let event = tokio::select! {
             biased;
-            ready = answers.first_ready(), if waits => Event::AnswerReady(ready),
+            ready = responses.first_ready(), if waits => Event::ResponseReady(ready),
             event = read, if drain_deadline.is_none() => event,
             _ = shutdown.changed(), if drain_deadline.is_none() => Event::Shutdown,
             () = sleep_until(drain_deadline.unwrap_or_else(Instant::now)), if drain_deadline.is_some() => {
@@ -157,7 +157,7 @@ impl Connection {
             }
         };
         match event {
-            Event::AnswerReady(ready) => ready,
+            Event::ResponseReady(ready) => ready,
             Event::Frame(Ok(frame)) => self.handle(frame),
             Event::Frame(Err(close)) | Event::PeerClosed(close) => self.end(close),
             Event::Shutdown => self.end(Close::Shutdown),
@@ -168,7 +168,7 @@ impl Connection {
     /// Stops reading. Pending Produce responses are still sent, because the peer may have closed only its sending side.
     /// A long poll is abandoned.
     fn end(&mut self, close: Close) -> Result<(), Close> {
-        if !matches!(close, Close::Peer | Close::Shutdown | Close::SessionExpired) || self.answers.is_exclusive() {
+        if !matches!(close, Close::Peer | Close::Shutdown | Close::SessionExpired) || self.responses.is_exclusive() {
             return Err(close);
         }
         self.ending = Some((close, Instant::now() + self.net.config.drain_max));
@@ -191,18 +191,18 @@ impl Connection {
                 return Ok(());
             }
         }
-        let Dispatched { header, handling, api, throttle_ms } =
+        let DispatchResult { header, handling, api, throttle_ms } =
             self.net.dispatcher.dispatch(&self.info, frame.bytes.clone()).map_err(Close::Refused)?;
         let charge = if frame.charge.is_some() { self.reader.reuse(frame, &self.budget) } else { None };
         mute(&mut self.muted_until, throttle_ms, &self.net);
         let state = match handling {
-            Handling::Ready(reply) => State::Ready(reply),
-            Handling::Pipelined(waiting) => State::Waiting { waiting, exclusive: false },
-            Handling::Exclusive(waiting) => State::Waiting { waiting, exclusive: true },
-            Handling::Silent => return Ok(()),
-            Handling::Close(why) => return Err(Close::Handler(why)),
+            HandlerAction::Ready(reply) => State::Ready(reply),
+            HandlerAction::Pipelined(waiting) => State::Waiting { waiting, exclusive: false },
+            HandlerAction::Exclusive(waiting) => State::Waiting { waiting, exclusive: true },
+            HandlerAction::Silent => return Ok(()),
+            HandlerAction::Close(why) => return Err(Close::Handler(why)),
         };
-        self.answers.push(Answer { header, api, since, state, charge });
+        self.responses.push(QueuedResponse { header, api, since, state, charge });
         Ok(())
     }
 
@@ -223,22 +223,22 @@ impl Connection {
 
     /// Writes the ready responses at the front of the queue.
     async fn write_ready(&mut self) -> Result<(), Close> {
-        let Self { net, stream, writer, answers, reader, muted_until, .. } = self;
+        let Self { net, stream, writer, responses, reader, muted_until, .. } = self;
         let write_timeout = net.config.write_max;
         let mut wrote = false;
-        while let Some((answer, reply)) = answers.pop_ready().await? {
+        while let Some((response, reply)) = responses.pop_ready().await? {
             if reply.parts.is_empty() {
                 continue;
             }
             mute(muted_until, reply.throttle_ms, net);
             let body_len = reply.len();
-            let head = answer.header.frame(body_len).ok_or(Close::Handler("the response exceeds 2 GiB".into()))?;
+            let head = response.header.frame(body_len).ok_or(Close::Handler("the response exceeds 2 GiB".into()))?;
             net.metrics.bytes_out.add((head.len() + body_len) as u64);
             writer.add(Part::Bytes(head), stream, write_timeout).await?;
             for part in reply.parts {
                 writer.add(part, stream, write_timeout).await?;
             }
-            net.dispatcher.answered(answer.api, answer.since.elapsed());
+            net.dispatcher.answered(response.api, response.since.elapsed());
             wrote = true;
         }
         if wrote {

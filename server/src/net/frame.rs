@@ -96,7 +96,7 @@ impl FrameReader {
             let capacity = end.max(self.first_bytes) - self.buf.len();
             let steps = self.buf.len() / STEP_BYTES;
             self.fill(stream, config, capacity).await?;
-            if self.buf.len() / STEP_BYTES > steps && budget.is_calm() {
+            if self.buf.len() / STEP_BYTES > steps && budget.has_headroom() {
                 self.started = Some(Instant::now());
             }
         }
@@ -182,7 +182,7 @@ impl FrameReader {
         let Frame { bytes, charge } = frame;
         match bytes.try_into_mut() {
             Ok(mut buf) => {
-                if self.buf.is_empty() && budget.is_calm() {
+                if self.buf.is_empty() && budget.has_headroom() {
                     buf.clear();
                     self.buf = buf;
                     self.charge = charge;

@@ -11,7 +11,7 @@ use super::{
     close::Close,
     connection::Connection,
     endpoint::{Channel, ClientEndpoint},
-    quota::{Admission, NotAdmitted, next_turn},
+    quota::{Admission, AdmissionError, next_turn},
     serve::Net,
 };
 use crate::{
@@ -65,7 +65,7 @@ pub(super) async fn accept_loop(
                         let accepted = NewConnection { stream, peer, admission, principal: None };
                         start(&net, &endpoint, accepted, shutdown.clone(), alive.clone());
                     }
-                    Err(why) => not_admitted(&net, peer, why),
+                    Err(why) => record_refusal(&net, peer, why),
                 }
             }
             Err(error) => {
@@ -96,7 +96,7 @@ pub(super) async fn accept_trusted(
         };
         let Some(TrustedConnection { stream, principal, client }) = next else { break };
         if alive.strong_count() > net.config.connections_max && !matches!(stream, Stream::InProcess(_)) {
-            not_admitted(&net, client, NotAdmitted::Total);
+            record_refusal(&net, client, AdmissionError::Total);
             continue;
         }
         let accepted = NewConnection { stream, peer: client, admission: None, principal: Some(principal) };
@@ -107,7 +107,7 @@ pub(super) async fn accept_trusted(
 }
 
 /// Applies the connection limits. They do not apply inside the process.
-async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Admission>, NotAdmitted> {
+async fn admitted(net: &Net, stream: &Stream, peer: IpAddr) -> Result<Option<Admission>, AdmissionError> {
     match stream {
         Stream::Tcp(_) | Stream::Tls(_) => {
             net.turn().await;
@@ -180,8 +180,8 @@ impl Drop for ConnectionGuard {
     }
 }
 
-fn not_admitted(net: &Net, peer: IpAddr, why: NotAdmitted) {
-    net.metrics.not_admitted(why.reason());
+fn record_refusal(net: &Net, peer: IpAddr, why: AdmissionError) {
+    net.metrics.record_refusal(why.reason());
     if let Some(suppressed) = net.log_limit.allow() {
         tracing::warn!(%peer, %why, suppressed, "connection refused");
     }

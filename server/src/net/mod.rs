@@ -9,7 +9,6 @@
 //!
 //! `api` decodes and authorizes requests.
 
-mod answers;
 mod close;
 mod config;
 mod connection;
@@ -19,6 +18,7 @@ mod listener;
 mod login;
 mod overrides;
 mod quota;
+mod response_queue;
 mod serve;
 mod writer;
 

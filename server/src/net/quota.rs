@@ -50,12 +50,12 @@ struct Address {
     open: usize,
     budget: Budget,
     window_start: Instant,
-    made_in_window: u32,
+    opened_in_window: u32,
 }
 
 /// The limit that a refused connection exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NotAdmitted {
+pub(super) enum AdmissionError {
     #[error("max.connections is reached")]
     Total,
     #[error("max.connections.per.ip is reached")]
@@ -64,7 +64,7 @@ pub(super) enum NotAdmitted {
     Rate,
 }
 
-impl NotAdmitted {
+impl AdmissionError {
     pub(super) fn reason(self) -> &'static str {
         match self {
             Self::Total => "total",
@@ -102,27 +102,27 @@ impl Quota {
     }
 
     /// Admits a connection unless it exceeds a limit.
-    pub(super) fn admit(self: &Arc<Self>, ip: IpAddr, limits: Limits) -> Result<Admission, NotAdmitted> {
+    pub(super) fn admit(self: &Arc<Self>, ip: IpAddr, limits: Limits) -> Result<Admission, AdmissionError> {
         let ip = ip.to_canonical();
         let now = Instant::now();
         let mut state = self.state();
         if state.open >= limits.all {
-            return Err(NotAdmitted::Total);
+            return Err(AdmissionError::Total);
         }
         if state.addresses.len() >= ADDRESSES_KEPT {
             state.addresses.retain(|_, address| address.open > 0 || now < address.window_start + RATE_WINDOW);
         }
-        let fresh = || Address { open: 0, budget: self.budget.part_of_one(), window_start: now, made_in_window: 0 };
+        let fresh = || Address { open: 0, budget: self.budget.part_of_one(), window_start: now, opened_in_window: 0 };
         let address = state.addresses.entry(ip).or_insert_with(fresh);
         if now >= address.window_start + RATE_WINDOW {
-            (address.window_start, address.made_in_window) = (now, 0);
+            (address.window_start, address.opened_in_window) = (now, 0);
         }
-        address.made_in_window = address.made_in_window.saturating_add(1);
-        if address.made_in_window > self.per_ip_per_s && !ip.is_loopback() {
-            return Err(NotAdmitted::Rate);
+        address.opened_in_window = address.opened_in_window.saturating_add(1);
+        if address.opened_in_window > self.per_ip_per_s && !ip.is_loopback() {
+            return Err(AdmissionError::Rate);
         }
         if address.open >= limits.per_ip {
-            return Err(NotAdmitted::PerIp);
+            return Err(AdmissionError::PerIp);
         }
         address.open += 1;
         let budget = address.budget.clone();
@@ -166,16 +166,16 @@ mod tests {
         let quota = quota();
         let [a, b, c] = [1, 2, 3].map(|last| IpAddr::from([10, 0, 0, last]));
         let held = [quota.admit(a, LIMITS).unwrap(), quota.admit(a, LIMITS).unwrap()];
-        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), NotAdmitted::PerIp);
-        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), NotAdmitted::Rate);
+        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), AdmissionError::PerIp);
+        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), AdmissionError::Rate);
         let others = [quota.admit(b, LIMITS).unwrap(), quota.admit(b, LIMITS).unwrap()];
-        assert_eq!(quota.admit(c, LIMITS).unwrap_err(), NotAdmitted::Total);
+        assert_eq!(quota.admit(c, LIMITS).unwrap_err(), AdmissionError::Total);
         drop((held, others));
-        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), NotAdmitted::Rate);
+        assert_eq!(quota.admit(a, LIMITS).unwrap_err(), AdmissionError::Rate);
         tokio::time::advance(RATE_WINDOW).await;
         let one = quota.admit(a, LIMITS).unwrap();
         // A lowered limit applies immediately.
-        assert_eq!(quota.admit(a, Limits { per_ip: 1, ..LIMITS }).unwrap_err(), NotAdmitted::PerIp);
+        assert_eq!(quota.admit(a, Limits { per_ip: 1, ..LIMITS }).unwrap_err(), AdmissionError::PerIp);
         drop(one);
     }
 
@@ -201,7 +201,7 @@ mod tests {
         }
         let plain = quota.admit("10.0.0.9".parse().unwrap(), LIMITS).unwrap();
         let mapped = quota.admit("::ffff:10.0.0.9".parse().unwrap(), LIMITS).unwrap();
-        assert_eq!(quota.admit("10.0.0.9".parse().unwrap(), LIMITS).unwrap_err(), NotAdmitted::PerIp);
+        assert_eq!(quota.admit("10.0.0.9".parse().unwrap(), LIMITS).unwrap_err(), AdmissionError::PerIp);
         drop((plain, mapped));
     }
 }

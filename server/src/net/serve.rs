@@ -112,7 +112,7 @@ impl NetMetrics {
         }
     }
 
-    pub(super) fn not_admitted(&self, reason: &str) {
+    pub(super) fn record_refusal(&self, reason: &str) {
         let help = "refused connections, by limit";
         self.registry.counter("tidemark_connections_refused_total", help, &[("reason", reason)]).increment();
     }

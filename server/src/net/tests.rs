@@ -21,8 +21,8 @@ use tokio::{
 
 use super::{
     ClientEndpoint, ListenerSecurity,
-    answers::{Answer, Answers, State},
     close::Close,
+    response_queue::{QueuedResponse, ResponseQueue, State},
     writer::Writer,
     *,
 };
@@ -106,7 +106,7 @@ fn long_request(correlation_id: i32, bytes: usize) -> Vec<u8> {
 }
 
 /// Reads the next response and returns its correlation id.
-async fn next_answer(stream: &mut (impl AsyncRead + Unpin)) -> i32 {
+async fn next_response(stream: &mut (impl AsyncRead + Unpin)) -> i32 {
     let len = stream.read_u32().await.unwrap();
     let id = stream.read_i32().await.unwrap();
     let mut rest = vec![0; len as usize - 4];
@@ -138,7 +138,7 @@ async fn in_order(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     };
     let read = async {
         for id in 0..60 {
-            assert_eq!(next_answer(&mut reading).await, id);
+            assert_eq!(next_response(&mut reading).await, id);
         }
     };
     tokio::join!(write, read);
@@ -159,7 +159,7 @@ async fn a_frame_can_arrive_byte_by_byte() {
         stream.write_all(&[byte]).await.unwrap();
         tokio::task::yield_now().await;
     }
-    assert_eq!(next_answer(&mut stream).await, 5);
+    assert_eq!(next_response(&mut stream).await, 5);
 }
 
 #[tokio::test]
@@ -169,7 +169,7 @@ async fn a_long_frame_arrives_whole_and_its_memory_is_given_back() {
     let mut stream = fixture.connect_tcp().await;
     for id in 0..3 {
         stream.write_all(&long_request(id, 3 << 20)).await.unwrap();
-        assert_eq!(next_answer(&mut stream).await, id);
+        assert_eq!(next_response(&mut stream).await, id);
     }
     drop(stream);
     let given_back = async {
@@ -217,7 +217,7 @@ async fn lengths_that_are_only_claimed_take_no_memory_from_others() {
     }
     let mut stream = fixture.connect().await;
     stream.write_all(&long_request(1, 1 << 18)).await.unwrap();
-    assert_eq!(next_answer(&mut stream).await, 1);
+    assert_eq!(next_response(&mut stream).await, 1);
     assert_eq!(fixture.net.metrics.connections.get(), 201);
 }
 
@@ -235,13 +235,13 @@ async fn reading_pauses_while_memory_is_short() {
         let long = long.clone();
         async move {
             second.write_all(&long).await.unwrap();
-            next_answer(&mut second).await
+            next_response(&mut second).await
         }
     });
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert!(!sent.is_finished(), "the second frame waits for the first one's memory");
     first.write_all(&long[half..]).await.unwrap();
-    assert_eq!(next_answer(&mut first).await, 1);
+    assert_eq!(next_response(&mut first).await, 1);
     assert_eq!(sent.await.unwrap(), 1);
 }
 
@@ -257,7 +257,7 @@ async fn idle_and_slow_peers_are_closed_on_time() {
     let mut idle = fixture.connect().await;
     tokio::time::sleep(Duration::from_secs(500)).await;
     idle.write_all(&api_versions(1)).await.unwrap();
-    assert_eq!(next_answer(&mut idle).await, 1);
+    assert_eq!(next_response(&mut idle).await, 1);
     assert!(is_closed(&mut idle).await && fixture.closed("idle"));
     assert_eq!(begin.elapsed().as_secs(), 1100);
 }
@@ -285,7 +285,7 @@ async fn a_peer_that_closed_its_sending_side_still_gets_its_responses() {
     let mut stream = fixture.connect_tcp().await;
     stream.write_all(&[api_versions(1), api_versions(2)].concat()).await.unwrap();
     stream.shutdown().await.unwrap();
-    assert_eq!((next_answer(&mut stream).await, next_answer(&mut stream).await), (1, 2));
+    assert_eq!((next_response(&mut stream).await, next_response(&mut stream).await), (1, 2));
     assert!(is_closed(&mut stream).await);
 }
 
@@ -296,13 +296,13 @@ async fn too_many_connections_are_refused_and_others_stay() {
     let (mut first, mut second) = (fixture.connect_tcp().await, fixture.connect_tcp().await);
     for stream in [&mut first, &mut second] {
         stream.write_all(&api_versions(8)).await.unwrap();
-        assert_eq!(next_answer(stream).await, 8, "in-process connections are not counted");
+        assert_eq!(next_response(stream).await, 8, "in-process connections are not counted");
     }
     let mut third = fixture.connect_tcp().await;
     assert!(is_closed(&mut third).await);
     assert!(fixture.registry.render().contains("tidemark_connections_refused_total{reason=\"per_ip\"} 1\n"));
     first.write_all(&api_versions(9)).await.unwrap();
-    assert_eq!(next_answer(&mut first).await, 9);
+    assert_eq!(next_response(&mut first).await, 9);
 }
 
 #[tokio::test]
@@ -321,12 +321,12 @@ async fn slow_frames_from_one_address_hold_up_no_other() {
     }
     let mut other = fixture.connect_tcp_from("127.0.0.2").await;
     other.write_all(&long).await.unwrap();
-    assert_eq!(timeout(Duration::from_secs(20), next_answer(&mut other)).await.unwrap(), 1);
+    assert_eq!(timeout(Duration::from_secs(20), next_response(&mut other)).await.unwrap(), 1);
     assert!(fixture.net.budget.free_bytes() >= 6 << 20, "one address may use a quarter");
     // The requests get their memory one after another.
     let rest = slow.iter_mut().map(async |stream| {
         stream.write_all(&long[128 << 10..]).await.unwrap();
-        next_answer(stream).await
+        next_response(stream).await
     });
     assert_eq!(futures_util::future::join_all(rest).await, [1; 8]);
 }
@@ -336,7 +336,7 @@ async fn shutdown_ends_listeners_and_connections() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut idle = fixture.connect().await;
     idle.write_all(&api_versions(1)).await.unwrap();
-    assert_eq!(next_answer(&mut idle).await, 1);
+    assert_eq!(next_response(&mut idle).await, 1);
     assert!(!fixture.serving.is_finished());
     fixture.shutdown.send(true).unwrap();
     timeout(Duration::from_secs(20), fixture.serving).await.unwrap().unwrap();
@@ -375,7 +375,7 @@ async fn a_slow_link_delivers_a_long_request_unless_memory_is_short() {
             }
         }
         if comes {
-            assert_eq!(next_answer(&mut stream).await, 1);
+            assert_eq!(next_response(&mut stream).await, 1);
         } else {
             assert!(is_closed(&mut stream).await && fixture.closed("slow_frame"));
         }
@@ -411,7 +411,7 @@ async fn a_response_that_breaks_off_says_which_side_failed() {
     disk.fail(Fault::Read(path.to_owned(), 70_000));
     let close = send(stream).await.unwrap_err();
     assert!(matches!(close, Close::Unreadable { position: 65_537..=70_000, .. }), "{close:?}");
-    disk.mend();
+    disk.clear_faults();
     let (stream, peer) = tokio::io::duplex(1000);
     drop(peer);
     assert!(matches!(send(stream).await, Err(Close::Io(_))));
@@ -419,27 +419,27 @@ async fn a_response_that_breaks_off_says_which_side_failed() {
 
 #[tokio::test]
 async fn ready_responses_behind_one_that_waits_are_held_up_to_a_bound() {
-    let mut answers = Answers::default();
-    let push = |answers: &mut Answers, state| {
+    let mut responses = ResponseQueue::default();
+    let push = |responses: &mut ResponseQueue, state| {
         let header = ReplyHeader { correlation_id: 0, tagged: false };
-        answers.push(Answer { header, api: 0, since: Instant::now(), state, charge: None });
+        responses.push(QueuedResponse { header, api: 0, since: Instant::now(), state, charge: None });
     };
     let (ready, waits) = tokio::sync::oneshot::channel::<()>();
     let waiting = Box::pin(async move { waits.await.map(|()| Reply::default()).map_err(|gone| gone.to_string()) });
-    push(&mut answers, State::Waiting { waiting, exclusive: false });
+    push(&mut responses, State::Waiting { waiting, exclusive: false });
     let mut held = 0;
-    while answers.may_read(128) {
+    while responses.may_read(128) {
         let bytes = vec![0; 300 << 10].into();
-        push(&mut answers, State::Ready(Reply { parts: vec![Part::Bytes(bytes)], ..Reply::default() }));
+        push(&mut responses, State::Ready(Reply { parts: vec![Part::Bytes(bytes)], ..Reply::default() }));
         held += 1;
     }
     assert_eq!(held, 4);
     ready.send(()).unwrap();
     let mut left = 0;
-    while let Some(_answer) = answers.pop_ready().await.unwrap() {
+    while let Some(_response) = responses.pop_ready().await.unwrap() {
         left += 1;
     }
-    assert!(left == 5 && answers.is_empty() && answers.may_read(128));
+    assert!(left == 5 && responses.is_empty() && responses.may_read(128));
 }
 
 #[tokio::test]
@@ -447,8 +447,8 @@ async fn requests_are_counted_by_api() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut stream = fixture.connect().await;
     stream.write_all(&[api_versions(1), api_versions(2)].concat()).await.unwrap();
-    next_answer(&mut stream).await;
-    next_answer(&mut stream).await;
+    next_response(&mut stream).await;
+    next_response(&mut stream).await;
     let text = fixture.registry.render();
     assert!(text.contains("tidemark_requests_total{api=\"ApiVersions\"} 2\n"), "{text}");
     assert!(text.contains("tidemark_request_seconds_count{api=\"ApiVersions\"} 2\n"), "{text}");
@@ -490,7 +490,7 @@ async fn produces_that_wait_for_their_commit_keep_their_place() {
     let fixture = Fixture::new(NetConfig { pipelined_max: 5, ..NetConfig::default() }).await;
     let mut stream = fixture.connect_tcp().await;
     stream.write_all(&create_t()).await.unwrap();
-    assert_eq!(next_answer(&mut stream).await, 0);
+    assert_eq!(next_response(&mut stream).await, 0);
     let mut requests = Vec::new();
     for id in 1..=90 {
         requests.extend(match id % 9 {
@@ -507,7 +507,7 @@ async fn produces_that_wait_for_their_commit_keep_their_place() {
     let write = async { writing.write_all(&requests).await.unwrap() };
     let read = async {
         for id in (1..=90).chain([92]) {
-            assert_eq!(next_answer(&mut reading).await, id);
+            assert_eq!(next_response(&mut reading).await, id);
         }
     };
     tokio::join!(write, read);
@@ -518,10 +518,10 @@ async fn a_long_poll_ends_with_its_peer() {
     let fixture = Fixture::new(NetConfig::default()).await;
     let mut stream = fixture.connect().await;
     stream.write_all(&create_t()).await.unwrap();
-    assert_eq!(next_answer(&mut stream).await, 0);
+    assert_eq!(next_response(&mut stream).await, 0);
     stream.write_all(&fetch_from_t(1, 0, i32::MAX)).await.unwrap();
-    let asked = || fixture.registry.render().contains("tidemark_requests_total{api=\"Fetch\"} 1\n");
-    while !asked() {
+    let requested = || fixture.registry.render().contains("tidemark_requests_total{api=\"Fetch\"} 1\n");
+    while !requested() {
         tokio::task::yield_now().await;
     }
     assert!(!fixture.closed("peer"));

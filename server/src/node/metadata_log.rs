@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::error::StartError;
 use crate::{
     controller::{
-        Committed, MetadataLog, ProposeError, ProposeFuture, Quorum, QuorumReplica, Starting, VoterChange,
+        CommittedRange, MetadataLog, ProposeError, ProposeFuture, Quorum, QuorumReplica, StartFuture, VoterChange,
         VoterChangeFuture,
     },
     log::Log,
@@ -46,7 +46,7 @@ impl MetadataLog for PartitionLog {
             // Without a timeout, a missing quorum would block all other changes.
             let done = tokio::time::timeout(COMMIT_WITHIN, appended?.done()).await;
             let placed = done.map_err(|_| self.unknown())?.map_err(|error| self.refused(&error))?;
-            Ok(Committed { base_offset: placed.base_offset, next_offset: placed.last_offset + 1 })
+            Ok(CommittedRange { base_offset: placed.base_offset, next_offset: placed.last_offset + 1 })
         })
     }
 
@@ -58,7 +58,7 @@ impl MetadataLog for PartitionLog {
         self.partition.size_bytes()
     }
 
-    fn start_at(&self, offset: i64) -> Starting<'_> {
+    fn start_at(&self, offset: i64) -> StartFuture<'_> {
         Box::pin(async move {
             let started = tokio::time::timeout(COMMIT_WITHIN, self.partition.start_at(offset)).await;
             started.map_err(|_| "the records were not committed in time".to_owned())?.map_err(|error| error.to_string())
@@ -87,9 +87,9 @@ impl MetadataLog for PartitionLog {
             _ => self.node_id,
         };
         let standings = self.partition.standings();
-        let replica = |node: &NodeId| match standings.iter().find(|standing| standing.node == *node) {
+        let replica = |node: &NodeId| match standings.iter().find(|progress| progress.node == *node) {
             _ if *node == status.node => here(node.broker()),
-            known => there(*node, known, now_ms),
+            known => remote_replica(*node, known, now_ms),
         };
         let (voters, observers) = (&status.voters, &status.learners);
         let (voters, observers) = (voters.iter().map(replica).collect(), observers.iter().map(replica).collect());
@@ -121,15 +121,16 @@ impl PartitionLog {
 }
 
 /// Describes another replica. Only the leader knows its progress.
-fn there(node: NodeId, known: Option<&MemberProgress>, now_ms: i64) -> QuorumReplica {
+fn remote_replica(node: NodeId, known: Option<&MemberProgress>, now_ms: i64) -> QuorumReplica {
     let at = |age_ms: Option<u64>| age_ms.and_then(|ms| i64::try_from(ms).ok()).map_or(-1, |ms| now_ms - ms);
-    let heard = known.and_then(|standing| standing.contact_ms);
+    let last_contact = known.and_then(|progress| progress.contact_ms);
     // A replica counts as caught up only until its last response, even if nothing was written since.
-    let caught_up = known.and_then(|standing| standing.caught_up_ms).zip(heard).map(|(age, silence)| age.max(silence));
+    let caught_up =
+        known.and_then(|progress| progress.caught_up_ms).zip(last_contact).map(|(age, silence)| age.max(silence));
     QuorumReplica {
         broker_id: node.broker(),
-        log_end_offset: known.and_then(|standing| standing.log_end_offset).unwrap_or(-1),
-        last_fetch_ms: at(heard),
+        log_end_offset: known.and_then(|progress| progress.log_end_offset).unwrap_or(-1),
+        last_fetch_ms: at(last_contact),
         last_caught_up_ms: at(caught_up),
     }
 }
@@ -171,10 +172,10 @@ pub(super) fn deleted_topics(partition: &Partition) -> HashSet<Uuid> {
 /// The log is damaged or has a record of a newer version.
 pub(super) fn replay_all(replica: &Replica) -> Result<Image, StartError> {
     let bounds = |log: &Log| (log.log_start_offset(), log.log_end_offset());
-    let (start, end) = replica.look(bounds).map_err(unreadable)?;
+    let (start, end) = replica.with_log(bounds).map_err(unreadable)?;
     let mut replayed = ReplayState::from(start);
     let read = |offset| {
-        let read = replica.look(|log| log.read(offset, READ_BYTES, true, end)).map_err(unreadable)?;
+        let read = replica.with_log(|log| log.read(offset, READ_BYTES, true, end)).map_err(unreadable)?;
         let mut bytes = Vec::new();
         for slice in read.map_err(unreadable)?.slices {
             let mut piece = vec![0; slice.len];
@@ -292,9 +293,9 @@ mod tests {
     fn a_replica_that_lags_is_reported_with_its_end_and_its_times() {
         let node = NodeId::new(2, 0);
         let last_logged = |caught_up_ms, contact_ms| {
-            let standing = MemberProgress { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };
+            let progress = MemberProgress { node, in_sync: false, log_end_offset: Some(7), caught_up_ms, contact_ms };
             let QuorumReplica { broker_id, log_end_offset, last_fetch_ms, last_caught_up_ms } =
-                there(node, Some(&standing), 10_000);
+                remote_replica(node, Some(&progress), 10_000);
             assert_eq!((broker_id, log_end_offset), (2, 7));
             (last_fetch_ms, last_caught_up_ms)
         };
@@ -302,6 +303,6 @@ mod tests {
         assert_eq!(last_logged(Some(0), Some(4000)), (6000, 6000), "silent since, in a log that nobody wrote to");
         assert_eq!(last_logged(None, Some(10)), (9990, -1));
         let unknown = QuorumReplica { broker_id: 2, log_end_offset: -1, last_fetch_ms: -1, last_caught_up_ms: -1 };
-        assert_eq!(there(node, None, 10_000), unknown);
+        assert_eq!(remote_replica(node, None, 10_000), unknown);
     }
 }

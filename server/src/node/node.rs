@@ -12,7 +12,7 @@ use super::{
     ports::{Ports, advertised_endpoints, reload_keys},
 };
 use crate::{
-    api::{BrokerServices, FetchSessions, Forward, TxnOutside},
+    api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward},
     config::{ClusterConfig, Config},
     controller::{Controller, ControllerConfig, ImageHandle, Registration},
     group::GroupCoordinator,
@@ -63,8 +63,8 @@ impl Node {
         let cluster = match (voters, raft) {
             (Some(config), Some(listener)) => {
                 renew_metadata(&storage, config, &random)?;
-                let seams = (&random, &registry);
-                Some(Cluster::gather(&storage, config, listener, seams, stop.subscribe()).await?)
+                let dependencies = (&random, &registry);
+                Some(Cluster::gather(&storage, config, listener, dependencies, stop.subscribe()).await?)
             }
             _ => None,
         };
@@ -109,9 +109,9 @@ impl Node {
             config: config.api.clone(),
         });
         if let Some(cluster) = &cluster {
-            cluster.take_forwarded(&broker);
+            cluster.serve_forwarded(&broker);
         }
-        broker.transactions.start(TxnOutside::new(&broker), stop.subscribe());
+        broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
         let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
@@ -227,12 +227,12 @@ impl Node {
 /// that the certificate stays valid when other brokers join.
 fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Arc<Storage>, StartError> {
     let tls = config.security.peers.as_ref();
-    let settings = StorageConfig { lone: config.storage.lone && tls.is_none(), ..config.storage.clone() };
+    let settings = StorageConfig { standalone: config.storage.standalone && tls.is_none(), ..config.storage.clone() };
     let storage = Storage::open(disk, &settings, random)?;
-    if let Some(tls) = tls.filter(|_| config.storage.lone && storage.properties().cluster_id.is_empty()) {
+    if let Some(tls) = tls.filter(|_| config.storage.standalone && storage.properties().cluster_id.is_empty()) {
         storage.join_cluster(&tls.name.cluster_id(), &[], storage.properties().incarnation)?;
     }
-    check_certified_id(&storage, tls.filter(|_| !config.storage.lone))?;
+    check_certified_id(&storage, tls.filter(|_| !config.storage.standalone))?;
     Ok(storage)
 }
 

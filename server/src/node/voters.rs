@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The interval at which a member's progress is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl PartitionLog {
     pub(super) async fn change_members(&self, change: VoterChange) -> Result<(), VoterError> {
@@ -23,7 +23,7 @@ impl PartitionLog {
             VoterChange::Add { broker_id, within } => {
                 let node = on(&learners, broker_id).ok_or(VoterError::DoesNotFollow)?;
                 self.caught_up(node, within).await?;
-                self.partition.give_vote(node).await.map_err(refused)
+                self.partition.promote_to_voter(node).await.map_err(refused)
             }
             VoterChange::Remove { broker_id } => {
                 let node = on(&voters, broker_id).ok_or(VoterError::HasNoVote)?;
@@ -34,7 +34,7 @@ impl PartitionLog {
                 if broker_id == self.node_id && self.partition.role().leads() {
                     return Err(self.hand_over(&others).await);
                 }
-                self.partition.take_vote(node).await.map_err(refused)
+                self.partition.demote_to_learner(node).await.map_err(refused)
             }
             VoterChange::Forget { broker_id } => {
                 let gone: Vec<NodeId> = learners.into_iter().filter(|node| node.broker() == broker_id).collect();
@@ -60,7 +60,7 @@ impl PartitionLog {
             if Instant::now() > deadline {
                 return Err(VoterError::NotInTime("it has not caught up".to_owned()));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -59,9 +59,9 @@ impl Budget {
     }
 
     /// Whether enough of the budget is free to keep idle buffers for reuse.
-    pub fn is_calm(&self) -> bool {
-        let calm = |budget: &Self| budget.free.available_permits() > budget.units as usize / 2;
-        calm(self) && self.whole.as_deref().is_none_or(calm)
+    pub fn has_headroom(&self) -> bool {
+        let has_headroom = |budget: &Self| budget.free.available_permits() > budget.units as usize / 2;
+        has_headroom(self) && self.whole.as_deref().is_none_or(has_headroom)
     }
 
     /// The unreserved bytes.
@@ -80,13 +80,13 @@ mod tests {
     async fn a_frame_waits_for_memory_and_an_oversized_one_takes_the_whole_budget() {
         let budget = Budget::new(10 * UNIT_BYTES);
         let first = budget.charge(6 * UNIT_BYTES).await;
-        assert!(!budget.is_calm());
+        assert!(!budget.has_headroom());
         assert!(budget.charge(5 * UNIT_BYTES).now_or_never().is_none());
         drop(first);
         let giant = budget.charge(usize::MAX).await;
         assert_eq!(budget.free_bytes(), 0);
         drop(giant);
-        assert!(budget.is_calm());
+        assert!(budget.has_headroom());
     }
 
     #[tokio::test]
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(budget.free_bytes(), 0, "a frame larger than the budget takes all of it, from any address");
         drop(held);
         let held = one.charge(10 * UNIT_BYTES).await;
-        assert!(!one.is_calm() && other.is_calm() && budget.is_calm());
+        assert!(!one.has_headroom() && other.has_headroom() && budget.has_headroom());
         assert!(one.charge(1).now_or_never().is_none());
         let others = other.charge(10 * UNIT_BYTES).now_or_never();
         assert_eq!(budget.free_bytes(), 20 * UNIT_BYTES);

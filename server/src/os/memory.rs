@@ -13,7 +13,7 @@ pub fn total_bytes() -> u64 {
     limits(&own, Path::new(CGROUPS)).fold(machine, u64::min)
 }
 
-/// The limits of a process's group and of all groups above it (version 2), and that of a container (version 1).
+/// Returns the memory limits of the process's cgroup and its ancestors (cgroup v2), and of a container (cgroup v1).
 fn limits(own: &str, cgroups: &Path) -> impl Iterator<Item = u64> {
     let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
     let groups = Path::new(group).ancestors().map(|group| cgroups.join(group).join("memory.max"));

@@ -25,13 +25,13 @@ pub enum Bug {
     TornTailTrusted,
     /// A member that may have lost votes or entries rejoins under its old id.
     OldIncarnationRejoins,
-    /// A leader goes on in its term after a restart.
+    /// A leader continues in its term after a restart.
     LeaderRestored,
     /// The leader does not resend entries that a follower has lost.
-    LostEntriesNotMended,
+    LostEntriesNotRepaired,
     /// A snapshot takes the log's place before its bytes are synced.
     SnapshotNotSynced,
-    /// A batch that is there already is appended once more.
+    /// A duplicate batch is appended again.
     DuplicateAppended,
     /// The producer state is lost on restart.
     ProducersForgotten,
@@ -41,7 +41,7 @@ pub enum Bug {
     ReadPastHighWatermark,
     /// A new leader reports the end offset before it knows the commit index.
     StaleEnd,
-    /// A client's leader epoch is not looked at.
+    /// A client's leader epoch is not checked.
     EpochNotChecked,
     /// Records of open transactions are taken for committed ones.
     StableEndIgnored,
@@ -60,7 +60,7 @@ impl Bug {
         Self::TornTailTrusted,
         Self::OldIncarnationRejoins,
         Self::LeaderRestored,
-        Self::LostEntriesNotMended,
+        Self::LostEntriesNotRepaired,
         Self::SnapshotNotSynced,
         Self::DuplicateAppended,
         Self::ProducersForgotten,

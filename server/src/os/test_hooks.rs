@@ -9,11 +9,11 @@ use std::{fs, os::unix::fs::FileExt, path::Path, sync::OnceLock};
 
 use super::disk::{CutDisk, SharedDisk};
 
-/// The disk that was asked for, if any.
+/// Returns the test disk that the environment selects, if any.
 pub(super) fn disk(dir: &Path) -> Option<std::io::Result<SharedDisk>> {
-    let asked = std::env::var_os("TIDEMARK_TEST_DISK").is_some_and(|disk| disk == "cut");
+    let requested = std::env::var_os("TIDEMARK_TEST_DISK").is_some_and(|disk| disk == "cut");
     let lies = std::env::var_os("TIDEMARK_TEST_LIES").map(Into::into);
-    asked.then(|| Ok(std::sync::Arc::new(CutDisk::over(dir, lies)?) as SharedDisk))
+    requested.then(|| Ok(std::sync::Arc::new(CutDisk::over(dir, lies)?) as SharedDisk))
 }
 
 /// How far the wall clock is off.

@@ -3,10 +3,10 @@
 use super::{
     min_insync::ReplicationWait,
     validate::RecordErrors,
-    waiters::{CommitError, Committed},
+    waiters::{CommitError, CommitFuture},
 };
 use crate::{
-    log::{ProducerTerms, VerifiedAt},
+    log::{ProducerConditions, VerifiedAt},
     raft::{BatchPosition, Proposal},
 };
 
@@ -57,7 +57,7 @@ pub struct AppendOptions {
     /// Whether the request carries a transactional id.
     pub transactional: bool,
     /// The rules for checking a producer's batches and transaction markers.
-    pub terms: ProducerTerms,
+    pub terms: ProducerConditions,
 }
 
 impl AppendOptions {
@@ -68,7 +68,7 @@ impl AppendOptions {
             origin: AppendOrigin::Client,
             zstd_allowed: true,
             transactional: false,
-            terms: ProducerTerms::default(),
+            terms: ProducerConditions::default(),
         }
     }
 
@@ -84,7 +84,7 @@ impl AppendOptions {
         self
     }
 
-    /// For a batch or a marker of transaction version 2 (KIP-890): see [`ProducerTerms::epoch_bumped`].
+    /// For a batch or a marker of transaction version 2 (KIP-890): see [`ProducerConditions::epoch_bumped`].
     #[must_use]
     pub fn epoch_bumped(mut self) -> Self {
         self.terms.epoch_bumped = true;
@@ -94,7 +94,7 @@ impl AppendOptions {
 
 /// The position of an appended batch. For a duplicate, this is the position of the original.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendResult {
     /// Offset of the batch's first record.
     pub base_offset: i64,
     /// Offset of the batch's last record.
@@ -111,9 +111,9 @@ pub struct Appended {
 #[derive(Debug)]
 pub enum Append {
     /// The batch is in the log of a partition with one replica. With [`AckLevel::All`], it waits for the commit.
-    Placed(Appended, Option<Committed>),
+    Placed(AppendResult, Option<CommitFuture>),
     /// The batch is a duplicate of a committed one. The response waits until enough replicas have this Raft index.
-    Repeated(Appended, Box<ReplicationWait>, u64),
+    Repeated(AppendResult, Box<ReplicationWait>, u64),
     /// The batch was proposed to the partition's Raft group.
     ProposalOutcome(Box<ProposedAppend>),
 }
@@ -127,13 +127,13 @@ pub struct ProposedAppend {
     pub(super) spread: Option<ReplicationWait>,
     /// Milliseconds since 1970 under `message.timestamp.type=LogAppendTime`, else -1.
     pub(super) log_append_time_ms: i64,
-    /// The epoch in which it was proposed.
+    /// The leader epoch in which the batch was proposed.
     pub(super) leader_epoch: i32,
 }
 
 impl Append {
     /// Returns the position of the batch if it is already known.
-    pub fn placed(&self) -> Option<&Appended> {
+    pub fn placed(&self) -> Option<&AppendResult> {
         match self {
             Self::Placed(placed, _) | Self::Repeated(placed, ..) => Some(placed),
             Self::ProposalOutcome(_) => None,
@@ -150,7 +150,7 @@ impl Append {
     /// # Errors
     /// The disk failed or the leadership was lost; it is then unknown whether the batch stays in the log. A batch that
     /// fails a check against an earlier batch is not in the log.
-    pub async fn done(self) -> Result<Appended, AppendError> {
+    pub async fn done(self) -> Result<AppendResult, AppendError> {
         match self {
             Self::Placed(placed, None) => Ok(placed),
             Self::Placed(placed, Some(committed)) => {
@@ -167,7 +167,7 @@ impl Append {
 }
 
 impl ProposedAppend {
-    async fn done(mut self: Box<Self>) -> Result<Appended, AppendError> {
+    async fn done(mut self: Box<Self>) -> Result<AppendResult, AppendError> {
         let appending = match self.acks {
             AckLevel::All => {
                 let (appending, index) = self.proposal.committed_at().await?;
@@ -184,8 +184,8 @@ impl ProposedAppend {
 
 /// Builds the position for the response. A duplicate gets the largest timestamp of the original batch, regardless of
 /// the topic's timestamp type.
-pub(super) fn appended(appending: &BatchPosition, log_append_time_ms: i64, leader_epoch: i32) -> Appended {
-    Appended {
+pub(super) fn appended(appending: &BatchPosition, log_append_time_ms: i64, leader_epoch: i32) -> AppendResult {
+    AppendResult {
         base_offset: appending.base_offset,
         last_offset: appending.last_offset,
         log_append_time_ms: appending.duplicate_of.unwrap_or(log_append_time_ms),
@@ -269,6 +269,6 @@ pub enum AppendError {
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// The disk is full, damaged or has failed, or `tidemark.hold.bytes` is reached: KAFKA_STORAGE_ERROR (56).
-    #[error("storage: {0}")]
+    #[error("the storage failed: {0}")]
     Storage(String),
 }

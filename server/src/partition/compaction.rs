@@ -71,7 +71,7 @@ impl Partitions {
         }
     }
 
-    /// One round over all partitions.
+    /// Compacts every partition that is due.
     pub(super) async fn compact_due(&self, failed: &mut Failed) {
         let now = Instant::now();
         failed.retain(|_, until| *until > now);

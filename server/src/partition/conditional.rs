@@ -10,7 +10,7 @@ use super::{
     partitions::Partitions,
     validate::{invalid, validate},
 };
-use crate::raft::Condition;
+use crate::raft::AppendCondition;
 
 impl Partition {
     /// Validates a batch like a producer's, and appends it with `acks=all` if the log ends at `expected_end`.
@@ -24,7 +24,7 @@ impl Partition {
             validate(batch, Some(header), &self.settings.load(), &AppendOptions::client(AckLevel::All), now_ms)?;
         let needed = self.check_writable(AckLevel::All, validated.batch.len())?;
         validated.header.base_offset = expected_end;
-        self.propose(&validated, Condition::EndsAt(expected_end), (AckLevel::All, needed), now_ms)
+        self.propose(&validated, AppendCondition::EndsAt(expected_end), (AckLevel::All, needed), now_ms)
     }
 
     /// Checks leadership, in-sync replicas, disk space and the hold. Returns how many replicas must have a batch.
@@ -55,7 +55,7 @@ impl Partitions {
         // The metadata log is on the same disk, and exists before the first topic does.
         self.metadata_log().replica.check_free_space(1)?;
         for partition in self.all().iter().filter(|partition| partition.role().leads()) {
-            partition.replica.look(|_| ())?;
+            partition.replica.with_log(|_| ())?;
             partition.check_writable(acks, 0)?;
             let replicas = partition.needed_in_sync(i32::MAX);
             partition.check_in_sync(replicas / 2 + 1)?;

@@ -58,28 +58,28 @@ impl Partitions {
             Some((partition, node))
         });
         let judged = join_all(damaged.map(|(partition, node)| async move {
-            let goes_on = match companion(image, partition.key(), node) {
+            let continues = match companion(image, partition.key(), node) {
                 Some(other) => partition.is_whole_on(other).await,
                 None => partition.has_leader(node),
             };
-            (partition.key(), node, goes_on)
+            (partition.key(), node, continues)
         }));
         let judged = judged.await;
         let mut orphans = HashMap::new();
         let mut replaced = Vec::new();
         let mut before = self.orphans.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for (key, node, goes_on) in judged {
-            if goes_on {
+        for (key, node, continues) in judged {
+            if continues {
                 replaced.push((key.0, key.1, node));
                 continue;
             }
-            let (since, mut told) = before.get(&key).copied().unwrap_or_else(|| (Instant::now(), false));
-            if !told && since.elapsed() > LEADERLESS_TIMEOUT {
-                told = true;
+            let (since, mut logged) = before.get(&key).copied().unwrap_or_else(|| (Instant::now(), false));
+            if !logged && since.elapsed() > LEADERLESS_TIMEOUT {
+                logged = true;
                 tracing::error!(topic_id = %key.0, partition = key.1, %node, "this replica cannot be trusted, and its partition has no leader to copy a replacement from: start the other brokers that hold it; if they cannot be trusted \
                     either, `tidemark cluster recover` shows what survives");
             }
-            orphans.insert(key, (since, told));
+            orphans.insert(key, (since, logged));
         }
         *before = orphans;
         replaced

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use super::{
-    append::{AckLevel, AppendError, AppendOptions, Appended},
+    append::{AckLevel, AppendError, AppendOptions, AppendResult},
     conditional::plain_header,
     fetch::{FetchError, FetchParams},
     partition::Partition,
@@ -92,7 +92,7 @@ impl Partition {
         let (end, now_ms) = (self.log_end_offset(), self.clock.wall_ms());
         timeout(COMMIT_TIMEOUT, self.waiters.committed(end)).await.map_err(|_| AppendError::NotLeader)??;
         let mut params = FetchParams {
-            offset: self.replica.look(|log| log.first_offset_written_since(now_ms - WINDOW_MS))?,
+            offset: self.replica.with_log(|log| log.first_offset_written_since(now_ms - WINDOW_MS))?,
             max_bytes: READ_BYTES,
             min_one: true,
             read_committed: false,
@@ -186,13 +186,13 @@ impl Deduplicator {
         stamps: &[Stamp],
         timestamps: &[i64],
         mut verdicts: Vec<Option<Verdict>>,
-        outcome: Result<Appended, AppendError>,
+        outcome: Result<AppendResult, AppendError>,
     ) -> Result<Vec<Verdict>, AppendError> {
         let table = &mut lock(&self.state).table;
         let new = verdicts.iter_mut().zip(stamps.iter().zip(timestamps)).filter(|(verdict, _)| verdict.is_none());
         for (delta, (verdict, (stamp, timestamp_ms))) in (0..).zip(new) {
             table.finish(stamp);
-            if let Ok(Appended { base_offset, log_append_time_ms, .. }) = outcome {
+            if let Ok(AppendResult { base_offset, log_append_time_ms, .. }) = outcome {
                 let timestamp_ms = if log_append_time_ms >= 0 { log_append_time_ms } else { *timestamp_ms };
                 let position = Position { offset: base_offset + delta, timestamp_ms };
                 table.insert(stamp, position);

@@ -26,7 +26,7 @@ pub enum DeleteRecordsError {
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// KAFKA_STORAGE_ERROR (56).
-    #[error("storage: {0}")]
+    #[error("the storage failed: {0}")]
     Storage(String),
 }
 

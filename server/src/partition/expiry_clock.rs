@@ -21,7 +21,7 @@ const GAP_MS_MAX: i64 = 30 * 24 * HOUR_MS;
 /// may come from the same clock.
 const HOLD_MS: i64 = 24 * HOUR_MS;
 /// The interval between two lookups of the newest record.
-const LOOK_MS: i64 = 60_000;
+const CHECK_INTERVAL_MS: i64 = 60_000;
 
 /// The observed history of a wall clock. The caller supplies all times.
 #[derive(Debug, Default)]
@@ -35,8 +35,8 @@ struct Trust {
 
 impl Trust {
     /// Whether the clock may let anything expire now.
-    fn judge(&mut self, wall_ms: i64, monotonic_ms: i64, newest_record_ms: impl FnOnce() -> i64) -> bool {
-        let (newest_ms, looked_ms) = self.newest;
+    fn evaluate(&mut self, wall_ms: i64, monotonic_ms: i64, newest_record_ms: impl FnOnce() -> i64) -> bool {
+        let (newest_ms, checked_ms) = self.newest;
         let is_far = |newest_ms: i64| newest_ms >= 0 && wall_ms.saturating_sub(newest_ms) > GAP_MS_MAX;
         match self.last.replace((wall_ms, monotonic_ms)) {
             None => {
@@ -53,7 +53,7 @@ impl Trust {
             }
             Some(_) => {
                 self.held_since_ms = self.held_since_ms.filter(|since| monotonic_ms - since < HOLD_MS);
-                if self.held_since_ms.is_none() && monotonic_ms - looked_ms >= LOOK_MS {
+                if self.held_since_ms.is_none() && monotonic_ms - checked_ms >= CHECK_INTERVAL_MS {
                     self.newest = (newest_record_ms(), monotonic_ms);
                 }
             }
@@ -83,11 +83,11 @@ impl Partitions {
         let ExpiryClock { clock, began, trust } = &self.expiry;
         let wall_ms = clock.wall_ms();
         let monotonic_ms = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let newest_of = |partition: &Arc<Partition>| partition.replica.look(Log::newest_timestamp).unwrap_or(-1);
+        let newest_of = |partition: &Arc<Partition>| partition.replica.with_log(Log::newest_timestamp).unwrap_or(-1);
         let newest = || self.all().iter().map(newest_of).max().unwrap_or(-1);
         let mut trust = trust.lock().unwrap_or_else(PoisonError::into_inner);
         let before = trust.held_since_ms;
-        let trusted = trust.judge(wall_ms, monotonic_ms, newest);
+        let trusted = trust.evaluate(wall_ms, monotonic_ms, newest);
         if !trusted && trust.held_since_ms != before {
             let newest_record_ms = trust.newest.0;
             tracing::warn!(
@@ -110,29 +110,29 @@ mod tests {
     #[test]
     fn a_forward_clock_jump_suspends_expiry_for_a_day() {
         let mut trust = Trust::default();
-        assert!(trust.judge(NOW, 0, || NOW - 1000));
-        assert!(trust.judge(NOW + LOOK_MS, LOOK_MS, || NOW));
+        assert!(trust.evaluate(NOW, 0, || NOW - 1000));
+        assert!(trust.evaluate(NOW + CHECK_INTERVAL_MS, CHECK_INTERVAL_MS, || NOW));
         let later = NOW + 10 * YEAR_MS;
         for look in 2..24 * 60 {
-            assert!(!trust.judge(later + look * LOOK_MS, look * LOOK_MS, || later), "{look}");
+            assert!(!trust.evaluate(later + look * CHECK_INTERVAL_MS, look * CHECK_INTERVAL_MS, || later), "{look}");
         }
-        assert!(trust.judge(later + 2 * HOLD_MS, 2 * HOLD_MS, || later));
+        assert!(trust.evaluate(later + 2 * HOLD_MS, 2 * HOLD_MS, || later));
     }
 
     #[test]
     fn a_clock_that_was_behind_its_records_may_come_to_the_present() {
         let mut trust = Trust::default();
-        assert!(trust.judge(0, 0, || NOW), "nothing is old in 1970");
-        assert!(trust.judge(NOW + GAP_MS_MAX, 1000, || NOW));
+        assert!(trust.evaluate(0, 0, || NOW), "nothing is old in 1970");
+        assert!(trust.evaluate(NOW + GAP_MS_MAX, 1000, || NOW));
         let mut trust = Trust::default();
-        assert!(trust.judge(0, 0, || NOW));
-        assert!(!trust.judge(NOW + YEAR_MS, 1000, || NOW), "the clock may not jump far into the future");
+        assert!(trust.evaluate(0, 0, || NOW));
+        assert!(!trust.evaluate(NOW + YEAR_MS, 1000, || NOW), "the clock may not jump far into the future");
     }
 
     #[test]
     fn a_start_far_behind_the_newest_record_is_suspicious() {
-        assert!(!Trust::default().judge(NOW, 0, || NOW - GAP_MS_MAX - 1));
-        assert!(Trust::default().judge(NOW, 0, || NOW - GAP_MS_MAX));
-        assert!(Trust::default().judge(NOW, 0, || -1));
+        assert!(!Trust::default().evaluate(NOW, 0, || NOW - GAP_MS_MAX - 1));
+        assert!(Trust::default().evaluate(NOW, 0, || NOW - GAP_MS_MAX));
+        assert!(Trust::default().evaluate(NOW, 0, || -1));
     }
 }

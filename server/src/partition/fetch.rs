@@ -19,7 +19,7 @@ pub struct FetchParams {
     pub offset: i64,
     /// The size limit. The last batch may be truncated there.
     pub max_bytes: usize,
-    /// Give the first batch whole even when it is larger than `max_bytes`.
+    /// Whether the first batch is returned even if it is larger than `max_bytes`.
     pub min_one: bool,
     /// Stop at the last stable offset instead of the high watermark.
     pub read_committed: bool,
@@ -94,7 +94,7 @@ impl FetchedRecords {
 
 /// One partition's part of a fetch response.
 #[derive(Debug, Clone)]
-pub struct Fetched {
+pub struct FetchResult {
     /// The high watermark. Pass it to [`super::Partition::watch`] to wait for more records.
     pub high_watermark: i64,
     /// No transaction is open below this offset.
@@ -143,7 +143,7 @@ pub enum FetchError {
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// The local log is damaged, or the disk failed: KAFKA_STORAGE_ERROR (56).
-    #[error("storage: {0}")]
+    #[error("the storage failed: {0}")]
     Storage(Arc<str>),
 }
 
@@ -176,18 +176,18 @@ impl Partition {
     ///
     /// # Errors
     /// See [`FetchError`].
-    pub fn fetch_nothing(&self, current_leader_epoch: i32) -> Result<Fetched, FetchError> {
+    pub fn fetch_nothing(&self, current_leader_epoch: i32) -> Result<FetchResult, FetchError> {
         check_fetch_epoch(current_leader_epoch, self.leader_epoch())?;
         let (high_watermark, last_stable_offset) = (self.high_watermark(), self.last_stable_offset());
-        let log_start_offset = self.replica.look(Log::log_start_offset)?;
+        let log_start_offset = self.replica.with_log(Log::log_start_offset)?;
         let records = FetchedRecords::default();
-        Ok(Fetched { high_watermark, last_stable_offset, log_start_offset, aborted: None, records })
+        Ok(FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted: None, records })
     }
 
     /// If `offset` lies in a damaged range, returns the first offset after that range.
     pub fn damaged_until(&self, offset: i64) -> Option<i64> {
         let upper = self.high_watermark();
-        match self.replica.look(|log| log.read(offset, 1, true, upper)) {
+        match self.replica.with_log(|log| log.read(offset, 1, true, upper)) {
             Ok(Err(ReadError::Damaged { to, .. })) => Some(to),
             _ => None,
         }
@@ -197,7 +197,7 @@ impl Partition {
     ///
     /// # Errors
     /// See [`FetchError`].
-    pub fn fetch(&self, params: &FetchParams) -> Result<Fetched, FetchError> {
+    pub fn fetch(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
         let role = self.role();
         if !role.leads() && !params.follower_may_serve {
             return Err(FetchError::NotLeader);
@@ -209,7 +209,7 @@ impl Partition {
         }
         let high_watermark = self.high_watermark();
         // One lock keeps the last stable offset consistent with the aborted transactions.
-        let (last_stable_offset, read, log_start_offset) = self.replica.look(|log| {
+        let (last_stable_offset, read, log_start_offset) = self.replica.with_log(|log| {
             let last_stable_offset = log.last_stable_offset(high_watermark);
             #[cfg(test)]
             let high_watermark = match crate::os::planted::Bug::ReadPastHighWatermark.is_planted() {
@@ -229,14 +229,14 @@ impl Partition {
                 return Err(FetchError::OffsetOutOfRange { log_start_offset, log_end_offset, high_watermark });
             }
             Err(error) => {
-                self.refused_to_read(params.offset, &error);
+                self.report_read_failure(params.offset, &error);
                 return Err(FetchError::Storage(error.to_string().into()));
             }
         };
         let pieces: io::Result<Vec<RecordSlice>> = slices.slices.into_iter().map(record_slice).collect();
         let pieces = pieces.map_err(|error| FetchError::Storage(error.to_string().into()))?;
         let records = FetchedRecords { slices: pieces, bytes: slices.bytes };
-        Ok(Fetched { high_watermark, last_stable_offset, log_start_offset, aborted, records })
+        Ok(FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted, records })
     }
 }
 

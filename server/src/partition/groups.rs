@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{partition::Partition, partitions::Partitions, presence::Presence};
+use super::{partition::Partition, partitions::Partitions, presence::ExpectedReplica};
 use crate::raft::{NodeId, RaftGroupError, RaftGroups, Role};
 
 /// The delay before the start of a Raft group is retried.
@@ -102,10 +102,10 @@ impl Partition {
     async fn start_group(&self, groups: &RaftGroups) -> bool {
         let presence = self.presence();
         let done = match (&*presence, self.role()) {
-            (Presence::Solo, Role::Leader { .. }) => groups.into_solo(&self.replica).await,
+            (ExpectedReplica::Solo, Role::Leader { .. }) => groups.into_solo(&self.replica).await,
             // The replica must become the leader before it can be converted.
-            (Presence::Solo, Role::Follower { .. }) if self.replica.has_group() => return false,
-            (Presence::Member { node, .. }, Role::Solo { .. }) => groups.into_group(&self.replica, *node).await,
+            (ExpectedReplica::Solo, Role::Follower { .. }) if self.replica.has_group() => return false,
+            (ExpectedReplica::Member { node, .. }, Role::Solo { .. }) => groups.into_group(&self.replica, *node).await,
             (_, Role::Solo { .. }) => return true,
             // A replica whose log cannot be read will be replaced.
             _ if self.replica.has_group() || self.replica.has_failed() => return true,
@@ -120,6 +120,6 @@ impl Partition {
             groups.elect_first(&self.replica, leads_first);
         }
         // A Raft group of one is started first, and converted once it has elected its member.
-        *presence != Presence::Solo || matches!(self.role(), Role::Solo { .. })
+        *presence != ExpectedReplica::Solo || matches!(self.role(), Role::Solo { .. })
     }
 }

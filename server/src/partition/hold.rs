@@ -65,7 +65,7 @@ impl Partition {
     pub(super) fn check_hold(&self, hold: &Hold, batch_bytes: usize) -> Result<(), AppendError> {
         let mirrored = hold.mirrored_offset(self.partition_index());
         let allowed = hold.bytes_max.saturating_sub(batch_bytes as u64);
-        if hold.when_full == WhenFull::Refuse && self.replica.look(|log| log.exceeds_from(mirrored, allowed))? {
+        if hold.when_full == WhenFull::Refuse && self.replica.with_log(|log| log.exceeds_from(mirrored, allowed))? {
             return Err(AppendError::Storage(format!(
                 "the records from offset {mirrored} on are not mirrored yet and have reached tidemark.hold.bytes={}; \
                  check the mirror, raise the limit, or set tidemark.hold.full=drop-oldest",
@@ -85,7 +85,7 @@ impl Partition {
 
     /// Returns the first offset that retention and compaction must keep, or `i64::MAX` without a hold.
     pub(super) fn first_held_offset(&self) -> i64 {
-        let first = |hold: &Hold| self.replica.look(|log| hold.first_held_offset(log, self.partition_index()));
+        let first = |hold: &Hold| self.replica.with_log(|log| hold.first_held_offset(log, self.partition_index()));
         self.settings.load().hold.as_ref().map_or(i64::MAX, |hold| first(hold).unwrap_or(0))
     }
 
@@ -94,7 +94,7 @@ impl Partition {
     pub(super) fn first_held_index(&self) -> Option<u64> {
         match self.first_held_offset() {
             i64::MAX => Some(u64::MAX),
-            offset => self.replica.look(|log| log.first_index_of_segment_at(offset)).ok().flatten(),
+            offset => self.replica.with_log(|log| log.first_index_of_segment_at(offset)).ok().flatten(),
         }
     }
 }

@@ -191,7 +191,7 @@ impl Partition {
 
     /// Records which members have all committed records. The time at which a member last caught up comes from these
     /// calls.
-    pub fn look_at_members(&self) {
+    pub fn update_caught_up_times(&self) {
         if let Some(groups) = self.groups.get() {
             // This fails on a follower, which has nothing to record.
             let _ = groups.in_sync(&self.replica, self.lag_ms_max);
@@ -250,16 +250,16 @@ impl Partition {
     ///
     /// # Errors
     /// This broker is not the leader, or the change timed out.
-    pub async fn give_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
-        self.groups.get().ok_or(RaftGroupError::NotRunning)?.give_vote(&self.replica, node).await
+    pub async fn promote_to_voter(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        self.groups.get().ok_or(RaftGroupError::NotRunning)?.promote_to_voter(&self.replica, node).await
     }
 
     /// Demotes a voter to a learner.
     ///
     /// # Errors
     /// This broker is not the leader, or the change timed out.
-    pub async fn take_vote(&self, node: NodeId) -> Result<(), RaftGroupError> {
-        self.groups.get().ok_or(RaftGroupError::NotRunning)?.take_vote(&self.replica, node).await
+    pub async fn demote_to_learner(&self, node: NodeId) -> Result<(), RaftGroupError> {
+        self.groups.get().ok_or(RaftGroupError::NotRunning)?.demote_to_learner(&self.replica, node).await
     }
 
     /// Removes learners.

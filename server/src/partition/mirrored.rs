@@ -18,7 +18,7 @@ use super::{
     settings::PartitionSettings,
     validate::{PACKED_RECORDS_MAX, ValidatedBatch, invalid},
 };
-use crate::raft::Condition;
+use crate::raft::AppendCondition;
 
 impl Partition {
     /// Appends whole batches at their own offsets, if the log ends at `expected_end` and the first batch starts there
@@ -41,7 +41,7 @@ impl Partition {
         let now_ms = self.clock.wall_ms();
         let (mut end, mut appended) = (expected_end, Vec::with_capacity(batches.len()));
         for batch in &batches {
-            appended.push(self.propose(batch, Condition::EndsAt(end), (AckLevel::All, needed), now_ms)?);
+            appended.push(self.propose(batch, AppendCondition::EndsAt(end), (AckLevel::All, needed), now_ms)?);
             end = batch.header.next_offset();
         }
         Ok(appended)
@@ -56,7 +56,7 @@ impl Partition {
         if !role.leads() {
             return Err(AppendError::NotLeader);
         }
-        let end = self.replica.look(crate::log::Log::log_end_offset)?;
+        let end = self.replica.with_log(crate::log::Log::log_end_offset)?;
         self.waiters.committed(end).await?;
         // Another leader may have committed other records at these offsets.
         if self.role().epoch() == role.epoch() { Ok(end) } else { Err(AppendError::NotLeader) }

@@ -43,18 +43,18 @@ mod waiters;
 #[cfg(test)]
 mod tests;
 
-pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, Appended, ProposedAppend};
+pub use append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, AppendResult, ProposedAppend};
 pub use compaction::CleanerConfig;
 pub use damaged::renew_metadata;
 pub use dedup::Deduplicator;
 pub use delete_records::{DeleteRecordsError, DeletedRecords};
-pub use fetch::{FetchError, FetchParams, Fetched, FetchedRecords, RecordSlice};
+pub use fetch::{FetchError, FetchParams, FetchResult, FetchedRecords, RecordSlice};
 pub use leadership::{Follower, Leadership};
 pub use offsets::{FoundOffset, OffsetError, OffsetSpec};
 pub use partition::{Partition, ProducerDescription};
 pub use partitions::{LogDir, METADATA_LOG, PartitionSize, Partitions, PartitionsConfig};
 pub use settings::{CompressionSetting, PartitionSettings};
 pub use validate::RecordErrors;
-pub use waiters::{CommitError, Committed, FetchWaiter};
+pub use waiters::{CommitError, CommitFuture, FetchWaiter};
 
-pub use crate::log::{ProducerTerms, VerifiedAt};
+pub use crate::log::{ProducerConditions, VerifiedAt};

@@ -76,7 +76,7 @@ pub enum OffsetError {
     #[error("this broker does not lead the partition")]
     NotLeader,
     /// KAFKA_STORAGE_ERROR (56).
-    #[error("storage: {0}")]
+    #[error("the storage failed: {0}")]
     Storage(String),
 }
 
@@ -99,7 +99,7 @@ impl Partition {
         match spec {
             OffsetSpec::Latest if lags => Err(OffsetError::OffsetNotAvailable),
             OffsetSpec::Latest => Ok(FoundOffset { offset: upper, timestamp: -1, leader_epoch: self.leader_epoch() }),
-            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => Ok(self.replica.look(|log| {
+            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => Ok(self.replica.with_log(|log| {
                 let offset = log.log_start_offset();
                 FoundOffset { offset, timestamp: -1, leader_epoch: log.epoch_at(offset) }
             })?),
@@ -107,8 +107,8 @@ impl Partition {
             OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_) if lags => {
                 // Records above the high watermark may be committed too, so only a result below it is certain.
                 let found = self.by_time(spec, i64::MAX)?;
-                let sure = (0..upper).contains(&found.offset);
-                if sure { Ok(found) } else { Err(OffsetError::OffsetNotAvailable) }
+                let is_visible = (0..upper).contains(&found.offset);
+                if is_visible { Ok(found) } else { Err(OffsetError::OffsetNotAvailable) }
             }
             OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_) => {
                 // As in Kafka, a record after the start of an open transaction is not returned, and no other record
@@ -120,12 +120,12 @@ impl Partition {
     }
 
     fn by_time(&self, spec: OffsetSpec, upper: i64) -> Result<FoundOffset, OffsetError> {
-        let read = self.replica.look(|log| match spec {
+        let read = self.replica.with_log(|log| match spec {
             OffsetSpec::Timestamp(target) => log.offset_for_timestamp(target, upper),
             _ => log.max_timestamp_offset(upper),
         })?;
         if let Err(error @ ReadError::Damaged { from, .. }) = &read {
-            self.refused_to_read(*from, error);
+            self.report_read_failure(*from, error);
         }
         found(read)
     }
@@ -133,7 +133,7 @@ impl Partition {
     /// Returns the high watermark, and whether clients may have seen a higher one from the previous leader (KIP-207).
     fn committed_in_epoch(&self) -> Result<(i64, bool), OffsetError> {
         let start = match self.role() {
-            Role::Leader { epoch } => self.replica.look(|log| log.epoch_start(epoch))?,
+            Role::Leader { epoch } => self.replica.with_log(|log| log.epoch_start(epoch))?,
             _ => 0,
         };
         // Read the high watermark once, and last. An older value that is reported as current would make offsets go
@@ -148,7 +148,7 @@ impl Partition {
     /// See [`OffsetError`].
     pub fn end_offset_for_epoch(&self, epoch: i32, current_leader_epoch: i32) -> Result<(i32, i64), OffsetError> {
         self.check_offset_epoch(current_leader_epoch)?;
-        Ok(self.replica.look(|log| log.end_offset_for_epoch(epoch))?.unwrap_or((-1, -1)))
+        Ok(self.replica.with_log(|log| log.end_offset_for_epoch(epoch))?.unwrap_or((-1, -1)))
     }
 
     fn check_offset_epoch(&self, claimed: i32) -> Result<(), OffsetError> {

@@ -13,7 +13,7 @@ use super::{
     dedup::DedupSlot,
     leadership::LeadershipCache,
     partitions::PartitionsConfig,
-    presence::Presence,
+    presence::ExpectedReplica,
     reassignment::ReassignmentTarget,
     settings::PartitionSettings,
     validate::{ValidatedBatch, validate},
@@ -22,7 +22,7 @@ use super::{
 use crate::{
     log::{SequenceError, VerifiedAt},
     os::clock::Clock,
-    raft::{Condition, ProposalOutcome, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
+    raft::{AppendCondition, ProposalOutcome, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
 };
 
 /// A producer's state on a partition (DescribeProducers).
@@ -30,7 +30,7 @@ use crate::{
 pub struct ProducerDescription {
     /// Producer id.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
     /// Sequence of its last record; -1 if none.
     pub last_sequence: i32,
@@ -56,7 +56,7 @@ pub struct Partition {
     pub(super) lag_ms_max: u64,
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
     /// The kind of replica that the metadata requires here.
-    presence: ArcSwap<Presence>,
+    presence: ArcSwap<ExpectedReplica>,
     pub(super) leadership_cache: LeadershipCache,
     pub(super) dedup: DedupSlot,
     pub(super) reassignment: ReassignmentTarget,
@@ -95,7 +95,7 @@ impl Partition {
             broker_id,
             lag_ms_max,
             groups,
-            presence: ArcSwap::from_pointee(Presence::Solo),
+            presence: ArcSwap::from_pointee(ExpectedReplica::Solo),
             leadership_cache: LeadershipCache::default(),
             dedup: DedupSlot::default(),
             reassignment: ReassignmentTarget::default(),
@@ -104,12 +104,12 @@ impl Partition {
     }
 
     /// Returns whether the replica is the one that the metadata expects.
-    pub(super) fn is(&self, presence: &Presence) -> bool {
+    pub(super) fn is(&self, presence: &ExpectedReplica) -> bool {
         presence.fits(&self.replica)
     }
 
     /// Records the kind of replica that is required. Returns false if this replica cannot become that.
-    pub(super) fn becomes(&self, presence: &Presence) -> bool {
+    pub(super) fn becomes(&self, presence: &ExpectedReplica) -> bool {
         let can = presence.fits(&self.replica) || presence.follows(&self.replica);
         if can {
             self.presence.store(Arc::new(presence.clone()));
@@ -117,7 +117,7 @@ impl Partition {
         can
     }
 
-    pub(super) fn presence(&self) -> Arc<Presence> {
+    pub(super) fn presence(&self) -> Arc<ExpectedReplica> {
         self.presence.load_full()
     }
 
@@ -158,8 +158,8 @@ impl Partition {
             }
         }
         let condition = match options.origin {
-            AppendOrigin::Client => Condition::Follows(options.terms),
-            AppendOrigin::Coordinator => Condition::Decided(options.terms),
+            AppendOrigin::Client => AppendCondition::Follows(options.terms),
+            AppendOrigin::Coordinator => AppendCondition::Decided(options.terms),
         };
         self.propose(&validated, condition, (acks, needed), now_ms)
     }
@@ -167,7 +167,7 @@ impl Partition {
     pub(super) fn propose(
         &self,
         validated: &ValidatedBatch,
-        condition: Condition,
+        condition: AppendCondition,
         (acks, needed): (AckLevel, usize),
         now_ms: i64,
     ) -> Result<Append, AppendError> {
@@ -177,7 +177,7 @@ impl Partition {
             ProposalOutcome::Appended(appending) => {
                 let placed = appended(&appending, log_append_time_ms, leader_epoch);
                 if let Some(spread) = self.spread(needed) {
-                    let last_index = self.replica.look(|log| log.next_index().saturating_sub(1))?;
+                    let last_index = self.replica.with_log(|log| log.next_index().saturating_sub(1))?;
                     return Ok(Append::Repeated(placed, Box::new(spread), last_index));
                 }
                 let committed = (acks == AckLevel::All).then(|| self.waiters.committed(appending.last_offset + 1));
@@ -196,8 +196,8 @@ impl Partition {
         })
     }
 
-    /// Lets `waiter` count what becomes visible from now on. `seen` is the [`super::Fetched::high_watermark`] of the read
-    /// that found too little: if more is visible already, the waiter fires at once.
+    /// Lets `waiter` count what becomes visible from now on. `seen` is the [`super::FetchResult::high_watermark`] of
+    /// the read that found too little: if more is visible already, the waiter fires at once.
     pub fn watch(&self, waiter: &Arc<FetchWaiter>, seen: i64) {
         self.waiters.watch(waiter, seen, WaitCondition::Bytes);
     }
@@ -216,7 +216,7 @@ impl Partition {
     /// Returns the offset below which no transaction is open.
     pub fn last_stable_offset(&self) -> i64 {
         let high_watermark = self.high_watermark();
-        self.replica.look(|log| log.last_stable_offset(high_watermark)).unwrap_or(high_watermark)
+        self.replica.with_log(|log| log.last_stable_offset(high_watermark)).unwrap_or(high_watermark)
     }
 
     /// Returns a token if the coordinator must confirm that the producer's transaction includes this partition, or
@@ -227,7 +227,8 @@ impl Partition {
     /// [`AppendError::InvalidProducerEpoch`]: the batch will be refused regardless of the coordinator's response.
     pub fn verify_transaction(&self, producer_id: i64, producer_epoch: i16) -> Result<Option<VerifiedAt>, AppendError> {
         // If the replica has no log, the append reports that.
-        let found = self.replica.look(|log| log.verify_transaction(producer_id, producer_epoch)).unwrap_or(Ok(None));
+        let found =
+            self.replica.with_log(|log| log.verify_transaction(producer_id, producer_epoch)).unwrap_or(Ok(None));
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
@@ -243,12 +244,12 @@ impl Partition {
 
     /// Returns the first offset in the log.
     pub fn log_start_offset(&self) -> i64 {
-        self.replica.look(crate::log::Log::log_start_offset).unwrap_or(-1)
+        self.replica.with_log(crate::log::Log::log_start_offset).unwrap_or(-1)
     }
 
     /// Offset after the last record, committed or not.
     pub fn log_end_offset(&self) -> i64 {
-        self.replica.look(crate::log::Log::log_end_offset).unwrap_or(-1)
+        self.replica.with_log(crate::log::Log::log_end_offset).unwrap_or(-1)
     }
 
     /// Returns the role of this broker's replica.
@@ -263,7 +264,7 @@ impl Partition {
 
     /// Bytes of all segments.
     pub fn size_bytes(&self) -> u64 {
-        self.replica.look(crate::log::Log::size_bytes).unwrap_or(0)
+        self.replica.with_log(crate::log::Log::size_bytes).unwrap_or(0)
     }
 
     /// `max.message.bytes`.
@@ -288,7 +289,7 @@ impl Partition {
 
     /// Producers with state here, by id.
     pub fn producers(&self) -> Vec<ProducerDescription> {
-        let producers = self.replica.look(crate::log::Log::producers).unwrap_or_default();
+        let producers = self.replica.with_log(crate::log::Log::producers).unwrap_or_default();
         let describe = |known: crate::log::ProducerInfo| ProducerDescription {
             producer_id: known.producer_id,
             producer_epoch: known.producer_epoch,

@@ -15,7 +15,7 @@ use super::{
     damaged::Orphans,
     expiry_clock::ExpiryClock,
     partition::{Partition, Shared},
-    presence::{Begin, Presence},
+    presence::{ExpectedReplica, LogOrigin},
     settings::PartitionSettings,
 };
 use crate::{
@@ -82,7 +82,7 @@ type ByTopic = HashMap<Uuid, BTreeMap<i32, Arc<Partition>>>;
 /// A partition that could not be created yet: the disk is full, there are no file descriptors, or the old directory is
 /// still being deleted.
 #[derive(Debug, Clone)]
-struct Missing {
+struct MissingPartition {
     topic: Arc<Topic>,
     settings: Arc<PartitionSettings>,
 }
@@ -107,7 +107,7 @@ pub struct Partitions {
     recovered: RwLock<HashMap<ReplicaKey, Arc<Replica>>>,
     /// The partitions that could not be created yet. This lock is held while partitions are created, configured or
     /// deleted, and is taken before any other lock of this struct.
-    missing: Mutex<HashMap<ReplicaKey, Missing>>,
+    missing: Mutex<HashMap<ReplicaKey, MissingPartition>>,
     /// The replicas whose files are deleted when their Raft group has stopped. They keep their directories until then.
     pub(super) to_delete: Mutex<Vec<Arc<Partition>>>,
     /// Notified when Raft groups must be started or stopped.
@@ -200,7 +200,7 @@ impl Partitions {
     fn has_place(&self, image: &Image, (topic_id, index): ReplicaKey) -> bool {
         let place = usize::try_from(index).unwrap_or(usize::MAX);
         let info = image.topic_by_id(topic_id).and_then(|topic| topic.partitions.get(place));
-        info.is_some_and(|info| Presence::of(info, self.config.node_id) != Presence::Absent)
+        info.is_some_and(|info| ExpectedReplica::of(info, self.config.node_id) != ExpectedReplica::Absent)
     }
 
     /// Deletes, creates and configures partitions after a metadata change. A disk error is logged, and the partition is
@@ -229,7 +229,7 @@ impl Partitions {
                 if self.follow(topic, index, info, &settings, &mut cached) {
                     missing.remove(&key);
                 } else {
-                    missing.insert(key, Missing { topic: topic.clone(), settings: settings.clone() });
+                    missing.insert(key, MissingPartition { topic: topic.clone(), settings: settings.clone() });
                 }
             }
         }
@@ -242,14 +242,14 @@ impl Partitions {
     pub(super) fn make_missing(&self) {
         let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut cached = Vec::new();
-        missing.retain(|(_, index), Missing { topic, settings }| {
+        missing.retain(|(_, index), MissingPartition { topic, settings }| {
             let place = usize::try_from(*index).unwrap_or(usize::MAX);
             let Some(info) = topic.partitions.get(place) else { return false };
-            let made = self.follow(topic, *index, info, settings, &mut cached);
-            if made {
+            let created = self.follow(topic, *index, info, settings, &mut cached);
+            if created {
                 tracing::info!(topic = topic.name, partition = *index, "created the partition after a retry");
             }
-            !made
+            !created
         });
         if !cached.is_empty() {
             self.set_write_caching(&cached, true);
@@ -280,7 +280,7 @@ impl Partitions {
         settings: &Arc<PartitionSettings>,
         cached: &mut Vec<Arc<Replica>>,
     ) -> bool {
-        let presence = Presence::of(info, self.config.node_id);
+        let presence = ExpectedReplica::of(info, self.config.node_id);
         if let Some(known) = self.get(topic.id, index).filter(|known| !known.is(&presence)) {
             if known.becomes(&presence) {
                 self.presence_changed.notify_one();
@@ -289,7 +289,7 @@ impl Partitions {
             }
         }
         let partition = match self.get(topic.id, index) {
-            None if presence == Presence::Absent => return true,
+            None if presence == ExpectedReplica::Absent => return true,
             // The previous replica in this directory is still being deleted.
             None if self.is_deleting(&dir_name(topic, index)) => return false,
             Some(known) => {
@@ -297,9 +297,9 @@ impl Partitions {
                 known
             }
             None => match self.make(topic, index, &presence, settings) {
-                Ok(Some(made)) => {
-                    made.replica.lead_above(info.leader_epoch);
-                    made
+                Ok(Some(created)) => {
+                    created.replica.lead_above(info.leader_epoch);
+                    created
                 }
                 Ok(None) => return true,
                 Err(error) => {
@@ -326,7 +326,7 @@ impl Partitions {
         &self,
         topic: &Topic,
         index: i32,
-        presence: &Presence,
+        presence: &ExpectedReplica,
         settings: &Arc<PartitionSettings>,
     ) -> Result<Option<Arc<Partition>>, StorageError> {
         let key = (topic.id, index);
@@ -345,13 +345,13 @@ impl Partitions {
         };
         let (roles, groups) = (self.roles.clone(), Arc::clone(&self.groups));
         let shared = Shared { clock: self.clock.clone(), roles, groups, config: &self.config };
-        if let (Presence::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
+        if let (ExpectedReplica::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
             replica.set_unreadable_member(*node);
         }
         let partition = Arc::new(Partition::new(key, replica, settings.clone(), shared));
         partition.becomes(presence);
         self.write().entry(topic.id).or_default().insert(index, partition.clone());
-        if matches!(presence, Presence::Member { .. }) {
+        if matches!(presence, ExpectedReplica::Member { .. }) {
             self.presence_changed.notify_one();
         }
         Ok(Some(partition))
@@ -361,20 +361,22 @@ impl Partitions {
         &self,
         key: ReplicaKey,
         name: &str,
-        presence: &Presence,
+        presence: &ExpectedReplica,
         settings: &PartitionSettings,
     ) -> Result<Option<Arc<Replica>>, StorageError> {
         let kind = match presence {
-            Presence::Absent => return Ok(None),
-            Presence::Solo if settings.volatile => {
+            ExpectedReplica::Absent => return Ok(None),
+            ExpectedReplica::Solo if settings.volatile => {
                 return self.storage.create_volatile_replica(key, settings.log).map(Some);
             }
-            Presence::Solo => ReplicaKind::Solo,
-            Presence::Member { begin: Begin::Never, .. } => return Ok(None),
+            ExpectedReplica::Solo => ReplicaKind::Solo,
+            ExpectedReplica::Member { begin: LogOrigin::Never, .. } => return Ok(None),
             // A single replica that was lost before others joined it starts with an empty log.
-            Presence::Member { begin: Begin::Converted, .. } => ReplicaKind::Solo,
-            Presence::Member { node, begin: Begin::Voters(voters) } => ReplicaKind::Voter { node: *node, voters },
-            Presence::Member { node, begin: Begin::Filled } => ReplicaKind::Learner { node: *node },
+            ExpectedReplica::Member { begin: LogOrigin::Converted, .. } => ReplicaKind::Solo,
+            ExpectedReplica::Member { node, begin: LogOrigin::Voters(voters) } => {
+                ReplicaKind::Voter { node: *node, voters }
+            }
+            ExpectedReplica::Member { node, begin: LogOrigin::Filled } => ReplicaKind::Learner { node: *node },
         };
         self.storage.create_replica(key, name, settings.log, kind).map(Some)
     }

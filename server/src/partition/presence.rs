@@ -7,7 +7,7 @@ use crate::{
 
 /// The replica that a broker must have.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum ExpectedReplica {
     /// No replica.
     Absent,
     /// The only replica.
@@ -17,13 +17,13 @@ pub(super) enum Presence {
         /// The member's id.
         node: NodeId,
         /// How its log is created if it does not exist.
-        begin: Begin,
+        begin: LogOrigin,
     },
 }
 
 /// How a member's log is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Begin {
+pub(super) enum LogOrigin {
     /// As part of a new Raft group with these voters. The first of them is the initial leader.
     Voters(Vec<NodeId>),
     /// Empty; the leader of the Raft group fills it.
@@ -34,7 +34,7 @@ pub(super) enum Begin {
     Never,
 }
 
-impl Presence {
+impl ExpectedReplica {
     /// Returns the replica that a broker must have of a partition.
     pub fn of(info: &PartitionInfo, broker_id: i32) -> Self {
         let Some(own) = info.replica_on(broker_id) else { return Self::Absent };
@@ -43,17 +43,17 @@ impl Presence {
         }
         let begin = if info.replicas == [own] {
             // This applies even if the replica is to leave, because only it can fill the new ones.
-            Begin::Converted
+            LogOrigin::Converted
         } else if info.wanted_on(broker_id).is_none() {
-            Begin::Never
+            LogOrigin::Never
         } else if info.leader_epoch < 0 && info.target.is_none() && info.replicas.contains(&own) {
             let mut voters: Vec<NodeId> = info.replicas.iter().copied().map(NodeId::from).collect();
             // `false` sorts first, which puts the leader at the front.
             voters.sort_by_key(|voter| voter.broker() != info.leader);
-            Begin::Voters(voters)
+            LogOrigin::Voters(voters)
         } else {
             // Once there is a leader, the current members may differ from the initial voters.
-            Begin::Filled
+            LogOrigin::Filled
         };
         Self::Member { node: own.into(), begin }
     }
@@ -70,14 +70,17 @@ impl Presence {
     /// For a member of a new Raft group, returns whether it is the initial leader.
     pub fn leads_first(&self) -> Option<bool> {
         match self {
-            Self::Member { node, begin: Begin::Voters(voters) } => Some(voters.first() == Some(node)),
+            Self::Member { node, begin: LogOrigin::Voters(voters) } => Some(voters.first() == Some(node)),
             _ => None,
         }
     }
 
     /// Returns whether the replica can be converted and keep its log: from a single replica to a member, or back.
     pub fn follows(&self, replica: &Replica) -> bool {
-        matches!((self, replica.node()), (Self::Member { begin: Begin::Converted, .. }, None) | (Self::Solo, Some(_)))
+        matches!(
+            (self, replica.node()),
+            (Self::Member { begin: LogOrigin::Converted, .. }, None) | (Self::Solo, Some(_))
+        )
     }
 }
 
@@ -86,37 +89,48 @@ mod tests {
     use super::*;
     use crate::metadata::{self, first_replicas};
 
-    fn member(id: i32, incarnation: u32, begin: Begin) -> Presence {
-        Presence::Member { node: NodeId::new(id, incarnation), begin }
+    fn member(id: i32, incarnation: u32, begin: LogOrigin) -> ExpectedReplica {
+        ExpectedReplica::Member { node: NodeId::new(id, incarnation), begin }
     }
 
     #[test]
     fn only_multiple_replicas_form_a_raft_group() {
         let mut solo = PartitionInfo::new(first_replicas(&[1]));
-        assert_eq!((Presence::of(&solo, 1), Presence::of(&solo, 2)), (Presence::Solo, Presence::Absent));
+        assert_eq!(
+            (ExpectedReplica::of(&solo, 1), ExpectedReplica::of(&solo, 2)),
+            (ExpectedReplica::Solo, ExpectedReplica::Absent)
+        );
         solo.target = Some(vec![metadata::Replica::new(1, 0), metadata::Replica::new(2, 1)]);
-        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "the log becomes that of a Raft group");
-        assert_eq!(Presence::of(&solo, 2), member(2, 1, Begin::Filled));
+        assert_eq!(
+            ExpectedReplica::of(&solo, 1),
+            member(1, 0, LogOrigin::Converted),
+            "the log becomes that of a Raft group"
+        );
+        assert_eq!(ExpectedReplica::of(&solo, 2), member(2, 1, LogOrigin::Filled));
         solo.target = Some(vec![metadata::Replica::new(2, 1)]);
-        assert_eq!(Presence::of(&solo, 1), member(1, 0, Begin::Converted), "a move goes through a Raft group");
-        assert_eq!(Presence::of(&solo, 2), member(2, 1, Begin::Filled));
+        assert_eq!(
+            ExpectedReplica::of(&solo, 1),
+            member(1, 0, LogOrigin::Converted),
+            "a move goes through a Raft group"
+        );
+        assert_eq!(ExpectedReplica::of(&solo, 2), member(2, 1, LogOrigin::Filled));
         let mut group = PartitionInfo::new(first_replicas(&[1, 2, 3]));
         let voters = [1, 2, 3].map(|id| NodeId::new(id, 0)).to_vec();
-        assert_eq!(Presence::of(&group, 2), member(2, 0, Begin::Voters(voters)));
-        assert_eq!([1, 2].map(|id| Presence::of(&group, id).leads_first()), [Some(true), Some(false)]);
+        assert_eq!(ExpectedReplica::of(&group, 2), member(2, 0, LogOrigin::Voters(voters)));
+        assert_eq!([1, 2].map(|id| ExpectedReplica::of(&group, id).leads_first()), [Some(true), Some(false)]);
         group.leader = 2;
-        assert_eq!([1, 2].map(|id| Presence::of(&group, id).leads_first()), [Some(false), Some(true)]);
+        assert_eq!([1, 2].map(|id| ExpectedReplica::of(&group, id).leads_first()), [Some(false), Some(true)]);
         group.leader_epoch = 4;
         assert_eq!(
-            Presence::of(&group, 2),
-            member(2, 0, Begin::Filled),
+            ExpectedReplica::of(&group, 2),
+            member(2, 0, LogOrigin::Filled),
             "the leader fills a replica that is added later"
         );
         group.target = Some(vec![metadata::Replica::new(1, 0), metadata::Replica::new(4, 1)]);
-        assert_eq!(Presence::of(&group, 4), member(4, 1, Begin::Filled));
+        assert_eq!(ExpectedReplica::of(&group, 4), member(4, 1, LogOrigin::Filled));
         assert_eq!(
-            Presence::of(&group, 2),
-            member(2, 0, Begin::Never),
+            ExpectedReplica::of(&group, 2),
+            member(2, 0, LogOrigin::Never),
             "an existing replica stays until its removal is complete"
         );
     }

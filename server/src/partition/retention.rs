@@ -58,7 +58,7 @@ impl Partition {
         if !self.role().leads() {
             return;
         }
-        let expired = self.replica.look(|log| log.expired_log_start(now_ms.unwrap_or(i64::MIN)));
+        let expired = self.replica.with_log(|log| log.expired_log_start(now_ms.unwrap_or(i64::MIN)));
         // Nothing is deleted if the replica has no log or a segment cannot be read.
         let Ok(Ok(Some(start))) = expired else { return };
         let start = start.min(self.high_watermark()).min(self.first_held_offset());

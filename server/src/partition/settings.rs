@@ -181,9 +181,9 @@ mod tests {
             ("min.cleanable.dirty.ratio", "0.25"),
             ("delete.retention.ms", "7000"),
         ]);
-        let told =
+        let expected =
             CompactionConfig { min_lag_ms: 1000, max_lag_ms: 60_000, min_dirty_ratio: 0.25, delete_retention_ms: 7000 };
-        assert_eq!(compacted.compaction, Some(told));
+        assert_eq!(compacted.compaction, Some(expected));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Partitions over a real journal and a simulated disk: every setting that acts is seen to act, and the registry follows
-//! its image.
+//! Partitions over a real journal and a simulated disk: every setting that acts is seen to act, and the registry
+//! follows its image.
 
 use std::{future::Future, path::Path, sync::Arc, task::Context, time::Duration};
 
@@ -21,13 +21,14 @@ use crate::{
         random::Random,
     },
     raft::{
-        Carrier, CarrierError, Lane, NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Role, Storage, StorageConfig,
+        Lane, NodeId, RaftGroupTiming, RaftGroups, RaftTransport, RaftTransportError, ReplicaKind, Role, Storage,
+        StorageConfig,
     },
 };
 
-mod anew;
 mod lagging;
 mod mirrored;
+mod recreated;
 
 const DIR: &str = "/data/broker";
 const ID: Uuid = Uuid::from_u128(77);
@@ -107,7 +108,7 @@ impl Fixture {
         entries.into_iter().filter(|entry| entry.name.ends_with(suffix)).map(|entry| (entry.name, entry.len)).collect()
     }
 
-    /// What a start after a power cut finds.
+    /// Restarts the fixture after a power cut.
     fn after_power_cut(&self, seed: u64) -> Self {
         Self::open(self.disk.power_cut(seed), self.image.clone())
     }
@@ -180,8 +181,8 @@ async fn a_long_poll_is_woken_by_the_commit_and_nothing_is_seen_before_it() {
     assert_eq!(base_offsets(&partition, 0), [0]);
 }
 
-/// A replica that goes is there until its group has stopped: a fetch that found nothing in it would wait, be fired at once, and
-/// look again, without an end and without letting the group stop.
+/// A removed replica exists until its Raft group has stopped. An empty fetch from it would be woken at once and retry
+/// forever, which would keep the group from stopping.
 #[tokio::test]
 async fn a_fetch_from_a_partition_being_removed_is_rejected() {
     let (_fixture, partition) = Fixture::topic(&[]);
@@ -193,8 +194,8 @@ async fn a_fetch_from_a_partition_being_removed_is_rejected() {
     partition.watch(&waiter, 1);
     let soon = Instant::now() + Duration::from_millis(50);
     let other = crate::tasks::spawn(crate::tasks::TaskKind::Connection, async {});
-    let look = async { while waiter.wait(soon).await {} };
-    look.await;
+    let wait = async { while waiter.wait(soon).await {} };
+    wait.await;
     assert!(Instant::now() >= soon && other.is_finished(), "others run meanwhile, and the deadline comes");
 }
 
@@ -223,7 +224,7 @@ async fn replicas_missing_from_the_image_are_set_aside_at_startup() {
     assert!(names.iter().any(|name| name.starts_with("t-0.") && name.ends_with("-stray")), "{names:?}");
 }
 
-/// Wherever a crash hits a deletion, also before this broker has heard of it.
+/// The crash may come at any step of the deletion, even before this broker has applied it.
 #[tokio::test]
 async fn a_deletion_that_was_cut_short_is_carried_out_at_the_start() {
     let delete = [MetadataRecord::DeleteTopic { topic_id: ID }];
@@ -317,13 +318,13 @@ async fn retention_bytes_0_deletes_everything() {
 #[tokio::test]
 async fn a_volatile_log_that_keeps_nothing_shows_each_record_first() {
     let mut fixture = Fixture::new();
-    let [made, partition] = create(ID, "t");
+    let [created, partition] = create(ID, "t");
     let config = |key: &str, value: &str| MetadataRecord::TopicConfig {
         topic_id: ID,
         key: key.to_owned(),
         value: Some(value.to_owned()),
     };
-    fixture.apply(&[made, partition, config("tidemark.storage", "volatile"), config("retention.bytes", "0")]);
+    fixture.apply(&[created, partition, config("tidemark.storage", "volatile"), config("retention.bytes", "0")]);
     let partition = fixture.partition();
     for offset in 0..5 {
         assert_eq!(committed(append(&partition, NOW)).await, offset);
@@ -388,7 +389,7 @@ async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_
     assert!((0..20).all(|seed| found(&fixture, seed) == 13), "flush.messages");
     fixture.set(&[("flush.messages", "9223372036854775807")]);
     append(&partition, NOW);
-    // it counts for what was written before it was said
+    // The setting also applies to records that were written before it was set.
     fixture.set(&[("flush.ms", "1")]);
     let deadline = Instant::now() + Duration::from_secs(60);
     while !(0..20).all(|seed| found(&fixture, seed) == 14) {
@@ -403,9 +404,9 @@ async fn write_caching_acks_from_the_page_cache_and_flush_settings_bound_what_a_
 #[tokio::test]
 async fn a_volatile_topic_has_no_directory_and_restarts_empty() {
     let mut fixture = Fixture::new();
-    let [made, partition] = create(ID, "t");
+    let [created, partition] = create(ID, "t");
     let (key, value) = ("tidemark.storage".to_owned(), Some("volatile".to_owned()));
-    fixture.apply(&[made, partition, MetadataRecord::TopicConfig { topic_id: ID, key, value }]);
+    fixture.apply(&[created, partition, MetadataRecord::TopicConfig { topic_id: ID, key, value }]);
     let partition = fixture.partition();
     assert_eq!(committed(append(&partition, NOW)).await, 0);
     assert_eq!(base_offsets(&partition, 0), [0]);
@@ -447,7 +448,7 @@ async fn offsets_are_found_by_special_timestamp_and_by_epoch() {
     assert!(matches!(partition.offset_for(OffsetSpec::Latest, false, 99), Err(OffsetError::UnknownLeaderEpoch { .. })));
 }
 
-/// A pass tells tombstones when to go: by a clock that is wrong they would go before anybody read them.
+/// Compaction sets the delete horizon of tombstones. With a wrong clock they would expire before consumers read them.
 #[tokio::test]
 async fn nothing_is_compacted_by_a_clock_that_jumped() {
     for (years, shrinks) in [(0, true), (20, false)] {
@@ -481,7 +482,7 @@ async fn sequences_are_validated_against_the_end_and_silent_producers_forgotten(
     let again = fixture.after_power_cut(4);
     assert_eq!(again.partition().producers().len(), 1);
     assert_eq!(again.partition().producers()[0].last_sequence, 1);
-    // where no entry is replayed, the log itself tells
+    // If no entry is replayed, the producer state comes from the log.
     fixture.storage.checkpoint().unwrap();
     let again = fixture.after_power_cut(5);
     assert_eq!(again.partition().producers().first().map(|producer| producer.last_sequence), Some(1));
@@ -494,7 +495,7 @@ async fn sequences_are_validated_against_the_end_and_silent_producers_forgotten(
 
 #[tokio::test]
 async fn partition_creation_is_retried_when_space_is_available() {
-    // no descriptor for its directory's first file, or for its segment; no room
+    // The faults: no file descriptor for the directory's first file, none for its segment, and a full disk.
     let lacks: [fn(&SimDisk); 3] = [
         |disk| disk.fail(Fault::Open("partition.metadata", 24)),
         |disk| disk.fail(Fault::Open("t-0/00000000000000000000.log", 24)),
@@ -506,7 +507,7 @@ async fn partition_creation_is_retried_when_space_is_available() {
         fixture.apply(&create(ID, "t"));
         fixture.partitions.apply_retention().await;
         assert!(fixture.partitions.get(ID, 0).is_none());
-        fixture.disk.mend();
+        fixture.disk.clear_faults();
         fixture.disk.limit_free_space(None);
         fixture.partitions.apply_retention().await;
         assert_eq!(committed(append(&fixture.partition(), NOW)).await, 0);
@@ -526,17 +527,17 @@ async fn a_missing_partition_of_a_deleted_topic_is_not_created() {
     fixture.disk.fail(Fault::Open("partition.metadata", 24));
     fixture.apply(&create(ID, "t"));
     fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: ID }]);
-    fixture.disk.mend();
+    fixture.disk.clear_faults();
     fixture.partitions.apply_retention().await;
     assert!(fixture.partitions.get(ID, 0).is_none());
 }
 
-/// Reaches nobody.
-struct Alone;
+/// A transport on which every call fails.
+struct NoTransport;
 
-impl Carrier for Alone {
-    fn call(&self, _: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
-        std::future::ready(Err(CarrierError::Unreachable("alone".to_owned()))).boxed()
+impl RaftTransport for NoTransport {
+    fn call(&self, _: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        std::future::ready(Err(RaftTransportError::Unreachable("alone".to_owned()))).boxed()
     }
 }
 
@@ -550,7 +551,7 @@ async fn a_log_that_was_lost_continues_above_the_epoch_that_clients_have_seen() 
     assert_eq!(fixture.partition().role(), Role::Solo { epoch: 8 });
     let append = fixture.partition().append(&batch(NOW, 10), &AppendOptions::client(AckLevel::All)).unwrap();
     assert_eq!(append.done().await.unwrap().leader_epoch, 8);
-    // what it reported by then is what a start finds
+    // The next startup finds the epoch that the broker last reported.
     fixture.apply(&[MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch: 8, isr: vec![1] }]);
     assert_eq!(fixture.partition().role(), Role::Solo { epoch: 8 }, "it is its own epoch");
     let again = fixture.after_power_cut(1).partition();
@@ -569,26 +570,26 @@ async fn a_member_of_another_incarnation_is_created_once_the_old_one_has_gone() 
     let (topic_id, partition, last_incarnation) = (ID, 0, 1);
     let replaced = MetadataRecord::PartitionReplicas { topic_id, partition, replicas: replicas(1), last_incarnation };
     fixture.apply(&[replaced]);
-    // the old one's group may still write to its directory
+    // The Raft group of the old incarnation may still write to the directory.
     fixture.partitions.make_missing();
     assert!(fixture.partitions.get(ID, 0).is_none());
     let Fixture { partitions, storage, disk, .. } = fixture;
     let partitions = Arc::new(partitions);
-    partitions.join_groups(RaftGroups::new(Arc::new(Alone), RaftGroupTiming::default()).unwrap());
-    let made = async {
+    partitions.join_groups(RaftGroups::new(Arc::new(NoTransport), RaftGroupTiming::default()).unwrap());
+    let created = async {
         loop {
-            if let Some(made) = partitions.get(ID, 0) {
-                return made;
+            if let Some(created) = partitions.get(ID, 0) {
+                return created;
             }
             tokio::task::yield_now().await;
         }
     };
-    let made = tokio::select! {
-        made = made => made,
+    let created = tokio::select! {
+        created = created => created,
         () = Arc::clone(&partitions).run_groups() => panic!("it runs for ever"),
         () = tokio::time::sleep(Duration::from_secs(30)) => panic!("the partition was not created"),
     };
-    assert_eq!(made.replica.node(), Some(NodeId::new(1, 1)));
+    assert_eq!(created.replica.node(), Some(NodeId::new(1, 1)));
     assert_eq!(storage.replicas().len(), 2, "only this log and the metadata log exist");
     let entries = disk.read_dir(Path::new(DIR)).unwrap();
     assert_eq!(entries.iter().filter(|entry| entry.name.starts_with("t-0")).count(), 1, "{entries:?}");

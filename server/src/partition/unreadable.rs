@@ -21,7 +21,7 @@ impl Partitions {
 
 impl Partition {
     /// Reports that a read from an offset failed.
-    pub(super) fn refused_to_read(&self, offset: i64, error: &ReadError) {
+    pub(super) fn report_read_failure(&self, offset: i64, error: &ReadError) {
         let is_shortage = matches!(error, ReadError::Log(error) if error.is_shortage());
         if !is_shortage {
             self.suspect(Suspect::Offset(offset));

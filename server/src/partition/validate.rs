@@ -24,14 +24,14 @@ use crate::metadata::topic_config::BATCH_BYTES_MAX;
 pub struct RecordErrors {
     /// The error message for the partition.
     pub message: String,
-    /// Index in the batch, and what is wrong there. May be empty.
+    /// The index and the error of each invalid record. The list may be empty.
     pub errors: Vec<(i32, String)>,
 }
 
 /// A batch that may be appended.
 #[derive(Debug)]
 pub(super) struct ValidatedBatch {
-    /// As sent, unless the topic asked for a rewrite.
+    /// The batch as it was sent, unless the topic's settings required a rewrite.
     pub(super) batch: Bytes,
     /// The header of `batch`.
     pub(super) header: BatchHeader,
@@ -216,9 +216,9 @@ fn record_rules(
     // records.
     let lies =
         header.attributes.timestamp_type() == TimestampType::Create && header.base_timestamp > header.max_timestamp;
-    let told_by_records = bounds.as_ref().is_some_and(|bounds| lies || bounds.before_max_ms != i64::MAX);
+    let needs_record_times = bounds.as_ref().is_some_and(|bounds| lies || bounds.before_max_ms != i64::MAX);
     let is_asked_for = settings.compacted || settings.validates_compressed;
-    if is_asked_for || told_by_records || settings.compression.differs_from(header.compression()) {
+    if is_asked_for || needs_record_times || settings.compression.differs_from(header.compression()) {
         let mut records = RecordStream::new(codec, payload, header.records_count, INFLATED_BYTES_MAX)
             .map_err(|error| broken(&error))?;
         let found = walk(header, settings, bounds.as_ref(), || records.next_outline().map_err(|error| broken(&error)))?;
@@ -274,7 +274,7 @@ fn walk(
     bounds: Option<&Bounds>,
     mut next: impl FnMut() -> Result<Option<RecordOutline>, AppendError>,
 ) -> Result<RecordSummary, AppendError> {
-    let (mut keyless, mut untimely) = (Vec::new(), Vec::new());
+    let (mut keyless, mut out_of_range) = (Vec::new(), Vec::new());
     let (mut max_timestamp, mut is_dense) = (NO_TIMESTAMP, true);
     for index in 0..header.records_count {
         let missing = || invalid(format!("record {index} of {} is missing", header.records_count));
@@ -290,16 +290,16 @@ fn walk(
         max_timestamp = max_timestamp.max(timestamp.unwrap_or(NO_TIMESTAMP));
         if let Some(bounds) = bounds
             && !timestamp.is_some_and(|timestamp| bounds.hold(timestamp))
-            && untimely.len() < RECORD_ERRORS_MAX
+            && out_of_range.len() < RECORD_ERRORS_MAX
         {
             let beyond = header.base_timestamp.saturating_add(record.timestamp_delta);
-            untimely.push((index, bounds.message(timestamp.unwrap_or(beyond))));
+            out_of_range.push((index, bounds.message(timestamp.unwrap_or(beyond))));
         }
     }
-    if !untimely.is_empty() {
-        untimely.append(&mut keyless);
-        untimely.sort_by_key(|(index, _)| *index);
-        return Err(bad_timestamps(untimely));
+    if !out_of_range.is_empty() {
+        out_of_range.append(&mut keyless);
+        out_of_range.sort_by_key(|(index, _)| *index);
+        return Err(bad_timestamps(out_of_range));
     }
     if !keyless.is_empty() {
         let shown: Vec<_> =

@@ -16,7 +16,7 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::raft::{CommitListener, Role, VisibleData};
 
-/// Why a wait for a commit ended without one.
+/// The reason why a batch was not committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
     /// The disk failed; whether the batch survives is unknown: KAFKA_STORAGE_ERROR (56).
@@ -27,17 +27,17 @@ pub enum CommitError {
     NotLeader,
 }
 
-/// The wait list of one partition. The replica calls it back; partition and futures share it.
+/// The requests that wait on one partition. The replica notifies them through a callback.
 #[derive(Debug)]
 pub(super) struct Waiters {
     high_watermark: AtomicI64,
     /// Notified when the replica's role changes. All partitions share it.
     roles: Arc<Notify>,
-    lists: Mutex<Lists>,
+    lists: Mutex<WaiterLists>,
 }
 
 #[derive(Debug, Default)]
-struct Lists {
+struct WaiterLists {
     commits: Vec<CommitSlot>,
     next_slot: u64,
     watchers: Vec<Watcher>,
@@ -119,8 +119,8 @@ impl Waiters {
     }
 
     /// A future that is ready once the high watermark is at least `target`.
-    pub(super) fn committed(self: &Arc<Self>, target: i64) -> Committed {
-        Committed { waiters: Arc::clone(self), target, slot: None }
+    pub(super) fn committed(self: &Arc<Self>, target: i64) -> CommitFuture {
+        CommitFuture { waiters: Arc::clone(self), target, slot: None }
     }
 
     /// Fails all current and future waits.
@@ -138,7 +138,7 @@ impl Waiters {
         self.lists().ended
     }
 
-    fn lists(&self) -> std::sync::MutexGuard<'_, Lists> {
+    fn lists(&self) -> std::sync::MutexGuard<'_, WaiterLists> {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -188,13 +188,13 @@ impl CommitListener for Waiters {
 /// Ready when a batch is committed. Cheap to drop.
 #[derive(Debug)]
 #[must_use = "an append with acks=all is answered after this"]
-pub struct Committed {
+pub struct CommitFuture {
     waiters: Arc<Waiters>,
     target: i64,
     slot: Option<u64>,
 }
 
-impl Future for Committed {
+impl Future for CommitFuture {
     type Output = Result<(), CommitError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
@@ -223,7 +223,7 @@ impl Future for Committed {
     }
 }
 
-impl Drop for Committed {
+impl Drop for CommitFuture {
     fn drop(&mut self) {
         if let Some(own) = self.slot
             && self.waiters.high_watermark() < self.target
@@ -297,7 +297,7 @@ mod tests {
         }
     }
 
-    fn poll(future: &mut Committed, flag: &Arc<Flag>) -> Poll<Result<(), CommitError>> {
+    fn poll(future: &mut CommitFuture, flag: &Arc<Flag>) -> Poll<Result<(), CommitError>> {
         let waker = Waker::from(Arc::clone(flag));
         Pin::new(future).poll(&mut Context::from_waker(&waker))
     }

@@ -75,7 +75,7 @@ pub enum StorageError {
     Properties {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
     /// Recovering the cluster was interrupted.

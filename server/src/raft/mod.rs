@@ -28,10 +28,10 @@ mod role;
 mod storage;
 
 pub use commit::{CommitListener, VisibleData};
-pub use condition::Condition;
+pub use condition::AppendCondition;
 pub use consensus::{
-    Carrier, CarrierError, FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError,
-    RaftGroupStatus, RaftGroupTiming, RaftGroups, ServeError, SpreadError,
+    FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
+    RaftGroups, RaftTransport, RaftTransportError, ServeError, SpreadError,
 };
 pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;

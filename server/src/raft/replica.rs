@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailed, Record, ReplicaId},
-    log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerTerms, SequenceCheck},
+    log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerConditions, SequenceCheck},
     os::disk::is_shortage,
 };
 
@@ -303,8 +303,8 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if the log has failed or was deleted.
-    pub fn look<T>(&self, look: impl FnOnce(&Log) -> T) -> Result<T, ReplicaError> {
-        self.read().state.log().map(look)
+    pub fn with_log<T>(&self, with_log: impl FnOnce(&Log) -> T) -> Result<T, ReplicaError> {
+        self.read().state.log().map(with_log)
     }
 
     /// Appends a complete, verified batch to a solo replica, or returns the original position of a duplicate. The batch
@@ -317,7 +317,7 @@ impl Replica {
         self: &Arc<Self>,
         batch: &[u8],
         header: &BatchHeader,
-        terms: &ProducerTerms,
+        terms: &ProducerConditions,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
         let mut held = self.write_alone()?;
@@ -508,12 +508,12 @@ impl Replica {
             return Ok((start, receiver));
         }
         let record = Record::LogStart { replica: self.id, log_start_offset: start };
-        let told = Box::new(move |result: Result<(), JournalFailed>| {
+        let on_synced = Box::new(move |result: Result<(), JournalFailed>| {
             if result.is_ok() {
                 let _ = sender.send(());
             }
         });
-        match self.shared.write_record(&record, Some(told)) {
+        match self.shared.write_record(&record, Some(on_synced)) {
             Ok(_) => {
                 log.set_log_start(start);
                 Ok((start, receiver))
@@ -539,7 +539,7 @@ impl Replica {
         match log.delete_old_segments() {
             Ok(deleted) => {
                 if log.holds_back() {
-                    self.shared.scheduler.ask();
+                    self.shared.scheduler.request();
                 }
                 Ok(deleted)
             }

@@ -20,7 +20,7 @@ use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
 use super::{
-    error::NotAdmitted,
+    error::AdmissionError,
     hello::Hello,
     identity::{Caller, Lane},
     shared::Shared,
@@ -55,7 +55,7 @@ pub(super) struct Admission {
 /// The existing connections that conflict with a new one.
 enum Blocker {
     /// Another process with the same id, on one lane or both.
-    Rivals(Vec<Arc<Slot>>),
+    Duplicates(Vec<Arc<Slot>>),
     /// The same process, which has made a new connection.
     Former(Arc<Slot>),
 }
@@ -63,27 +63,27 @@ enum Blocker {
 impl Admissions {
     /// Validates a handshake and assigns a slot. If another process has the caller's id, this takes up to
     /// [`probe_max`](super::TransportConfig::probe_max).
-    pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admission, NotAdmitted> {
+    pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admission, AdmissionError> {
         let us = shared.us();
         // A broker without a cluster id may connect to discover its cluster.
         if hello.cluster_id != us.cluster_id && !hello.cluster_id.is_empty() {
             let theirs = us.cluster_id;
-            return Err(if theirs.is_empty() { NotAdmitted::NoCluster } else { NotAdmitted::Cluster { theirs } });
+            return Err(if theirs.is_empty() { AdmissionError::NoCluster } else { AdmissionError::Cluster { theirs } });
         }
         if hello.from == us.broker_id && hello.process != shared.process {
-            return Err(NotAdmitted::DuplicateId);
+            return Err(AdmissionError::DuplicateId);
         }
         if hello.to != us.broker_id || hello.from == us.broker_id {
-            return Err(NotAdmitted::Target { actual: us.broker_id });
+            return Err(AdmissionError::Target { actual: us.broker_id });
         }
         loop {
             match self.occupy(hello, shared.config.connections_max)? {
                 Ok(admitted) => return Ok(admitted),
                 Err(Blocker::Former(slot)) => slot.leave().await,
-                Err(Blocker::Rivals(slots)) => {
+                Err(Blocker::Duplicates(slots)) => {
                     let any = select_all(slots.iter().map(|slot| Box::pin(slot.is_alive())));
                     match timeout(shared.config.probe_max, any).await {
-                        Ok((true, ..)) => return Err(NotAdmitted::DuplicateId),
+                        Ok((true, ..)) => return Err(AdmissionError::DuplicateId),
                         Ok((false, ..)) => {}
                         Err(_) => _ = join_all(slots.iter().map(|slot| slot.leave())).await,
                     }
@@ -92,18 +92,18 @@ impl Admissions {
         }
     }
 
-    fn occupy(self: &Arc<Self>, hello: &Hello, max: usize) -> Result<Result<Admission, Blocker>, NotAdmitted> {
+    fn occupy(self: &Arc<Self>, hello: &Hello, max: usize) -> Result<Result<Admission, Blocker>, AdmissionError> {
         let mut slots = self.slots();
         let of_broker = Lane::ALL.into_iter().filter_map(|lane| slots.get(&(hello.from, lane)));
-        let rivals: Vec<_> = of_broker.filter(|slot| slot.process != hello.process).cloned().collect();
-        if !rivals.is_empty() {
-            return Ok(Err(Blocker::Rivals(rivals)));
+        let duplicates: Vec<_> = of_broker.filter(|slot| slot.process != hello.process).cloned().collect();
+        if !duplicates.is_empty() {
+            return Ok(Err(Blocker::Duplicates(duplicates)));
         }
         if let Some(former) = slots.get(&(hello.from, hello.lane)) {
             return Ok(Err(Blocker::Former(former.clone())));
         }
         if slots.len() >= max {
-            return Err(NotAdmitted::Full);
+            return Err(AdmissionError::Full);
         }
         let pongs = watch::Sender::new(0);
         let slot = Arc::new(Slot {
@@ -114,8 +114,8 @@ impl Admissions {
             pongs: pongs.subscribe(),
         });
         slots.insert((hello.from, hello.lane), slot.clone());
-        let stranger = hello.cluster_id.is_empty();
-        let caller = Caller { broker_id: hello.from, incarnation: hello.incarnation, stranger };
+        let is_unjoined = hello.cluster_id.is_empty();
+        let caller = Caller { broker_id: hello.from, incarnation: hello.incarnation, is_unjoined };
         Ok(Ok(Admission { admissions: self.clone(), caller, lane: hello.lane, slot, pongs }))
     }
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::error::NotAdmitted;
+use super::error::AdmissionError;
 
 /// A reason, as the log and the metrics report it.
 #[derive(Debug, thiserror::Error)]
@@ -19,11 +19,11 @@ pub(super) enum Close {
     SlowHello,
     #[error("the peer is not an authenticated broker: {0}")]
     Unauthenticated(String),
-    #[error("broker {broker_id} not admitted: {why}")]
+    #[error("broker {broker_id} was not admitted: {why}")]
     NotAdmitted {
         /// The id that the peer claims.
         broker_id: i32,
-        why: NotAdmitted,
+        why: AdmissionError,
     },
     #[error("a frame's header does not match its checksum")]
     HeaderChecksum,
@@ -34,13 +34,13 @@ pub(super) enum Close {
     #[error("a frame of {len} bytes is above the limit of {max}")]
     TooLong { len: usize, max: usize },
     #[error("a response matches no pending call")]
-    UnexpectedAnswer,
+    UnexpectedResponse,
     #[error("a frame did not arrive in time")]
     SlowFrame,
     #[error("the peer does not read from the connection")]
     SlowReader,
     #[error("the peer did not respond to a call in time")]
-    NoAnswer,
+    NoResponse,
     /// The service rejected a malformed call.
     #[error("a call was refused: {0}")]
     Hostile(String),
@@ -70,10 +70,10 @@ impl Close {
             Self::BodyChecksum => "body_checksum",
             Self::Form(_) => "form",
             Self::TooLong { .. } => "too_long",
-            Self::UnexpectedAnswer => "strange_answer",
+            Self::UnexpectedResponse => "strange_answer",
             Self::SlowFrame => "slow_frame",
             Self::SlowReader => "slow_reader",
-            Self::NoAnswer => "no_answer",
+            Self::NoResponse => "no_answer",
             Self::Hostile(_) => "hostile",
             Self::Replaced => "replaced",
             Self::Forgotten => "forgotten",
@@ -84,7 +84,7 @@ impl Close {
 
     /// Returns whether the peer is still connected but makes no progress.
     pub(super) fn is_stall(&self) -> bool {
-        matches!(self, Self::SlowFrame | Self::SlowReader | Self::NoAnswer)
+        matches!(self, Self::SlowFrame | Self::SlowReader | Self::NoResponse)
     }
 
     /// Returns whether the reason deserves a warning.
@@ -93,7 +93,7 @@ impl Close {
             self,
             Self::Peer
                 | Self::InsideFrame
-                | Self::NotAdmitted { why: NotAdmitted::NoCluster, .. }
+                | Self::NotAdmitted { why: AdmissionError::NoCluster, .. }
                 | Self::Replaced
                 | Self::Forgotten
                 | Self::Shutdown

@@ -21,7 +21,7 @@ pub struct TransportConfig {
     /// The maximum number of pending calls per broker and lane, and of calls that one connection serves at once.
     pub calls_max: usize,
     /// A connection stops reading calls while this many response bytes wait to be sent.
-    pub answer_bytes_max: usize,
+    pub response_bytes_max: usize,
     /// The timeout for a blocked write or the oldest pending call on [`Lane::Append`]. Long calls get extra time.
     pub append_stall_max: Duration,
     /// The same timeout on [`Lane::Bulk`].
@@ -75,7 +75,7 @@ impl Default for TransportConfig {
             memory_bytes_max: 256 << 20,
             queue_bytes_max: 64 << 20,
             calls_max: 16 * 1024,
-            answer_bytes_max: 16 << 20,
+            response_bytes_max: 16 << 20,
             append_stall_max: Duration::from_secs(3),
             bulk_stall_max: Duration::from_secs(30),
             handshake_max: Duration::from_secs(5),

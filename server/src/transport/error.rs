@@ -6,7 +6,7 @@ pub enum CallError {
     /// The broker's address is unknown.
     #[error("the address of broker {0} is unknown")]
     NoAddress(i32),
-    /// Connecting failed, or the line is backing off. The call was not sent.
+    /// Connecting failed, or the backoff has not ended. The call was not sent.
     #[error("broker {broker_id} cannot be reached: {why}")]
     Unreachable {
         /// The called broker.
@@ -20,7 +20,7 @@ pub enum CallError {
         /// The called broker.
         broker_id: i32,
         /// The reason for the rejection.
-        why: NotAdmitted,
+        why: AdmissionError,
     },
     /// The queue for the broker and lane is full. The call was not sent.
     #[error("the send queue for broker {0} is full")]
@@ -75,7 +75,7 @@ impl CallError {
 
 /// The reason why a broker rejects a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotAdmitted {
+pub enum AdmissionError {
     /// The two brokers have no protocol version in common.
     #[error("it speaks versions {oldest} to {newest} of the protocol between brokers")]
     Version {
@@ -87,7 +87,7 @@ pub enum NotAdmitted {
     /// The peer belongs to another cluster.
     #[error("it belongs to cluster {theirs}")]
     Cluster {
-        /// Its cluster id.
+        /// The cluster id of the rejecting broker.
         theirs: String,
     },
     /// The peer does not know its cluster yet, because the cluster is still forming.
@@ -102,12 +102,12 @@ pub enum NotAdmitted {
     /// Another process with the caller's id is connected and alive.
     #[error("another process runs with this broker's id")]
     DuplicateId,
-    /// It has too many connections.
+    /// The broker has too many connections.
     #[error("it has too many connections")]
     Full,
 }
 
-impl NotAdmitted {
+impl AdmissionError {
     /// Returns advice for the operator of the calling broker.
     pub fn next_step(&self) -> &'static str {
         match self {
@@ -140,7 +140,7 @@ pub(super) const REFUSAL_BYTES_MAX: usize = 1024;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
     /// The caller receives the message, and the connection stays open.
-    Answer(String),
+    Response(String),
     /// The caller receives the message, and the connection closes because the call was malformed.
     Close(String),
 }

@@ -16,7 +16,7 @@ const CHECKED_BYTES: usize = HEADER_BYTES - 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Call,
-    Answer,
+    Response,
     /// An error message in place of a response. The call was not executed.
     Refusal,
     /// A liveness check from the serving side.
@@ -25,7 +25,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    const ALL: [Self; 5] = [Self::Call, Self::Answer, Self::Refusal, Self::Ping, Self::Pong];
+    const ALL: [Self; 5] = [Self::Call, Self::Response, Self::Refusal, Self::Ping, Self::Pong];
 
     fn from_code(code: u8) -> Option<Self> {
         Self::ALL.get(usize::from(code)).copied()

@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::pin};
 use futures_util::FutureExt;
 
 use super::{
-    hello::{Answer, Envelope, Hello},
+    hello::{Envelope, Hello, HelloResponse},
     reader::FrameReader,
 };
 use crate::os::budget::Budget;
@@ -22,6 +22,6 @@ pub fn fuzz_peer_bytes(bytes: &[u8]) {
     }
     let mut stream = bytes;
     if let Some(Ok(envelope)) = pin!(Envelope::read(&mut stream)).now_or_never() {
-        let _ = (Hello::decode(&envelope), Answer::decode(&envelope));
+        let _ = (Hello::decode(&envelope), HelloResponse::decode(&envelope));
     }
 }

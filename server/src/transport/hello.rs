@@ -6,7 +6,7 @@
 //! tunnel   0x80, from i32, cluster id
 //! answer   code u8, broker id i32, incarnation 16, cluster id
 //! ```
-//! The envelope and the answer must never change, so that brokers of any two versions can explain a rejection.
+//! The envelope and the response must never change, so that brokers of any two versions can explain a rejection.
 
 use std::{io, ops::RangeInclusive};
 
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::{
     close::Close,
-    error::NotAdmitted,
+    error::AdmissionError,
     identity::{Identity, Lane},
 };
 use crate::os::checksum;
@@ -95,7 +95,7 @@ impl TunnelHello {
 
 /// The response to a handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct HelloResponse {
     /// 0 if the caller is admitted, and otherwise the kind of rejection.
     code: u8,
     pub(super) broker_id: i32,
@@ -103,15 +103,15 @@ pub(super) struct Answer {
     cluster_id: String,
 }
 
-impl Answer {
-    pub(super) fn new(us: &Identity, refused: Option<&NotAdmitted>) -> Self {
+impl HelloResponse {
+    pub(super) fn new(us: &Identity, refused: Option<&AdmissionError>) -> Self {
         let code = match refused {
             None => 0,
-            Some(NotAdmitted::Version { .. }) => 1,
-            Some(NotAdmitted::Cluster { .. } | NotAdmitted::NoCluster) => 2,
-            Some(NotAdmitted::Target { .. }) => 3,
-            Some(NotAdmitted::DuplicateId) => 4,
-            Some(NotAdmitted::Full) => 6,
+            Some(AdmissionError::Version { .. }) => 1,
+            Some(AdmissionError::Cluster { .. } | AdmissionError::NoCluster) => 2,
+            Some(AdmissionError::Target { .. }) => 3,
+            Some(AdmissionError::DuplicateId) => 4,
+            Some(AdmissionError::Full) => 6,
         };
         Self { code, broker_id: us.broker_id, incarnation: us.incarnation, cluster_id: us.cluster_id.clone() }
     }
@@ -135,17 +135,17 @@ impl Answer {
     }
 
     /// Checks that the caller was admitted, and that the intended broker of the same cluster responded.
-    pub(super) fn validate(self, envelope: &Envelope, us: &Identity, to: i32) -> Result<Self, NotAdmitted> {
+    pub(super) fn validate(self, envelope: &Envelope, us: &Identity, to: i32) -> Result<Self, AdmissionError> {
         match self.code {
-            1 => Err(NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest }),
-            4 => Err(NotAdmitted::DuplicateId),
-            0 | 2 | 3 if self.cluster_id.is_empty() && !us.cluster_id.is_empty() => Err(NotAdmitted::NoCluster),
+            1 => Err(AdmissionError::Version { oldest: envelope.oldest, newest: envelope.newest }),
+            4 => Err(AdmissionError::DuplicateId),
+            0 | 2 | 3 if self.cluster_id.is_empty() && !us.cluster_id.is_empty() => Err(AdmissionError::NoCluster),
             0 | 2 | 3 if self.cluster_id != us.cluster_id && !us.cluster_id.is_empty() => {
-                Err(NotAdmitted::Cluster { theirs: self.cluster_id })
+                Err(AdmissionError::Cluster { theirs: self.cluster_id })
             }
             0 if self.broker_id == to => Ok(self),
-            0 | 2 | 3 => Err(NotAdmitted::Target { actual: self.broker_id }),
-            _ => Err(NotAdmitted::Full),
+            0 | 2 | 3 => Err(AdmissionError::Target { actual: self.broker_id }),
+            _ => Err(AdmissionError::Full),
         }
     }
 }

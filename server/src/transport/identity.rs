@@ -17,12 +17,12 @@ pub struct Identity {
 /// The identity of a calling broker, from its handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Caller {
-    /// Its `node.id`.
+    /// The caller's `node.id`.
     pub broker_id: i32,
-    /// Its data directory.
+    /// The id of the caller's data directory.
     pub incarnation: Uuid,
     /// Whether the caller has no cluster yet. It may then only ask for the cluster id.
-    pub stranger: bool,
+    pub is_unjoined: bool,
 }
 
 /// Which of the connections to a broker carries a call. Lanes do not wait for each other.

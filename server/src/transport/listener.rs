@@ -11,10 +11,10 @@ use tokio::{
 use super::{
     admission::{Admission, Admissions},
     close::Close,
-    error::NotAdmitted,
-    hello::{Answer, Envelope, Hello, TunnelHello},
+    error::AdmissionError,
+    hello::{Envelope, Hello, HelloResponse, TunnelHello},
+    inbound::{InboundConnection, Service},
     metrics::ConnectionGuard,
-    serving::{InboundConnection, Service},
     shared::Shared,
     tunnel,
 };
@@ -92,7 +92,7 @@ impl Port {
         } else if !close.is_notable() {
             tracing::debug!(%peer, %close, "a connection from a broker ended");
         } else if let Some(suppressed) = shared.log_limit.allow() {
-            if let Close::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } = &close {
+            if let Close::NotAdmitted { why: why @ AdmissionError::DuplicateId, .. } = &close {
                 tracing::error!(%peer, %close, suppressed, next_step = why.next_step(), "a connection from a broker was refused");
             } else {
                 tracing::warn!(%peer, %close, suppressed, "a connection from a broker was closed");
@@ -124,8 +124,8 @@ impl Port {
         }
         let envelope = Envelope::read(&mut stream).await?;
         if !envelope.is_understood() {
-            let why = NotAdmitted::Version { oldest: envelope.oldest, newest: envelope.newest };
-            stream.write_all(&Answer::new(&self.shared.us(), Some(&why)).encode()).await?;
+            let why = AdmissionError::Version { oldest: envelope.oldest, newest: envelope.newest };
+            stream.write_all(&HelloResponse::new(&self.shared.us(), Some(&why)).encode()).await?;
             stream.shutdown().await?;
             // The payload has an unknown version, so the caller's id cannot be read.
             return Err(Close::NotAdmitted { broker_id: -1, why });
@@ -137,7 +137,7 @@ impl Port {
         let hello = Hello::decode(&envelope)?;
         self.shared.verify_certificate(&stream, hello.from)?;
         let result = self.admissions.admit(&self.shared, &hello).await;
-        stream.write_all(&Answer::new(&self.shared.us(), result.as_ref().err()).encode()).await?;
+        stream.write_all(&HelloResponse::new(&self.shared.us(), result.as_ref().err()).encode()).await?;
         stream.flush().await?;
         match result {
             Ok(admitted) => {
@@ -147,7 +147,7 @@ impl Port {
             Err(why) => {
                 stream.shutdown().await?;
                 let why = match why {
-                    NotAdmitted::Cluster { .. } => NotAdmitted::Cluster { theirs: hello.cluster_id },
+                    AdmissionError::Cluster { .. } => AdmissionError::Cluster { theirs: hello.cluster_id },
                     why => why,
                 };
                 Err(Close::NotAdmitted { broker_id: hello.from, why })

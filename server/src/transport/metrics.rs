@@ -18,9 +18,9 @@ pub(super) struct TransportMetrics {
 
 impl TransportMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
-        let connections = |made_by: &str| {
+        let connections = |opened_by: &str| {
             let help = "open connections between brokers, by the side that opened them";
-            registry.gauge("tidemark_peer_connections", help, &[("made_by", made_by)])
+            registry.gauge("tidemark_peer_connections", help, &[("made_by", opened_by)])
         };
         let bytes = |direction: &str| {
             let help = "bytes of whole frames between brokers";

@@ -1,7 +1,7 @@
 //! Calls between brokers, over TCP or mutual TLS. The caller opens one connection per broker and lane.
 //!
 //! ```text
-//! call -> line (bounded queue) -> connection ---[ frames ]---> connection -> service, in call order
+//! call -> peer (bounded queue) -> connection ---[ frames ]---> connection -> service, in call order
 //!   ^------------ matched by id <-------------[ frames ]-------- responses, in any order
 //! ```
 //! A frame has a size limit and checksums of its header and body. Queued frames are sent in one vectored write without
@@ -9,11 +9,10 @@
 //! bytes and calls, and long bodies share one memory budget. If a broker does not read or respond for 3 s (30 s on the
 //! bulk lane), all calls on its connection fail.
 //!
-//! There are locks for a line's state, the inbound connections and the table of brokers. None is held across an await
+//! There are locks for a peer's state, the inbound connections and the table of brokers. None is held across an await
 //! or together with another. `node` defines the calls and the membership.
 
 mod admission;
-mod calling;
 mod close;
 mod config;
 mod dial;
@@ -22,11 +21,12 @@ mod frame;
 mod fuzz;
 mod hello;
 mod identity;
-mod line;
+mod inbound;
 mod listener;
 mod metrics;
+mod outbound;
+mod peer_connection;
 mod reader;
-mod serving;
 mod shared;
 mod tls;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
@@ -40,10 +40,10 @@ mod tests;
 
 pub use config::TransportConfig;
 pub use dial::{Dialer, TcpDialer, Wire};
-pub use error::{CallError, NotAdmitted, Refusal};
+pub use error::{AdmissionError, CallError, Refusal};
 pub use fuzz::fuzz_peer_bytes;
 pub use identity::{Caller, Identity, Lane};
-pub use serving::Service;
+pub use inbound::Service;
 pub use shared::{IdTaken, Losses};
 pub use tls::{PeerName, PeerTls};
-pub use transport::{Seams, Transport};
+pub use transport::{Dependencies, Transport};

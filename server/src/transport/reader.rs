@@ -46,7 +46,7 @@ pub(super) struct FrameReader {
 /// The current frame's use of the memory budget.
 enum Memory {
     Chunk,
-    Asked(BoxFuture<'static, Charge>),
+    Requested(BoxFuture<'static, Charge>),
     Own(Charge),
 }
 
@@ -86,10 +86,10 @@ impl FrameReader {
         if whole > CHUNK_BYTES && self.buf.len() >= CHUNK_BYTES {
             if matches!(self.memory, Memory::Chunk) {
                 let budget = self.budget.clone();
-                self.memory = Memory::Asked(async move { budget.charge(whole).await }.boxed());
+                self.memory = Memory::Requested(async move { budget.charge(whole).await }.boxed());
             }
-            if let Memory::Asked(asked) = &mut self.memory {
-                self.memory = Memory::Own(ready!(asked.poll_unpin(cx)));
+            if let Memory::Requested(requested) = &mut self.memory {
+                self.memory = Memory::Own(ready!(requested.poll_unpin(cx)));
                 self.move_into(whole);
                 // Time spent waiting for memory does not count against the peer.
                 self.started = Some(Instant::now());
@@ -120,14 +120,14 @@ impl FrameReader {
         self.started = (!self.buf.is_empty()).then(Instant::now);
         let charge = match std::mem::replace(&mut self.memory, Memory::Chunk) {
             Memory::Own(charge) => Some(charge),
-            Memory::Chunk | Memory::Asked(_) => None,
+            Memory::Chunk | Memory::Requested(_) => None,
         };
         Ok(Frame { header, body: body.freeze(), charge })
     }
 
     /// Returns the time by which the current frame must make progress.
     pub(super) fn deadline(&self, frame_max: Duration) -> Option<Instant> {
-        let waits_for_peer = !matches!(self.memory, Memory::Asked(_));
+        let waits_for_peer = !matches!(self.memory, Memory::Requested(_));
         self.started.filter(|_| waits_for_peer).map(|started| started + frame_max)
     }
 
@@ -135,7 +135,7 @@ impl FrameReader {
     pub(super) fn long_since(&self) -> Option<Instant> {
         match self.memory {
             Memory::Chunk => None,
-            Memory::Asked(_) => Some(Instant::now()),
+            Memory::Requested(_) => Some(Instant::now()),
             Memory::Own(_) => self.started,
         }
     }

@@ -40,10 +40,10 @@ mod refused;
 
 const CLUSTER: &str = "a-cluster";
 /// Longer than any wait in a passing test.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The kinds of calls that the scripted service knows. This one reports whether the caller has no cluster.
-const STRANGER: u8 = 9;
+const UNJOINED: u8 = 9;
 const ECHO: u8 = 0;
 const SILENCE: u8 = 1;
 const REFUSED: u8 = 2;
@@ -58,29 +58,29 @@ const LATE: u8 = 5;
 
 /// Responds according to the kind, and records the calls in the order of their first poll.
 #[derive(Default)]
-struct Scripted {
+struct ScriptedService {
     seen: Mutex<Vec<(i32, Bytes)>>,
     /// Calls that are never answered and not dropped yet.
     held: Arc<AtomicUsize>,
     gate: Notify,
 }
 
-impl Scripted {
+impl ScriptedService {
     fn seen(&self) -> Vec<Bytes> {
         self.seen.lock().unwrap().iter().map(|(_, body)| body.clone()).collect()
     }
 }
 
-struct Held(Arc<AtomicUsize>);
+struct CountGuard(Arc<AtomicUsize>);
 
-impl Drop for Held {
+impl Drop for CountGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 /// Shares the service with its futures.
-struct Script(Arc<Scripted>);
+struct Script(Arc<ScriptedService>);
 
 impl Service for Script {
     fn call(&self, from: Caller, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Vec<Bytes>, Refusal>> {
@@ -91,11 +91,11 @@ impl Service for Script {
                 ECHO => Ok(vec![body]),
                 SILENCE => {
                     script.held.fetch_add(1, Ordering::SeqCst);
-                    let _held = Held(script.held.clone());
+                    let _held = CountGuard(script.held.clone());
                     std::future::pending().await
                 }
-                STRANGER => Ok(vec![vec![u8::from(from.stranger)].into()]),
-                REFUSED => Err(Refusal::Answer("é".repeat(1000))),
+                UNJOINED => Ok(vec![vec![u8::from(from.is_unjoined)].into()]),
+                REFUSED => Err(Refusal::Response("é".repeat(1000))),
                 GATED => {
                     script.gate.notified().await;
                     Ok(vec![body])
@@ -117,7 +117,7 @@ impl Service for Script {
 /// A broker under test.
 struct Node {
     transport: Arc<Transport>,
-    script: Arc<Scripted>,
+    script: Arc<ScriptedService>,
     registry: Registry,
     shutdown: watch::Sender<bool>,
     serving: Vec<JoinHandle<()>>,
@@ -139,8 +139,8 @@ impl Node {
 
     fn with(identity: Identity, config: TransportConfig, dialer: Arc<dyn Dialer>) -> Self {
         let registry = Registry::new();
-        let seams = Seams { random: Random::os(), dialer };
-        let transport = Transport::new(identity, config, seams, &registry);
+        let dependencies = Dependencies { random: Random::os(), dialer };
+        let transport = Transport::new(identity, config, dependencies, &registry);
         let (shutdown, _) = watch::channel(false);
         Self { transport, script: Arc::default(), registry, shutdown, serving: Vec::new() }
     }
@@ -159,12 +159,12 @@ impl Node {
     }
 
     async fn call(&self, to: i32, kind: u8, body: &'static [u8]) -> Result<Bytes, CallError> {
-        self.transport.call(to, Lane::Append, kind, vec![Bytes::from_static(body)], PATIENCE).await
+        self.transport.call(to, Lane::Append, kind, vec![Bytes::from_static(body)], TIMEOUT).await
     }
 
-    fn metric(&self, line: &str) -> i64 {
+    fn metric(&self, peer: &str) -> i64 {
         let text = self.registry.render();
-        let value = text.lines().find_map(|found| found.strip_prefix(line)?.strip_prefix(' '));
+        let value = text.lines().find_map(|found| found.strip_prefix(peer)?.strip_prefix(' '));
         value.map_or(0, |value| value.parse().unwrap())
     }
 
@@ -188,7 +188,7 @@ impl Node {
 async fn until(what: impl Fn() -> bool) {
     let since = tokio::time::Instant::now();
     while !what() {
-        assert!(since.elapsed() < 2 * PATIENCE, "the condition did not become true in time");
+        assert!(since.elapsed() < 2 * TIMEOUT, "the condition did not become true in time");
         tokio::task::yield_now().await;
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -250,8 +250,8 @@ impl Dialer for Links {
         let control = self.control.clone();
         Box::pin(async move {
             let connector = connector.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let made = control.cuts.load(Ordering::SeqCst);
-            Ok(Box::new(Link { inner: connector.connect().await?, control, made }) as Box<dyn Wire>)
+            let created = control.cuts.load(Ordering::SeqCst);
+            Ok(Box::new(Link { inner: connector.connect().await?, control, created }) as Box<dyn Wire>)
         })
     }
 }
@@ -260,14 +260,14 @@ impl Dialer for Links {
 struct Link {
     inner: DuplexStream,
     control: Arc<Control>,
-    made: usize,
+    created: usize,
 }
 
 impl Link {
     /// The stream, unless it is cut or held.
     fn pass(&mut self, cx: &Context<'_>) -> Poll<io::Result<Pin<&mut DuplexStream>>> {
         self.control.wakers.lock().unwrap().push(cx.waker().clone());
-        if self.control.cuts.load(Ordering::SeqCst) != self.made {
+        if self.control.cuts.load(Ordering::SeqCst) != self.created {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         if self.control.held.load(Ordering::SeqCst) {

@@ -16,15 +16,15 @@ use tokio::{
 
 use super::{
     admission::Admissions,
-    calling,
     config::TransportConfig,
     dial::{Dialer, TcpDialer, Wire},
     error::CallError,
     identity::{Identity, Lane},
-    line::{PeerConnection, QueuedCall},
+    inbound::Service,
     listener::{Port, accept_loop},
     metrics::TransportMetrics,
-    serving::Service,
+    outbound,
+    peer_connection::{PeerConnection, QueuedCall},
     shared::{IdTaken, Losses, Shared},
     tunnel,
 };
@@ -36,14 +36,14 @@ use crate::{
 
 /// The dependencies that tests replace.
 #[derive(Debug, Clone)]
-pub struct Seams {
+pub struct Dependencies {
     /// The source of the process id and of the backoff jitter.
     pub random: Random,
     /// Makes connections.
     pub dialer: Arc<dyn Dialer>,
 }
 
-impl Default for Seams {
+impl Default for Dependencies {
     fn default() -> Self {
         Self { random: Random::os(), dialer: Arc::new(TcpDialer) }
     }
@@ -65,9 +65,14 @@ struct Peers {
 
 impl Transport {
     /// Creates a transport without connections.
-    pub fn new(identity: Identity, config: TransportConfig, seams: Seams, registry: &Registry) -> Arc<Self> {
+    pub fn new(
+        identity: Identity,
+        config: TransportConfig,
+        dependencies: Dependencies,
+        registry: &Registry,
+    ) -> Arc<Self> {
         let metrics = TransportMetrics::new(registry);
-        let shared = Arc::new(Shared::new(identity, config, (seams.random, seams.dialer), metrics));
+        let shared = Arc::new(Shared::new(identity, config, (dependencies.random, dependencies.dialer), metrics));
         Arc::new(Self { shared, admissions: Arc::default(), peers: RwLock::default() })
     }
 
@@ -86,7 +91,7 @@ impl Transport {
     /// Sets the address of a broker. If the address has changed, pending calls to the old one fail.
     pub fn set_peer(&self, broker_id: i32, host: &str, port: u16) {
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
-        let known = peers.lines.get(&broker_id).is_some_and(|[line, _]| line.host == host && line.port == port);
+        let known = peers.lines.get(&broker_id).is_some_and(|[peer, _]| peer.host == host && peer.port == port);
         if known || peers.closed || broker_id == self.shared.identity.broker_id {
             return;
         }
@@ -103,10 +108,10 @@ impl Transport {
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
         let former: Vec<[Arc<PeerConnection>; Lane::ALL.len()]> = peers.lines.values().cloned().collect();
         for lines in peers.lines.values_mut() {
-            let [line, _] = lines.clone();
-            let (host, port) = (line.host.clone(), line.port);
+            let [peer, _] = lines.clone();
+            let (host, port) = (peer.host.clone(), peer.port);
             *lines = Lane::ALL
-                .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), line.to, lane, host.clone(), port)));
+                .map(|lane| Arc::new(PeerConnection::new(self.shared.clone(), peer.to, lane, host.clone(), port)));
         }
         drop(peers);
         end(former.iter().flatten(), &CallError::Stopped);
@@ -148,8 +153,8 @@ impl Transport {
     /// The broker is unknown or unreachable, or it rejects this broker.
     pub async fn open_tunnel(&self, to: i32) -> io::Result<Box<dyn Wire>> {
         let lines = self.peers.read().unwrap_or_else(PoisonError::into_inner).lines.get(&to).cloned();
-        let [line, _] = lines.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
-        let opening = tunnel::open(&self.shared, to, &line.host, line.port);
+        let [peer, _] = lines.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;
+        let opening = tunnel::open(&self.shared, to, &peer.host, peer.port);
         timeout(self.shared.config.handshake_max, opening).await?.map_err(io::Error::other)
     }
 
@@ -168,10 +173,10 @@ impl Transport {
         let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
         let lines = peers.lines.get(&to);
         let stopped = if peers.closed { CallError::Stopped } else { CallError::NoAddress(to) };
-        let line = lines.and_then(|lines| lines.iter().find(|line| line.lane == lane)).ok_or(stopped)?;
+        let peer = lines.and_then(|lines| lines.iter().find(|peer| peer.lane == lane)).ok_or(stopped)?;
         let (answered, receiver) = oneshot::channel();
-        if line.push(QueuedCall { kind, body, answered })? {
-            tasks::spawn(TaskKind::Peer, calling::run(line.clone()));
+        if peer.push(QueuedCall { kind, body, answered })? {
+            tasks::spawn(TaskKind::Peer, outbound::run(peer.clone()));
         }
         Ok(receiver)
     }
@@ -198,8 +203,8 @@ impl Transport {
 }
 
 fn end<'a>(lines: impl Iterator<Item = &'a Arc<PeerConnection>>, error: &CallError) {
-    for line in lines {
-        line.end(error);
+    for peer in lines {
+        peer.end(error);
     }
 }
 

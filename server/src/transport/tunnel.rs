@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt;
 use super::{
     close::Close,
     dial::Wire,
-    hello::{Answer, Envelope, TunnelHello},
+    hello::{Envelope, HelloResponse, TunnelHello},
     shared::Shared,
 };
 use crate::os::network::Stream;
@@ -18,7 +18,9 @@ pub(super) async fn open(shared: &Shared, to: i32, host: &str, port: u16) -> Res
     stream.write_all(&TunnelHello { from: us.broker_id, cluster_id: us.cluster_id.clone() }.encode()).await?;
     stream.flush().await?;
     let envelope = Envelope::read(&mut stream).await?;
-    Answer::decode(&envelope)?.validate(&envelope, &us, to).map_err(|why| Close::NotAdmitted { broker_id: to, why })?;
+    HelloResponse::decode(&envelope)?
+        .validate(&envelope, &us, to)
+        .map_err(|why| Close::NotAdmitted { broker_id: to, why })?;
     Ok(stream)
 }
 
@@ -29,6 +31,6 @@ pub(super) async fn accept(shared: &Shared, stream: &mut Stream, hello: &TunnelH
     if hello.cluster_id.is_empty() || hello.cluster_id != us.cluster_id {
         return Err(Close::Hello("the tunnel comes from another cluster"));
     }
-    stream.write_all(&Answer::new(&us, None).encode()).await?;
+    stream.write_all(&HelloResponse::new(&us, None).encode()).await?;
     Ok(stream.flush().await?)
 }

@@ -7,11 +7,11 @@ use crate::coordinator::Limits;
 pub struct TxnConfig {
     /// `transaction.max.timeout.ms`.
     pub timeout_max_ms: i32,
-    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often open transactions are looked at.
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: the interval between checks for timeouts.
     pub abort_interval_ms: u64,
     /// `transactional.id.expiration.ms`: how long an idle id is kept.
     pub id_expiration_ms: i64,
-    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: how often ids are looked at.
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: the interval between checks for expired ids.
     pub expiry_interval_ms: u64,
     /// `message.max.bytes`: the maximum size of a record.
     pub batch_bytes_max: usize,

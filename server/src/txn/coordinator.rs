@@ -20,7 +20,7 @@ use super::{
         AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
         TransactionFilter,
     },
-    outside::{Marker, MarkersLeft, TxnServices},
+    services::{Marker, PendingMarkers, TxnServices},
     shard::{OperationContext, Shared, Step, TxnShard},
     transaction::{TopicPartitions, add_all},
     version::TransactionVersion,
@@ -114,11 +114,11 @@ impl TxnCoordinator {
         let shard = self.shard(transactional_id)?;
         let mut new_id = None;
         loop {
-            match shard.with(|led, at| act(led, new_id, at))?? {
-                Step::Done(answer) => return Ok(answer),
-                Step::Written(answer, done) => {
+            match shard.with(|active, at| act(active, new_id, at))?? {
+                Step::Done(response) => return Ok(response),
+                Step::Written(response, done) => {
                     shard.committed(done).await?;
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Step::NeedsProducerId => {
                     let outside = self.outside.get().ok_or(TxnError::CoordinatorNotAvailable)?;
@@ -140,7 +140,7 @@ impl TxnCoordinator {
         if !(1..=self.shared.config.timeout_max_ms).contains(&request.timeout_ms) {
             return Err(TxnError::InvalidTransactionTimeout);
         }
-        self.change(&request.transactional_id, |led, new_id, at| led.init(request, new_id, at)).await?
+        self.change(&request.transactional_id, |active, new_id, at| active.init(request, new_id, at)).await?
     }
 
     /// Adds partitions to the producer's transaction.
@@ -148,7 +148,7 @@ impl TxnCoordinator {
     /// # Errors
     /// See [`TxnError`]. Nothing was added.
     pub async fn add_partitions(&self, request: &AddPartitions) -> Result<(), TxnError> {
-        self.change(&request.transactional_id, |led, _, at| led.add(request, at)).await
+        self.change(&request.transactional_id, |active, _, at| active.add(request, at)).await
     }
 
     /// Returns the requested partitions that are not in the producer's transaction.
@@ -156,7 +156,7 @@ impl TxnCoordinator {
     /// # Errors
     /// See [`TxnError`]. The error applies to all partitions.
     pub fn verify_partitions(&self, request: &AddPartitions) -> Result<Vec<(String, i32)>, TxnError> {
-        self.shard(&request.transactional_id)?.with(|led, _| led.verify(request))?
+        self.shard(&request.transactional_id)?.with(|active, _| active.verify(request))?
     }
 
     /// Commits or aborts a transaction, and returns the producer's next id and epoch. The outcome is final on return,
@@ -165,7 +165,7 @@ impl TxnCoordinator {
     /// # Errors
     /// See [`TxnError`].
     pub async fn end_transaction(&self, request: &EndTransaction) -> Result<ProducerIdentity, TxnError> {
-        self.change(&request.transactional_id, |led, new_id, at| led.end(request, new_id, at)).await
+        self.change(&request.transactional_id, |active, new_id, at| active.end(request, new_id, at)).await
     }
 
     /// Describes a transactional id.
@@ -173,7 +173,7 @@ impl TxnCoordinator {
     /// # Errors
     /// Fails with [`TxnError::TransactionalIdNotFound`], or if this broker cannot serve the id.
     pub fn describe(&self, transactional_id: &str) -> Result<TransactionDescription, TxnError> {
-        self.shard(transactional_id)?.with(|led, _| led.describe(transactional_id))?
+        self.shard(transactional_id)?.with(|active, _| active.describe(transactional_id))?
     }
 
     /// Transactional ids coordinated here.
@@ -183,7 +183,7 @@ impl TxnCoordinator {
     pub fn list(&self, filter: &TransactionFilter) -> Result<Vec<ListedTransaction>, TxnError> {
         let mut listed = Vec::new();
         for shard in self.shards.all() {
-            match shard.with(|led, at| led.list(filter, at.now).collect::<Vec<_>>()) {
+            match shard.with(|active, at| active.list(filter, at.now).collect::<Vec<_>>()) {
                 Ok(transactions) => listed.extend(transactions),
                 Err(TxnError::NotCoordinator) => {}
                 Err(error) => return Err(error),
@@ -208,7 +208,7 @@ impl TxnCoordinator {
                 self.finish(&transactional_id, marker, partitions).await;
             }
             Job::Abort { transactional_id: id, producer } => {
-                match self.change(&id, |led, new_id, at| led.abort(&id, producer, new_id, at)).await {
+                match self.change(&id, |active, new_id, at| active.abort(&id, producer, new_id, at)).await {
                     Ok(()) => tracing::info!(transactional_id = %id, "aborting a transaction that timed out"),
                     // The transaction has ended meanwhile, or another coordinator has taken over.
                     Err(error) => {
@@ -224,10 +224,10 @@ impl TxnCoordinator {
     async fn finish(&self, id: &str, marker: Marker, mut left: TopicPartitions) {
         let (Ok(shard), Some(outside)) = (self.shard(id), self.outside.get()) else { return };
         let (began, mut pause) = (Instant::now(), RETRY);
-        while shard.with(|led, _| led.is_ending(id, &marker)).unwrap_or(false) {
+        while shard.with(|active, _| active.is_ending(id, &marker)).unwrap_or(false) {
             if !left.is_empty() {
                 match outside.write_marker(marker, std::mem::take(&mut left)).await {
-                    Ok(MarkersLeft { unwritten, unknown }) => {
+                    Ok(PendingMarkers { unwritten, unknown }) => {
                         left = unwritten;
                         if began.elapsed() < METADATA_WAIT {
                             add_all(&mut left, unknown);
@@ -240,7 +240,7 @@ impl TxnCoordinator {
                 }
             }
             if left.is_empty() {
-                match shard.with(|led, at| led.complete(id, &marker, at)) {
+                match shard.with(|active, at| active.complete(id, &marker, at)) {
                     Ok(Ok(())) | Err(_) => return,
                     // The cause is already logged. Back off, because a full disk does not recover quickly.
                     Ok(Err(_)) => pause = RETRY_MAX.min(pause * 2),

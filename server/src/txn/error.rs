@@ -29,7 +29,7 @@ pub enum TxnError {
     /// INVALID_TRANSACTION_TIMEOUT (50).
     #[error("the timeout is not within the broker's limits")]
     InvalidTransactionTimeout,
-    /// CONCURRENT_TRANSACTIONS (51): ask again soon.
+    /// CONCURRENT_TRANSACTIONS (51): the producer should retry soon.
     #[error("another change of the transaction is under way")]
     ConcurrentTransactions,
     /// PRODUCER_FENCED (90).

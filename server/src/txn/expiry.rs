@@ -59,12 +59,12 @@ impl TxnShard {
                 .collect();
             idle.sort_unstable();
             let mut freed = 0;
-            let goes = |(_, _, id, bytes): (_, _, Arc<str>, usize)| {
-                let goes = freed < max / 8;
+            let evict = |(_, _, id, bytes): (_, _, Arc<str>, usize)| {
+                let is_removed = freed < max / 8;
                 freed += bytes;
-                goes.then_some(id)
+                is_removed.then_some(id)
             };
-            let gone: Vec<Arc<str>> = idle.into_iter().map_while(goes).collect();
+            let gone: Vec<Arc<str>> = idle.into_iter().map_while(evict).collect();
             let (partition, ids) = (self.log.partition_index(), gone.len());
             tracing::warn!(partition, ids, "too many transactional ids; evicting the longest idle ones");
             self.write_tombstones(&gone, at);

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::Notify;
 
-use super::{message::ProducerIdentity, outside::Marker, transaction::TopicPartitions};
+use super::{message::ProducerIdentity, services::Marker, transaction::TopicPartitions};
 
 /// A background job for a transactional id.
 #[derive(Debug)]

@@ -79,7 +79,7 @@ pub struct TransactionFilter {
 pub struct ListedTransaction {
     /// The id.
     pub transactional_id: String,
-    /// Its producer's id.
+    /// The producer id.
     pub producer_id: i64,
     /// The state of the transaction.
     pub state: TransactionState,

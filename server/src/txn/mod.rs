@@ -23,8 +23,8 @@ mod error;
 mod expiry;
 mod jobs;
 mod message;
-mod outside;
 mod record;
+mod services;
 mod shard;
 mod state;
 mod transaction;
@@ -40,7 +40,7 @@ pub use message::{
     AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
     TransactionFilter,
 };
-pub use outside::{CoordinatorFenced, Marker, MarkersLeft, TxnServices};
+pub use services::{CoordinatorFenced, Marker, PendingMarkers, TxnServices};
 pub use state::TransactionState;
 pub use transaction::{TopicPartitions, add_all};
 pub use version::TransactionVersion;

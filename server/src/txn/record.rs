@@ -70,8 +70,9 @@ pub(super) fn encode_value(transaction: &Transaction, level: TransactionVersion)
         (transaction.next_producer_id != NO_PRODUCER_ID, (NEXT_PRODUCER_ID, &next)),
         (transaction.version != TransactionVersion::CLASSIC, (CLIENT_VERSION, &version)),
     ];
-    let said: Vec<(u32, &[u8])> = tagged.into_iter().filter(|(is_said, _)| *is_said).map(|(_, field)| field).collect();
-    writer.tagged(&said);
+    let present: Vec<(u32, &[u8])> =
+        tagged.into_iter().filter(|(is_present, _)| *is_present).map(|(_, field)| field).collect();
+    writer.tagged(&present);
     Ok(writer.out)
 }
 

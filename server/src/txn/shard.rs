@@ -21,13 +21,13 @@ use super::{
         AddPartitions, EndTransaction, InitProducerId, ListedTransaction, ProducerIdentity, TransactionDescription,
         TransactionFilter,
     },
-    outside::Marker,
     record,
+    services::Marker,
     state::TransactionState,
     transaction::{Transaction, Verdict},
     version::TransactionVersion,
 };
-use crate::coordinator::{self, Machine, Now, RecordError, ShardLog};
+use crate::coordinator::{self, CurrentTime, RecordError, ShardLog, StateMachine};
 
 /// The state that all transaction shards of this broker share.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl TxnShard {
         self.by_id.get(id).ok_or(TxnError::InvalidProducerIdMapping)
     }
 
-    /// See [`Transaction::init`]. The answer may be that the producer has to ask again.
+    /// See [`Transaction::init`]. The response may be that the producer has to ask again.
     pub fn init(
         &mut self,
         request: &InitProducerId,
@@ -114,12 +114,12 @@ impl TxnShard {
                 Transaction::new(new_id, now_ms).init(request, Some(new_id), at.config.level(), now_ms)?
             }
         };
-        let answer = |next: &Transaction| match next.state {
+        let response = |next: &Transaction| match next.state {
             // This epoch only fences the old producer. The retry gets the next one.
             TransactionState::PrepareAbort => Err(TxnError::ConcurrentTransactions),
             _ => Ok(next.producer),
         };
-        self.carry_out(id, verdict, answer, at)
+        self.carry_out(id, verdict, response, at)
     }
 
     /// See [`Transaction::add`].
@@ -195,15 +195,15 @@ impl TxnShard {
         &mut self,
         id: &str,
         verdict: Verdict,
-        answer: impl FnOnce(&Transaction) -> A,
+        response: impl FnOnce(&Transaction) -> A,
         at: OperationContext<'_>,
     ) -> Result<Step<A>, TxnError> {
         match verdict {
             Verdict::NeedsProducerId => Ok(Step::NeedsProducerId),
-            Verdict::Done => Ok(Step::Done(answer(&self.entry(id)?.transaction))),
+            Verdict::Done => Ok(Step::Done(response(&self.entry(id)?.transaction))),
             Verdict::Becomes(next) => {
-                let answer = answer(&next);
-                Ok(Step::Written(answer, self.write(id, next, at)?))
+                let response = response(&next);
+                Ok(Step::Written(response, self.write(id, next, at)?))
             }
         }
     }
@@ -234,7 +234,7 @@ impl TxnShard {
         Ok(receiver)
     }
 
-    fn becomes(&mut self, id: &Arc<str>, next: Transaction, config: &Shared) {
+    fn set_state(&mut self, id: &Arc<str>, next: Transaction, config: &Shared) {
         if next.state.is_ending() {
             let marker = Marker {
                 producer: next.producer,
@@ -259,7 +259,7 @@ impl TxnShard {
     }
 
     /// Transactional ids that the filter lets through.
-    pub fn list(&self, filter: &TransactionFilter, now: Now) -> impl Iterator<Item = ListedTransaction> {
+    pub fn list(&self, filter: &TransactionFilter, now: CurrentTime) -> impl Iterator<Item = ListedTransaction> {
         let wanted = move |transaction: &Transaction| {
             let is_listed = |list: &[i64]| list.is_empty() || list.contains(&transaction.producer.id);
             let state = transaction.state.name();
@@ -291,7 +291,7 @@ pub(super) fn weight(id: &str, transaction: &Transaction) -> usize {
     ENTRY + id.len() + topics.map(|(topic, of_topic)| TOPIC + topic.len() + PARTITION * of_topic.len()).sum::<usize>()
 }
 
-impl Machine for TxnShard {
+impl StateMachine for TxnShard {
     const NAME: &'static str = "transactions";
     type Config = Shared;
     type Error = TxnError;
@@ -314,15 +314,15 @@ impl Machine for TxnShard {
         let (by_id, config) = (HashMap::with_capacity(loading.len()), &at.config.config);
         let abort_ms = at.now.mono_ms + config.abort_interval_ms;
         let expiry_ms = at.now.mono_ms + config.expiry_interval_ms;
-        let mut led = Self { by_id, log, bytes: 0, abort_ms, expiry_ms, next_eviction_ms: 0 };
-        loading.into_iter().for_each(|(id, transaction)| led.becomes(&id, transaction, at.config));
-        led
+        let mut active = Self { by_id, log, bytes: 0, abort_ms, expiry_ms, next_eviction_ms: 0 };
+        loading.into_iter().for_each(|(id, transaction)| active.set_state(&id, transaction, at.config));
+        active
     }
 
     fn settle(&mut self, written: WriteContent, at: OperationContext<'_>) {
         match written {
             WriteContent::Becomes { id, next, done } => {
-                self.becomes(&id, *next, at.config);
+                self.set_state(&id, *next, at.config);
                 // The receiver may have been dropped.
                 let _ = done.send(());
             }
@@ -335,7 +335,7 @@ impl Machine for TxnShard {
     }
 
     fn tick(&mut self, at: OperationContext<'_>, expiry_ms: i64) {
-        let Now { mono_ms, wall_ms } = at.now;
+        let CurrentTime { mono_ms, wall_ms } = at.now;
         if self.abort_ms <= mono_ms {
             self.abort_ms = mono_ms + at.config.config.abort_interval_ms;
             let late = self.by_id.iter().filter(|(_, entry)| !entry.is_changing && entry.transaction.is_late(wall_ms));

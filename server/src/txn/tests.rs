@@ -30,21 +30,21 @@ use crate::{
 };
 
 mod damaged;
-mod life;
+mod lifecycle;
 mod model;
 
 const DIR: &str = "/data/broker";
 const TOPIC_ID: Uuid = Uuid::from_u128(60);
 const PARTITIONS: i32 = 3;
 const NOW: i64 = 1_800_000_000_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Other brokers, as the coordinator sees them.
 #[derive(Debug, Default)]
 struct World {
     next_id: AtomicI64,
     /// Makes all marker writes fail.
-    is_deaf: AtomicBool,
+    is_unresponsive: AtomicBool,
     markers: Mutex<Vec<(Marker, TopicPartitions)>>,
 }
 
@@ -57,9 +57,9 @@ impl TxnServices for World {
         &self,
         marker: Marker,
         partitions: TopicPartitions,
-    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>> {
-        let mut left = MarkersLeft::default();
-        if self.is_deaf.load(Ordering::Relaxed) {
+    ) -> BoxFuture<'_, Result<PendingMarkers, CoordinatorFenced>> {
+        let mut left = PendingMarkers::default();
+        if self.is_unresponsive.load(Ordering::Relaxed) {
             left.unwritten = partitions;
         } else {
             self.markers.lock().unwrap().push((marker, partitions));
@@ -121,14 +121,14 @@ impl Fixture {
     }
 
     fn is_led(&self) -> bool {
-        let asked = |id| self.coordinator.describe(id).err();
+        let query = |id| self.coordinator.describe(id).err();
         ["a", "b", "c"]
             .into_iter()
-            .all(|id| !matches!(asked(id), Some(TxnError::NotCoordinator | TxnError::CoordinatorLoadInProgress)))
+            .all(|id| !matches!(query(id), Some(TxnError::NotCoordinator | TxnError::CoordinatorLoadInProgress)))
     }
 
     async fn until(&self, is_so: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !is_so() {
             assert!(Instant::now() < deadline, "the condition did not become true in time");
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -142,7 +142,7 @@ impl Fixture {
 
     async fn init(&self, id: &str, former: Option<ProducerIdentity>) -> Result<ProducerIdentity, TxnError> {
         let request = InitProducerId { transactional_id: id.to_owned(), timeout_ms: 1000, former };
-        timeout(PATIENCE, self.coordinator.init_producer_id(&request)).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.init_producer_id(&request)).await.expect("an answer")
     }
 
     /// Initialises a producer, retrying while the previous transaction completes.
@@ -156,13 +156,13 @@ impl Fixture {
     }
 
     async fn add(&self, id: &str, producer: ProducerIdentity, topic: &str) -> Result<(), TxnError> {
-        timeout(PATIENCE, self.coordinator.add_partitions(&adding(id, producer, topic))).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.add_partitions(&adding(id, producer, topic))).await.expect("an answer")
     }
 
     async fn end(&self, id: &str, producer: ProducerIdentity, commit: bool) -> Result<ProducerIdentity, TxnError> {
         let version = TransactionVersion::EPOCH_BUMP;
         let request = EndTransaction { transactional_id: id.to_owned(), producer, commit, version };
-        timeout(PATIENCE, self.coordinator.end_transaction(&request)).await.expect("an answer")
+        timeout(TIMEOUT, self.coordinator.end_transaction(&request)).await.expect("an answer")
     }
 
     fn state(&self, id: &str) -> Option<TransactionState> {

@@ -211,17 +211,18 @@ impl Transaction {
 
     /// Ends a transaction under version 2. A retry is recognised by its use of the previous epoch.
     fn end_and_bump(&self, request: &EndTransaction, new_id: Option<i64>, now_ms: i64) -> Result<Verdict, TxnError> {
-        let (asked, own) = (request.producer, self.producer);
-        let was_renamed = self.previous_producer_id == asked.id && asked.epoch == i16::MAX - 1 && own.epoch == 0;
-        let is_repeated = was_renamed || asked.epoch.checked_add(1) == Some(own.epoch);
+        let (requested, own) = (request.producer, self.producer);
+        let was_renamed =
+            self.previous_producer_id == requested.id && requested.epoch == i16::MAX - 1 && own.epoch == 0;
+        let is_repeated = was_renamed || requested.epoch.checked_add(1) == Some(own.epoch);
         if self.state.is_ending() {
             return Err(TxnError::ConcurrentTransactions);
         }
-        if asked.id != own.id && !was_renamed {
+        if requested.id != own.id && !was_renamed {
             return Err(TxnError::InvalidProducerIdMapping);
         }
         let has_ended = matches!(self.state, TransactionState::CompleteCommit | TransactionState::CompleteAbort);
-        if asked.epoch != own.epoch && !(has_ended && is_repeated) {
+        if requested.epoch != own.epoch && !(has_ended && is_repeated) {
             return Err(TxnError::ProducerFenced);
         }
         match (self.state, request.commit) {

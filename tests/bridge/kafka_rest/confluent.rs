@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use harness::{Process, rest::Rest, wait::PATIENCE};
+use harness::{Process, rest::Rest, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::{committed, start};
@@ -18,7 +18,7 @@ async fn a_standalone_bridge_speaks_the_dialect_of_its_setting() {
     let (broker, _) = start(&[]);
     let process =
         bridge(&format!("-b {} --http 127.0.0.1:0 --json --set tidemark.http.rest.dialect=Confluent", broker.kafka()));
-    let banner: Value = process.await_line(PATIENCE, |line| serde_json::from_str(line).ok()).unwrap();
+    let banner: Value = process.await_line(TIMEOUT, |line| serde_json::from_str(line).ok()).unwrap();
     let rest = Rest(banner["http"].as_str().unwrap().parse().unwrap());
     let written = rest.expect(200, "POST /topics/t", r#"{"records":[{"value":7,"partition":0},{"partition":9}]}"#);
     assert_eq!(written["offsets"][0], json!({"partition": 0, "offset": 0, "error_code": null, "error": null}));
@@ -59,7 +59,7 @@ fn a_standalone_bridge_explains_why_it_does_not_start() {
         (&format!("--http {}", rest.0), "--http"),
     ] {
         let mut process = bridge(&format!("-b {} {arguments}", broker.kafka()));
-        process.await_line(PATIENCE, |line| line.contains(advice).then_some(())).unwrap();
-        assert_eq!(process.wait(PATIENCE).code(), Some(1));
+        process.await_line(TIMEOUT, |line| line.contains(advice).then_some(())).unwrap();
+        assert_eq!(process.wait(TIMEOUT).code(), Some(1));
     }
 }

@@ -1,6 +1,6 @@
 //! The life of consumer instances, in Strimzi's dialect.
 
-use harness::{eventually, http::Http, rest::Rest, wait::PATIENCE};
+use harness::{eventually, http::Http, rest::Rest, wait::TIMEOUT};
 use serde_json::json;
 
 use super::{committed, start};
@@ -71,9 +71,9 @@ async fn a_manual_assignment_seeks_and_commits() {
 fn instances_share_partitions_without_polling_at_the_same_time() {
     let (_broker, rest) = start(&[]);
     let first = rest.subscribe("a", true);
-    eventually("the first has both partitions", PATIENCE, || (assigned(rest, &first) == 2).then_some(()));
+    eventually("the first has both partitions", TIMEOUT, || (assigned(rest, &first) == 2).then_some(()));
     let second = rest.subscribe("b", true);
-    eventually("the second has one", PATIENCE, || (assigned(rest, &second) == 1).then_some(()));
+    eventually("the second has one", TIMEOUT, || (assigned(rest, &second) == 1).then_some(()));
     rest.produce("t", 0, [0]);
     rest.produce("t", 1, [1]);
     let mut numbers = [rest.receive(&first, 1), rest.receive(&second, 1)];
@@ -123,7 +123,7 @@ fn a_waiting_poll_ends_with_its_connection_or_its_instance() {
     let instance = rest.subscribe("a", true);
     let await_polls = |count| {
         let line = format!("tidemark_http_readers_waiting {count}\n");
-        eventually(&line, PATIENCE / 2, || broker.metrics().contains(&line).then_some(()));
+        eventually(&line, TIMEOUT / 2, || broker.metrics().contains(&line).then_some(()));
     };
     let begin_poll = || {
         let mut http = Http::open(&broker);

@@ -5,7 +5,7 @@ use std::{
     net::TcpStream,
 };
 
-use harness::{rest::Rest, wait::PATIENCE};
+use harness::{rest::Rest, wait::TIMEOUT};
 use serde_json::{Value, json};
 
 use super::start;
@@ -52,7 +52,7 @@ fn a_topic_is_created_written_and_deleted() {
 fn a_stream_gets_each_report_before_it_sends_the_next_record() {
     let (_broker, rest) = start(&[]);
     let mut stream = TcpStream::connect(rest.0).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(stream, "POST {}/t/records HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n", topics_path(rest))
         .unwrap();
     let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map(Result::unwrap);

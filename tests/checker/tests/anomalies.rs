@@ -1,7 +1,7 @@
 //! Sends, polls and offsets.
 
 use super::history::{History, assert_found, both_ways, polled, send};
-use crate::checker::{Anomaly, Event, Function, Kind, MicroOp, Polled, Settings, State, Verdict};
+use crate::checker::{Anomaly, Event, Function, Kind, MicroOp, PolledRecord, Settings, State, Verdict};
 
 #[test]
 fn inconsistent_offsets() {
@@ -104,7 +104,7 @@ fn phantom() {
     both_ways(&[Anomaly::Phantom], |anomalous, history| {
         history.send(0, "a-0", 1, 0);
         let flaw = anomalous.then(|| "header missing".to_owned());
-        let record = Polled { offset: 0, value: 1, flaw };
+        let record = PolledRecord { offset: 0, value: 1, flaw };
         history.whole(1, Kind::Ok, Function::Poll, vec![MicroOp::Poll(vec![("a-0".to_owned(), vec![record])])]);
     });
 }
@@ -195,24 +195,24 @@ fn nonmonotonic_send() {
     });
 }
 
-fn asked(anomalous: bool, wrap: impl Fn(Vec<(String, Option<i64>)>) -> MicroOp, history: &mut History) {
-    for told in [5, if anomalous { 4 } else { 5 }] {
-        history.whole(0, Kind::Ok, Function::Offsets, vec![wrap(vec![("a-0".to_owned(), Some(told))])]);
+fn requested(anomalous: bool, wrap: impl Fn(Vec<(String, Option<i64>)>) -> MicroOp, history: &mut History) {
+    for reported in [5, if anomalous { 4 } else { 5 }] {
+        history.whole(0, Kind::Ok, Function::Offsets, vec![wrap(vec![("a-0".to_owned(), Some(reported))])]);
     }
 }
 
 #[test]
 fn offset_regression() {
-    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| asked(anomalous, MicroOp::Latest, history));
-    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| asked(anomalous, MicroOp::LastStable, history));
-    let committed = |answers| MicroOp::Committed("g".to_owned(), answers);
-    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| asked(anomalous, committed, history));
+    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| requested(anomalous, MicroOp::Latest, history));
+    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| requested(anomalous, MicroOp::LastStable, history));
+    let committed = |responses| MicroOp::Committed("g".to_owned(), responses);
+    both_ways(&[Anomaly::OffsetRegression], |anomalous, history| requested(anomalous, committed, history));
 }
 
-/// Two answers under way at the same time may come in any order; between processes the same is counted.
+/// Concurrent responses may arrive in any order. A regression between processes is only counted.
 #[test]
 fn responses_that_overlap_do_not_regress() {
-    let latest = |told| vec![MicroOp::Latest(vec![("a-0".to_owned(), told)])];
+    let latest = |reported| vec![MicroOp::Latest(vec![("a-0".to_owned(), reported)])];
     let mut history = History::default();
     history.line(0, Kind::Invoke, Function::Offsets, latest(None));
     history.line(1, Kind::Invoke, Function::Offsets, latest(None));
@@ -242,13 +242,13 @@ fn group_offset_loss() {
     both_ways(&[Anomaly::GroupOffsetLoss], |anomalous, history| {
         history.whole(0, Kind::Ok, Function::Commit, commit(5));
         history.whole(0, if anomalous { Kind::Fail } else { Kind::Info }, Function::Commit, commit(3));
-        let told = MicroOp::Committed("g".to_owned(), vec![("a-0".to_owned(), Some(3))]);
-        history.whole(1, Kind::Ok, Function::Offsets, vec![told]);
+        let reported = MicroOp::Committed("g".to_owned(), vec![("a-0".to_owned(), Some(3))]);
+        history.whole(1, Kind::Ok, Function::Offsets, vec![reported]);
     });
     both_ways(&[Anomaly::GroupOffsetLoss], |anomalous, history| {
         history.whole(0, if anomalous { Kind::Ok } else { Kind::Info }, Function::Commit, commit(5));
-        let told = MicroOp::Committed("g".to_owned(), vec![("a-0".to_owned(), None)]);
-        history.whole(1, Kind::Ok, Function::Offsets, vec![told]);
+        let reported = MicroOp::Committed("g".to_owned(), vec![("a-0".to_owned(), None)]);
+        history.whole(1, Kind::Ok, Function::Offsets, vec![reported]);
     });
 }
 
@@ -256,8 +256,8 @@ fn group_offset_loss() {
 fn stale_leader() {
     both_ways(&[Anomaly::StaleLeader], |anomalous, history| {
         history.send(0, "a-0", 1, 0);
-        let told = MicroOp::Latest(vec![("a-0".to_owned(), Some(i64::from(!anomalous)))]);
-        history.whole(0, Kind::Ok, Function::Offsets, vec![told]);
+        let reported = MicroOp::Latest(vec![("a-0".to_owned(), Some(i64::from(!anomalous)))]);
+        history.whole(0, Kind::Ok, Function::Offsets, vec![reported]);
         history.poll(1, "a-0", &[(0, 1)]);
     });
 }

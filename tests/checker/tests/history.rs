@@ -1,7 +1,7 @@
 //! A builder for short test histories.
 
 use crate::checker::{
-    Anomaly, Checker, Event, Function, Kind, Line, MicroOp, Operation, Polled, Report, Settings, State, Verdict,
+    Anomaly, Checker, Event, Function, Kind, Line, MicroOp, Operation, PolledRecord, Report, Settings, State, Verdict,
 };
 
 /// Lines, with indices and times of their own.
@@ -21,7 +21,7 @@ pub fn sent(key: &str, value: u64, offset: i64) -> MicroOp {
 }
 
 pub fn polled(key: &str, records: &[(i64, u64)]) -> MicroOp {
-    let polled = |(offset, value): &(i64, u64)| Polled { offset: *offset, value: *value, flaw: None };
+    let polled = |(offset, value): &(i64, u64)| PolledRecord { offset: *offset, value: *value, flaw: None };
     MicroOp::Poll(vec![(key.to_owned(), records.iter().map(polled).collect())])
 }
 
@@ -43,16 +43,16 @@ impl History {
 
     /// Adds an operation that completes immediately. Its invocation has the same `ops` without offsets.
     pub fn whole(&mut self, process: u32, kind: Kind, function: Function, ops: Vec<MicroOp>) {
-        let asked = ops.iter().map(|op| match op {
+        let requested = ops.iter().map(|op| match op {
             MicroOp::Send { key, value, .. } => send(key, *value),
             MicroOp::Poll(_) => MicroOp::Poll(vec![]),
-            MicroOp::Latest(answers) => MicroOp::Latest(unknown(answers)),
-            MicroOp::LastStable(answers) => MicroOp::LastStable(unknown(answers)),
-            MicroOp::Committed(group, answers) => MicroOp::Committed(group.clone(), unknown(answers)),
+            MicroOp::Latest(responses) => MicroOp::Latest(unknown(responses)),
+            MicroOp::LastStable(responses) => MicroOp::LastStable(unknown(responses)),
+            MicroOp::Committed(group, responses) => MicroOp::Committed(group.clone(), unknown(responses)),
             other => other.clone(),
         });
-        let asked = asked.collect();
-        self.line(process, Kind::Invoke, function, asked);
+        let requested = requested.collect();
+        self.line(process, Kind::Invoke, function, requested);
         self.line(process, kind, function, ops);
     }
 
@@ -102,8 +102,8 @@ impl History {
     }
 }
 
-fn unknown(answers: &[(String, Option<i64>)]) -> Vec<(String, Option<i64>)> {
-    answers.iter().map(|(key, _)| (key.clone(), None)).collect()
+fn unknown(responses: &[(String, Option<i64>)]) -> Vec<(String, Option<i64>)> {
+    responses.iter().map(|(key, _)| (key.clone(), None)).collect()
 }
 
 /// Asserts that exactly these anomalies were found and that they determine the verdict.

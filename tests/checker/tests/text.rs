@@ -1,11 +1,11 @@
 //! Lines survive a round trip through JSON, and errors name the malformed line.
 
 use super::history::{History, operation, polled, sent};
-use crate::checker::{BadLine, Event, Function, Kind, Line, MicroOp, Polled, Settings, State, check, parse};
+use crate::checker::{BadLine, Event, Function, Kind, Line, MicroOp, PolledRecord, Settings, State, check, parse};
 
 fn every_event() -> Vec<Event> {
     let offsets = || vec![("a-0".to_owned(), Some(7)), ("b-0".to_owned(), None)];
-    let flawed = Polled { offset: 3, value: u64::MAX, flaw: Some("key \"k\"\u{1} \\ differs\n".to_owned()) };
+    let flawed = PolledRecord { offset: 3, value: u64::MAX, flaw: Some("key \"k\"\u{1} \\ differs\n".to_owned()) };
     let ops = vec![
         MicroOp::Send { key: "a\"\\-0".to_owned(), value: 1, offset: None },
         sent("a-0", 2, i64::MAX),

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest};
 use super::producing::text;
 use crate::peer::Peer;
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let named = ApiVersionsRequest::default()
         .with_client_software_name(text("tidemark-tests"))
         .with_client_software_version(text("1.0"));

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 };
 
 use super::producing::{create, text};
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, TIMEOUT};
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 /// Parts of a filter: a type, how it matches, and a name.
@@ -39,7 +39,7 @@ fn describe(components: Filter, strict: bool) -> DescribeClientQuotasRequest {
     DescribeClientQuotasRequest::default().with_components(components.collect()).with_strict(strict)
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let user: Entity = &[("user", Some("ann"))];
     peer.ask("AlterClientQuotas v0, set", &alter(vec![entry(user, &[("producer_byte_rate", Some(1e6))])]), 0);
     peer.ask("AlterClientQuotas v1, set", &alter(vec![entry(user, &[("request_percentage", Some(12.5))])]), 1);
@@ -65,7 +65,7 @@ pub fn tell(peer: &mut Peer) {
 
 /// Waits for a quota change, which Kafka applies shortly after it responds.
 fn await_quotas(peer: &mut Peer, count: usize) {
-    harness::eventually("the quotas are known", PATIENCE, || {
+    harness::eventually("the quotas are known", TIMEOUT, || {
         let found = peer.prepare(&describe(&[("user", 0, Some("ann"))], true), 1).entries.unwrap_or_default();
         (found.iter().map(|entry| entry.values.len()).sum::<usize>() == count).then_some(())
     });

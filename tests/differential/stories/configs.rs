@@ -43,7 +43,7 @@ fn alter(kind: i8, name: &str, operations: &[Operation]) -> IncrementalAlterConf
     IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "configured", 1, &[("retention.ms", "1000000")]);
     let name = peer.text("configured").to_string();
     for version in 1..=4 {
@@ -98,8 +98,8 @@ fn spelled(peer: &mut Peer) {
 /// Checks that a static setting appears under both its names and cannot be changed at run time.
 fn in_force(peer: &mut Peer) {
     let request = describe(BROKER, "1", Some(&["node.id", "broker.id"]));
-    let answer = peer.prepare(&request, 4).results.remove(0).configs;
-    assert!(answer.iter().all(|config| config.value.as_deref() == Some("1")), "{answer:?}");
+    let response = peer.prepare(&request, 4).results.remove(0).configs;
+    assert!(response.iter().all(|config| config.value.as_deref() == Some("1")), "{response:?}");
     peer.ask("DescribeConfigs, who the broker is", &request, 4);
     let documented = describe(BROKER, "1", None).with_include_documentation(true);
     for config in peer.prepare(&documented, 4).results.remove(0).configs {
@@ -228,8 +228,8 @@ fn replace(peer: &mut Peer, name: &str) {
     }
 }
 
-/// What the topic's own configs are after a change. A change reaches a broker a moment after its answer, so the answer
-/// is taken when two in a row, 200 ms apart, are the same.
+/// Records the topic's configs after a change. A change reaches a broker shortly after its response, so this waits for
+/// two equal results 200 ms apart.
 fn changed(peer: &mut Peer, name: &str, case: &str) {
     let keys = ["retention.ms", "flush.ms", "segment.ms", "cleanup.policy"];
     let request = describe(TOPIC, name, Some(&keys));

@@ -54,7 +54,7 @@ pub fn ask(peer: &mut Peer, case: &str, request: &ConsumerGroupHeartbeatRequest)
     peer.ask(&format!("ConsumerGroupHeartbeat, {case}"), request, 1).expect("an answer")
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let topic = create(peer, TOPIC, 4, &[]);
     refusals(peer, topic);
     hostile(peer, topic);
@@ -143,12 +143,12 @@ fn describe(peer: &mut Peer, case: &str, group: &str) {
 
 fn fetch(peer: &mut Peer, case: &str, group: &str, member: Option<&str>, epoch: i32) {
     let topic = OffsetFetchRequestTopics::default().with_name(peer.topic(TOPIC)).with_partition_indexes(vec![0]);
-    let asked = OffsetFetchRequestGroup::default()
+    let requested = OffsetFetchRequestGroup::default()
         .with_group_id(GroupId(peer.text(group)))
         .with_member_id(member.map(text))
         .with_member_epoch(epoch)
         .with_topics(Some(vec![topic]));
-    peer.ask(&format!("OffsetFetch, {case}"), &OffsetFetchRequest::default().with_groups(vec![asked]), 9);
+    peer.ask(&format!("OffsetFetch, {case}"), &OffsetFetchRequest::default().with_groups(vec![requested]), 9);
 }
 
 /// Two members join in turn, which tests revocation and fencing.
@@ -265,14 +265,14 @@ fn assignors(peer: &mut Peer) {
 fn subscription(peer: &Peer, owned: &[i32]) -> Bytes {
     let name = peer.topic(TOPIC);
     let name = [&(name.len() as i16).to_be_bytes()[..], name.as_bytes()].concat();
-    let mut said = [&[0, 1, 0, 0, 0, 1][..], &name, &[0xff; 4]].concat();
+    let mut output = [&[0, 1, 0, 0, 0, 1][..], &name, &[0xff; 4]].concat();
     if owned.is_empty() {
-        said.extend([0; 4]);
+        output.extend([0; 4]);
     } else {
-        said.extend([&[0, 0, 0, 1][..], &name, &(owned.len() as i32).to_be_bytes()].concat());
-        owned.iter().for_each(|partition| said.extend(partition.to_be_bytes()));
+        output.extend([&[0, 0, 0, 1][..], &name, &(owned.len() as i32).to_be_bytes()].concat());
+        owned.iter().for_each(|partition| output.extend(partition.to_be_bytes()));
     }
-    said.into()
+    output.into()
 }
 
 fn classic(peer: &Peer, group: &str, member: &Member, owned: &[i32]) -> JoinGroupRequest {
@@ -311,9 +311,9 @@ fn both_protocols(peer: &mut Peer, topic: Uuid) {
     peer.ask("Heartbeat, the old one has its own", &old.heartbeat(peer, group), 3);
     ask(peer, "the new one gets its partitions", &beat(peer, group, "n", 2));
     describe(peer, "both have their partitions, in both protocols", group);
-    let stranger = Member { id: "n".to_owned(), ..old };
-    peer.ask("SyncGroup, one that speaks the other protocol", &stranger.sync(peer, group, &[]), 3);
-    peer.ask("Heartbeat, one that speaks the other protocol", &stranger.heartbeat(peer, group), 3);
+    let unknown = Member { id: "n".to_owned(), ..old };
+    peer.ask("SyncGroup, one that speaks the other protocol", &unknown.sync(peer, group, &[]), 3);
+    peer.ask("Heartbeat, one that speaks the other protocol", &unknown.heartbeat(peer, group), 3);
     let request = classic(peer, group, &Member::new(), &[]).with_protocol_type(text("connect"));
     peer.ask("JoinGroup, another type among consumers", &request, 5);
     ask(peer, "the new one leaves", &owning(beat(peer, group, "n", -1), topic, &[]));

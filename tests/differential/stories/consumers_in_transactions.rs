@@ -29,8 +29,8 @@ fn begin(peer: &mut Peer) -> TxnOffsetCommitRequest {
         .with_transaction_timeout_ms(60_000)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
-    let producer = harness::eventually("a producer id", crate::peer::PATIENCE, || {
-        Some(peer.prepare(&init, 4)).filter(|answer| answer.error_code == 0)
+    let producer = harness::eventually("a producer id", crate::peer::TIMEOUT, || {
+        Some(peer.prepare(&init, 4)).filter(|response| response.error_code == 0)
     });
     let group = GroupId(peer.text(GROUP));
     let add = AddOffsetsToTxnRequest::default()
@@ -46,7 +46,7 @@ fn begin(peer: &mut Peer) -> TxnOffsetCommitRequest {
         .with_producer_epoch(producer.producer_epoch)
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let topic = create(peer, TOPIC, 4, &[]);
     peer.await_group(GROUP);
     let request = join_topic(peer, GROUP, "a", TOPIC);

@@ -12,11 +12,11 @@ use kafka_protocol::messages::{
 use tidemark_record::BatchBuilder;
 
 use super::producing::{create, filled, text, to_partition};
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, TIMEOUT};
 
 const TOPIC: &str = "coordinated";
 const GROUP: &str = "coordinated";
-const NOBODY: (i64, i16) = (-1, -1);
+const NO_PRODUCER: (i64, i16) = (-1, -1);
 /// TRANSACTIONAL_ID_NOT_FOUND.
 const NOT_FOUND: i16 = 105;
 
@@ -58,7 +58,7 @@ impl TxnSession<'_> {
     /// CONCURRENT_TRANSACTIONS.
     fn settle(&mut self) {
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![self.id.clone()]);
-        harness::eventually("the transaction has ended", PATIENCE, || {
+        harness::eventually("the transaction has ended", TIMEOUT, || {
             let found = self.peer.prepare(&request, 0).transaction_states.remove(0);
             (!found.transaction_state.starts_with("Prepare")).then_some(())
         });
@@ -72,9 +72,10 @@ impl TxnSession<'_> {
             ..3 => request,
             _ => request.with_producer_id(ProducerId(former.0)).with_producer_epoch(former.1),
         };
-        let answer = self.peer.ask(&self.case("InitProducerId", case), &request, self.client.init).expect("an answer");
+        let response =
+            self.peer.ask(&self.case("InitProducerId", case), &request, self.client.init).expect("an answer");
         self.settle();
-        (answer.producer_id.0, answer.producer_epoch)
+        (response.producer_id.0, response.producer_epoch)
     }
 
     fn add(&mut self, case: &str, producer: (i64, i16), partitions: &[(&str, i32)]) {
@@ -134,8 +135,8 @@ impl TxnSession<'_> {
             .with_producer_id(ProducerId(producer.0))
             .with_producer_epoch(producer.1 + 1)
             .with_topics(vec![topic.with_partition_indexes(vec![partition])]);
-        let answer = self.peer.prepare(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
-        assert_eq!(answer.markers[0].topics[0].partitions[0].error_code, 0);
+        let response = self.peer.prepare(&WriteTxnMarkersRequest::default().with_markers(vec![marker]), 1);
+        assert_eq!(response.markers[0].topics[0].partitions[0].error_code, 0);
     }
 
     fn end(&mut self, case: &str, producer: (i64, i16), committed: bool) -> (i64, i16) {
@@ -144,9 +145,9 @@ impl TxnSession<'_> {
             .with_producer_id(ProducerId(producer.0))
             .with_producer_epoch(producer.1)
             .with_committed(committed);
-        let answer = self.peer.ask(&self.case("EndTxn", case), &request, self.client.end).expect("an answer");
+        let response = self.peer.ask(&self.case("EndTxn", case), &request, self.client.end).expect("an answer");
         self.settle();
-        (answer.producer_id.0, answer.producer_epoch)
+        (response.producer_id.0, response.producer_epoch)
     }
 
     fn describe(&mut self, case: &str) {
@@ -166,106 +167,106 @@ impl TxnSession<'_> {
 }
 
 /// Checks the partition's own producer validation, independently of the coordinator.
-fn judged_by_the_log(told: &mut TxnSession<'_>) {
-    let producer = told.init("for partitions that do not know it", 60_000, NOBODY);
-    told.fence(producer, 2);
-    told.write_to("an old epoch, and a partition that was not added", producer, 2, 0);
-    if told.client.produce < NEWEST.produce {
-        told.add("a partition that does not know it", producer, &[(TOPIC, 3)]);
+fn judged_by_the_log(session: &mut TxnSession<'_>) {
+    let producer = session.init("for partitions that do not know it", 60_000, NO_PRODUCER);
+    session.fence(producer, 2);
+    session.write_to("an old epoch, and a partition that was not added", producer, 2, 0);
+    if session.client.produce < NEWEST.produce {
+        session.add("a partition that does not know it", producer, &[(TOPIC, 3)]);
     }
-    told.write_to("the second batch without the first", producer, 3, 1);
-    told.write_to("the first batch", producer, 3, 0);
-    told.write_to("the second batch behind it", producer, 3, 1);
-    told.end("commits what there is", producer, true);
+    session.write_to("the second batch without the first", producer, 3, 1);
+    session.write_to("the first batch", producer, 3, 0);
+    session.write_to("the second batch behind it", producer, 3, 1);
+    session.end("commits what there is", producer, true);
 }
 
 /// Partitions are added first, and the epoch stays.
-fn classic(told: &mut TxnSession<'_>) {
-    let producer = told.init("the first", 60_000, NOBODY);
-    told.describe("nothing yet");
-    told.write("a partition that was not added", producer, 0);
-    told.commit("a group that was not added", producer, TOPIC);
-    told.end("nothing to commit", producer, true);
-    told.end("nothing to abort", producer, false);
-    told.add("one of two is unknown", producer, &[(TOPIC, 0), ("nowhere", 0)]);
-    told.add("an unknown partition", producer, &[(TOPIC, 9)]);
-    told.add("an internal topic", producer, &[("__consumer_offsets", 0)]);
-    told.add("one", producer, &[(TOPIC, 0)]);
-    told.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
-    told.write("the first", producer, 0);
-    told.add_offsets("a group", producer);
-    told.commit("a place", producer, TOPIC);
-    told.commit("an offset for an unknown partition", producer, "nowhere");
-    told.describe("open");
-    told.end("commits", producer, true);
-    told.describe("committed");
-    told.end("commits again", producer, true);
-    told.end("aborts what is committed", producer, false);
-    told.write("behind the end", producer, 1);
-    told.add("the next", producer, &[(TOPIC, 1)]);
-    told.end("aborts", producer, false);
-    told.end("aborts again", producer, false);
-    told.end("commits what is aborted", producer, true);
-    told.add("left open", producer, &[(TOPIC, 0)]);
-    told.write("left open", producer, 1);
-    told.init("while one is open", 60_000, NOBODY);
-    let next = told.init("once that is aborted", 60_000, NOBODY);
-    told.refused("a zombie", producer);
-    told.refused("a stranger", (next.0 + 990_000, next.1));
-    told.refused("a future epoch", (next.0, next.1 + 1));
-    told.init("after an error", 60_000, next);
-    told.init("after an error, its answer lost", 60_000, next);
-    told.init("a zombie after an error", 60_000, producer);
-    told.describe("at last");
+fn classic(session: &mut TxnSession<'_>) {
+    let producer = session.init("the first", 60_000, NO_PRODUCER);
+    session.describe("nothing yet");
+    session.write("a partition that was not added", producer, 0);
+    session.commit("a group that was not added", producer, TOPIC);
+    session.end("nothing to commit", producer, true);
+    session.end("nothing to abort", producer, false);
+    session.add("one of two is unknown", producer, &[(TOPIC, 0), ("nowhere", 0)]);
+    session.add("an unknown partition", producer, &[(TOPIC, 9)]);
+    session.add("an internal topic", producer, &[("__consumer_offsets", 0)]);
+    session.add("one", producer, &[(TOPIC, 0)]);
+    session.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
+    session.write("the first", producer, 0);
+    session.add_offsets("a group", producer);
+    session.commit("a place", producer, TOPIC);
+    session.commit("an offset for an unknown partition", producer, "nowhere");
+    session.describe("open");
+    session.end("commits", producer, true);
+    session.describe("committed");
+    session.end("commits again", producer, true);
+    session.end("aborts what is committed", producer, false);
+    session.write("behind the end", producer, 1);
+    session.add("the next", producer, &[(TOPIC, 1)]);
+    session.end("aborts", producer, false);
+    session.end("aborts again", producer, false);
+    session.end("commits what is aborted", producer, true);
+    session.add("left open", producer, &[(TOPIC, 0)]);
+    session.write("left open", producer, 1);
+    session.init("while one is open", 60_000, NO_PRODUCER);
+    let next = session.init("once that is aborted", 60_000, NO_PRODUCER);
+    session.refused("a zombie", producer);
+    session.refused("a stranger", (next.0 + 990_000, next.1));
+    session.refused("a future epoch", (next.0, next.1 + 1));
+    session.init("after an error", 60_000, next);
+    session.init("after an error, its answer lost", 60_000, next);
+    session.init("a zombie after an error", 60_000, producer);
+    session.describe("at last");
 }
 
-fn newest(told: &mut TxnSession<'_>) {
-    let first = told.init("the first", 60_000, NOBODY);
-    told.end("nothing to commit", first, true);
-    let first = told.end("nothing to abort", first, false);
-    told.write("the first", first, 0);
-    told.commit("a place", first, TOPIC);
-    told.describe("open");
-    let second = told.end("commits", first, true);
-    told.end("commits again", first, true);
-    told.end("aborts what is committed", first, false);
-    told.describe("committed");
-    told.commit("only an offset", second, TOPIC);
-    told.write("the epoch before", first, 1);
-    let third = told.end("aborts", second, false);
-    told.end("aborts again", second, false);
-    told.write("left open", third, 0);
-    told.init("while one is open", 60_000, NOBODY);
-    let next = told.init("once that is aborted", 60_000, NOBODY);
-    told.refused("a zombie", third);
-    told.refused("a stranger", (next.0 + 990_000, next.1));
-    told.refused("a future epoch", (next.0, next.1 + 1));
-    told.describe("at last");
+fn newest(session: &mut TxnSession<'_>) {
+    let first = session.init("the first", 60_000, NO_PRODUCER);
+    session.end("nothing to commit", first, true);
+    let first = session.end("nothing to abort", first, false);
+    session.write("the first", first, 0);
+    session.commit("a place", first, TOPIC);
+    session.describe("open");
+    let second = session.end("commits", first, true);
+    session.end("commits again", first, true);
+    session.end("aborts what is committed", first, false);
+    session.describe("committed");
+    session.commit("only an offset", second, TOPIC);
+    session.write("the epoch before", first, 1);
+    let third = session.end("aborts", second, false);
+    session.end("aborts again", second, false);
+    session.write("left open", third, 0);
+    session.init("while one is open", 60_000, NO_PRODUCER);
+    let next = session.init("once that is aborted", 60_000, NO_PRODUCER);
+    session.refused("a zombie", third);
+    session.refused("a stranger", (next.0 + 990_000, next.1));
+    session.refused("a future epoch", (next.0, next.1 + 1));
+    session.describe("at last");
 }
 
-fn refusals(told: &mut TxnSession<'_>) {
+fn refusals(session: &mut TxnSession<'_>) {
     for timeout_ms in [0, -1, 900_001] {
-        told.init(&format!("a timeout of {timeout_ms} ms"), timeout_ms, NOBODY);
+        session.init(&format!("a timeout of {timeout_ms} ms"), timeout_ms, NO_PRODUCER);
     }
-    told.init("an id without an epoch", 60_000, (5, -1));
-    told.init("an epoch without an id", 60_000, (-1, 5));
-    told.refused("an id that nobody has", (990_001, 0));
-    told.describe("an id that nobody has");
-    told.id = TransactionalId(text(""));
-    told.init("an empty id", 60_000, NOBODY);
-    told.describe("an empty id");
+    session.init("an id without an epoch", 60_000, (5, -1));
+    session.init("an epoch without an id", 60_000, (-1, 5));
+    session.refused("an id that nobody has", (990_001, 0));
+    session.describe("an id that nobody has");
+    session.id = TransactionalId(text(""));
+    session.init("an empty id", 60_000, NO_PRODUCER);
+    session.describe("an empty id");
 }
 
 /// The batched and verify-only requests that brokers send to each other.
 fn among_brokers(peer: &mut Peer) {
     let id = |name: &str| TransactionalId(peer.text(name));
     let ids = [id("brokers"), id("nobody")];
-    let mut told = TxnSession { peer, client: Client { name: "brokers", ..NEWEST }, id: ids[0].clone() };
-    let producer = told.init("the first", 60_000, NOBODY);
+    let mut session = TxnSession { peer, client: Client { name: "brokers", ..NEWEST }, id: ids[0].clone() };
+    let producer = session.init("the first", 60_000, NO_PRODUCER);
     for version in 4..=5 {
         for verify_only in [true, false, true] {
             let transactions = ids.iter().map(|id| {
-                let topic = AddPartitionsToTxnTopic::default().with_name(told.peer.topic(TOPIC));
+                let topic = AddPartitionsToTxnTopic::default().with_name(session.peer.topic(TOPIC));
                 AddPartitionsToTxnTransaction::default()
                     .with_transactional_id(id.clone())
                     .with_producer_id(ProducerId(producer.0))
@@ -274,8 +275,12 @@ fn among_brokers(peer: &mut Peer) {
                     .with_topics(vec![topic.with_partitions(vec![i32::from(version) - 4])])
             });
             let request = AddPartitionsToTxnRequest::default().with_transactions(transactions.collect());
-            let again = told.peer.answers.len();
-            told.peer.ask(&format!("AddPartitionsToTxn {version}, verify {verify_only}, {again}"), &request, version);
+            let again = session.peer.responses.len();
+            session.peer.ask(
+                &format!("AddPartitionsToTxn {version}, verify {verify_only}, {again}"),
+                &request,
+                version,
+            );
         }
     }
 }
@@ -303,43 +308,43 @@ fn prepare(peer: &mut Peer, id: &TransactionalId) {
     peer.await_coordinator(id);
     let unknown = DescribeTransactionsRequest::default().with_transactional_ids(vec![id.clone()]);
     let first = InitProducerIdRequest::default().with_transactional_id(None);
-    harness::eventually("the coordinator has loaded", PATIENCE, || {
+    harness::eventually("the coordinator has loaded", TIMEOUT, || {
         let found = peer.prepare(&unknown, 0).transaction_states.remove(0);
         (found.error_code == NOT_FOUND && peer.prepare(&first, 4).error_code == 0).then_some(())
     });
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, TOPIC, 4, &[]);
     peer.await_group(GROUP);
     for client in CLASSIC.into_iter().chain([NEWEST, Client { name: "refusals", ..CLASSIC[1] }]) {
         let id = TransactionalId(peer.text(client.name));
         prepare(peer, &id);
-        let mut told = TxnSession { peer, client, id };
+        let mut session = TxnSession { peer, client, id };
         match client.name {
-            "newest" => newest(&mut told),
-            "refusals" => refusals(&mut told),
-            _ => classic(&mut told),
+            "newest" => newest(&mut session),
+            "refusals" => refusals(&mut session),
+            _ => classic(&mut session),
         }
         if client.name != "refusals" {
-            judged_by_the_log(&mut told);
+            judged_by_the_log(&mut session);
         }
     }
     among_brokers(peer);
     list(peer);
 }
 
-/// A record under the sequence that one of an aborted transaction had.
+/// Sends a record that reuses a sequence number of an aborted transaction.
 pub fn repeat(peer: &mut Peer, case: &str) {
     create(peer, TOPIC, 1, &[]);
     let id = TransactionalId(peer.text("repeats"));
     prepare(peer, &id);
-    let mut told = TxnSession { peer, client: Client { name: "apart", ..CLASSIC[1] }, id };
-    let producer = told.init("the first", 60_000, NOBODY);
-    told.add("one", producer, &[(TOPIC, 0)]);
-    told.write("the first", producer, 0);
-    told.end("aborts", producer, false);
-    told.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
-    let request = told.record(producer, 0, 0);
+    let mut session = TxnSession { peer, client: Client { name: "apart", ..CLASSIC[1] }, id };
+    let producer = session.init("the first", 60_000, NO_PRODUCER);
+    session.add("one", producer, &[(TOPIC, 0)]);
+    session.write("the first", producer, 0);
+    session.end("aborts", producer, false);
+    session.add("the marker is a duplicate", producer, &[(TOPIC, 0)]);
+    let request = session.record(producer, 0, 0);
     peer.ask(case, &request, CLASSIC[1].produce);
 }

@@ -17,7 +17,7 @@ fn request(peer: &Peer, topic: &str, partition: i32, offset: i64) -> DeleteRecor
     DeleteRecordsRequest::default().with_timeout_ms(10_000).with_topics(vec![topic])
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "purged", 1, &[]);
     create(peer, "purged-compact", 1, &[("cleanup.policy", "compact")]);
     create(peer, "purged-both", 1, &[("cleanup.policy", "compact,delete")]);
@@ -34,12 +34,12 @@ pub fn tell(peer: &mut Peer) {
         ("compacted", "purged-compact", 0, 1),
         ("compacted and deleted", "purged-both", 0, 1),
     ] {
-        let asked = request(peer, topic, partition, offset);
-        peer.ask(&format!("DeleteRecords, {case}"), &asked, 2);
+        let requested = request(peer, topic, partition, offset);
+        peer.ask(&format!("DeleteRecords, {case}"), &requested, 2);
     }
     for version in 0..=2 {
-        let asked = request(peer, "purged", 0, 3 + i64::from(version));
-        peer.ask(&format!("DeleteRecords v{version}"), &asked, version);
+        let requested = request(peer, "purged", 0, 3 + i64::from(version));
+        peer.ask(&format!("DeleteRecords v{version}"), &requested, version);
     }
     let mut twice = request(peer, "purged", 0, 5);
     twice.topics[0].partitions.insert(0, DeleteRecordsPartition::default().with_offset(7));
@@ -47,22 +47,22 @@ pub fn tell(peer: &mut Peer) {
     let back = request(peer, "purged", 0, 2);
     peer.ask("DeleteRecords, back", &back, 2);
     for (case, offset) in [("below the start", 3), ("at the start", 5), ("from 0", 0)] {
-        let asked = fetch::request(peer, "purged", vec![fetch::partition(0, offset)]);
-        peer.ask(&format!("Fetch after DeleteRecords, {case}"), &asked, 11);
+        let requested = fetch::request(peer, "purged", vec![fetch::partition(0, offset)]);
+        peer.ask(&format!("Fetch after DeleteRecords, {case}"), &requested, 11);
     }
     for time in [-2, -1, -4, T0] {
-        let asked = list_offsets::request(peer, "purged", time, -1);
-        peer.ask(&format!("ListOffsets after DeleteRecords, {time}"), &asked, 9);
+        let requested = list_offsets::request(peer, "purged", time, -1);
+        peer.ask(&format!("ListOffsets after DeleteRecords, {time}"), &requested, 9);
     }
     let all = request(peer, "purged", 0, -1);
     peer.ask("DeleteRecords, -1", &all, 2);
-    let asked = fetch::request(peer, "purged", vec![fetch::partition(0, 10)]);
-    peer.ask("Fetch after DeleteRecords, all gone", &asked, 11);
+    let requested = fetch::request(peer, "purged", vec![fetch::partition(0, 10)]);
+    peer.ask("Fetch after DeleteRecords, all gone", &requested, 11);
     for time in [-2, -1, -3, T0] {
-        let asked = list_offsets::request(peer, "purged", time, -1);
-        peer.ask(&format!("ListOffsets after all are gone, {time}"), &asked, 9);
+        let requested = list_offsets::request(peer, "purged", time, -1);
+        peer.ask(&format!("ListOffsets after all are gone, {time}"), &requested, 9);
     }
     append(peer, "purged", batch(1));
-    let asked = fetch::request(peer, "purged", vec![fetch::partition(0, 10)]);
-    peer.ask("Fetch after DeleteRecords, a new record", &asked, 11);
+    let requested = fetch::request(peer, "purged", vec![fetch::partition(0, 10)]);
+    peer.ask("Fetch after DeleteRecords, a new record", &requested, 11);
 }

@@ -12,7 +12,7 @@ const LEVEL: i16 = 30;
 /// Name, level, upgrade type.
 type Update = (&'static str, i16, i8);
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let updates: &[(&str, &[Update])] = &[
         ("none", &[]),
         ("as it is", &[(NAME, LEVEL, 1)]),

@@ -41,7 +41,7 @@ fn by_id(peer: &Peer, id: Uuid, partitions: Vec<FetchPartition>) -> FetchRequest
     request
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let id = create(peer, "read", 2, &[]);
     append(peer, "read", batch(3));
     append(peer, "read", packed(5, Compression::Lz4));
@@ -159,11 +159,11 @@ fn targets(peer: &mut Peer, id: Uuid) {
 }
 
 fn leader_epochs(peer: &mut Peer) {
-    let ask = |peer: &Peer, topic: &str, index: i32, current: i32, asked: i32| {
+    let ask = |peer: &Peer, topic: &str, index: i32, current: i32, requested: i32| {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(index)
             .with_current_leader_epoch(current)
-            .with_leader_epoch(asked);
+            .with_leader_epoch(requested);
         let topic = OffsetForLeaderTopic::default().with_topic(peer.topic(topic)).with_partitions(vec![partition]);
         OffsetForLeaderEpochRequest::default().with_topics(vec![topic])
     };
@@ -172,7 +172,7 @@ fn leader_epochs(peer: &mut Peer) {
         peer.ask(&format!("OffsetForLeaderEpoch v{version}"), &request, version);
     }
     let (now, future) = (peer.epoch(0), peer.epoch(1));
-    for (case, topic, index, current, asked) in [
+    for (case, topic, index, current, requested) in [
         ("of the future", "read", 0, -1, future),
         ("far in the future", "read", 0, -1, i32::MAX),
         ("-1", "read", 0, -1, -1),
@@ -186,7 +186,7 @@ fn leader_epochs(peer: &mut Peer) {
         if topic == "empty" {
             create(peer, "empty", 1, &[]);
         }
-        let request = ask(peer, topic, index, current, asked);
+        let request = ask(peer, topic, index, current, requested);
         peer.ask(&format!("OffsetForLeaderEpoch, {case}"), &request, 4);
     }
 }

@@ -13,7 +13,7 @@ use crate::peer::Peer;
 
 const VERSION: i16 = 11;
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "session-a", 2, &[]);
     create(peer, "session-b", 1, &[]);
     append(peer, "session-a", batch(2));
@@ -55,11 +55,11 @@ pub fn tell(peer: &mut Peer) {
 fn by_id(peer: &mut Peer) {
     let id = create(peer, "session-c", 1, &[]);
     append(peer, "session-c", batch(2));
-    let mut made = request(peer, "session-c", vec![partition(0, 0)]).with_session_epoch(0);
-    made.topics[0].topic = text("").into();
-    made.topics[0].topic_id = id;
-    let session = peer.ask("Fetch session v13, made", &made, 13).map_or(0, |response| response.session_id);
-    let mut next = made.clone().with_session_id(session).with_session_epoch(1);
+    let mut created = request(peer, "session-c", vec![partition(0, 0)]).with_session_epoch(0);
+    created.topics[0].topic = text("").into();
+    created.topics[0].topic_id = id;
+    let session = peer.ask("Fetch session v13, made", &created, 13).map_or(0, |response| response.session_id);
+    let mut next = created.clone().with_session_id(session).with_session_epoch(1);
     next.topics.clear();
     peer.ask("Fetch session v13, continued", &next, 13);
     let named = request(peer, "session-c", vec![partition(0, 0)]).with_session_id(session).with_session_epoch(2);

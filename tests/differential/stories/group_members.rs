@@ -10,7 +10,7 @@ use super::{
     group_offsets::commit,
     producing::{create, text},
 };
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, TIMEOUT};
 
 const REBALANCE_IN_PROGRESS: i16 = 27;
 
@@ -41,8 +41,8 @@ impl Member {
         Self { generation, ..self.clone() }
     }
 
-    fn joined(&self, answer: &JoinGroupResponse) -> Self {
-        Self { id: answer.member_id.to_string(), generation: answer.generation_id, ..self.clone() }
+    fn joined(&self, response: &JoinGroupResponse) -> Self {
+        Self { id: response.member_id.to_string(), generation: response.generation_id, ..self.clone() }
     }
 
     pub fn heartbeat(&self, peer: &Peer, group: &str) -> HeartbeatRequest {
@@ -97,7 +97,7 @@ pub fn lead(peer: &mut Peer, group: &str, member: &Member) -> (Member, JoinGroup
     (member, joined)
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "membered", 1, &[]);
     versions(peer);
     refusals(peer);
@@ -111,13 +111,13 @@ fn versions(peer: &mut Peer) {
         let group = format!("joined-{version}");
         peer.await_group(&group);
         let request = join(peer, &group, &Member::new());
-        let answer = peer.ask(&format!("JoinGroup v{version}, a new member"), &request, version);
-        let Some(first) = answer else { continue };
+        let response = peer.ask(&format!("JoinGroup v{version}, a new member"), &request, version);
+        let Some(first) = response else { continue };
         let member = Member::new().joined(&first);
         let request = join(peer, &group, &member);
-        let answer = peer.ask(&format!("JoinGroup v{version}, with its id"), &request, version);
-        let Some(answer) = answer else { continue };
-        let member = member.joined(&answer);
+        let response = peer.ask(&format!("JoinGroup v{version}, with its id"), &request, version);
+        let Some(response) = response else { continue };
+        let member = member.joined(&response);
         let version = version.min(5);
         let mut request = member.sync(peer, &group, &[(&member.id, b"mine"), ("nobody", b"theirs")]);
         if version >= 5 {
@@ -140,7 +140,7 @@ fn versions(peer: &mut Peer) {
 fn refusals(peer: &mut Peer) {
     peer.await_group("refusing");
     let (leader, _) = lead(peer, "refusing", &Member::new());
-    let stranger = Member { id: "stranger".to_owned(), ..leader };
+    let unknown = Member { id: "stranger".to_owned(), ..leader };
     let good = join(peer, "refusing", &Member::new());
     let protocols = |names: &[&str]| {
         names.iter().map(|name| JoinGroupRequestProtocol::default().with_name(text(name))).collect::<Vec<_>>()
@@ -154,8 +154,8 @@ fn refusals(peer: &mut Peer) {
         ("no protocol", good.clone().with_protocols(Vec::new())),
         ("another type", good.clone().with_protocol_type(text("connect"))),
         ("an empty type", good.with_protocol_type(text(""))),
-        ("an unknown id", join(peer, "refusing", &stranger)),
-        ("an unknown id in an empty group", join(peer, "refusing-nobody", &stranger)),
+        ("an unknown id", join(peer, "refusing", &unknown)),
+        ("an unknown id in an empty group", join(peer, "refusing-nobody", &unknown)),
         ("no protocol in an empty group", join(peer, "refusing-empty", &Member::new()).with_protocols(Vec::new())),
     ];
     peer.await_group("refusing-nobody");
@@ -167,7 +167,7 @@ fn refusals(peer: &mut Peer) {
     }
     let later = leader.of(leader.generation + 1);
     for (case, member) in
-        [("an unknown member", &stranger), ("a later generation", &later), ("no member", &Member::new())]
+        [("an unknown member", &unknown), ("a later generation", &later), ("no member", &Member::new())]
     {
         peer.ask(&format!("Heartbeat, {case}"), &member.heartbeat(peer, "refusing"), 3);
         peer.ask(&format!("Heartbeat, {case} of no group"), &member.heartbeat(peer, "refusing-nobody"), 3);
@@ -175,7 +175,7 @@ fn refusals(peer: &mut Peer) {
         peer.ask(&format!("SyncGroup, {case} of no group"), &member.sync(peer, "refusing-nobody", &[]), 3);
         peer.ask(&format!("LeaveGroup, {case} of no group"), &member.leave(peer, "refusing-nobody"), 4);
     }
-    peer.ask("LeaveGroup, an unknown member", &stranger.leave(peer, "refusing"), 4);
+    peer.ask("LeaveGroup, an unknown member", &unknown.leave(peer, "refusing"), 4);
     let nameless = Member::named("nobody").leave(peer, "refusing");
     peer.ask("LeaveGroup, an unknown name", &nameless, 4);
     let both = Member { instance: Some("nobody"), ..leader.clone() };
@@ -196,22 +196,22 @@ fn refusals(peer: &mut Peer) {
 }
 
 /// Waits until a heartbeat reports a rebalance, and stores that response.
-fn hears(peer: &mut Peer, case: &str, group: &str, member: &Member) {
+fn await_rebalance(peer: &mut Peer, case: &str, group: &str, member: &Member) {
     let request = member.heartbeat(peer, group);
-    harness::eventually("a heartbeat reports the rebalance", PATIENCE, || {
+    harness::eventually("a heartbeat reports the rebalance", TIMEOUT, || {
         (peer.prepare(&request, 3).error_code == REBALANCE_IN_PROGRESS).then_some(())
     });
     peer.ask(case, &request, 3);
 }
 
-/// A second member comes, and goes.
+/// A second member joins and leaves.
 fn rebalance(peer: &mut Peer) {
     let group = "rebalanced";
     peer.await_group(group);
     let (first, _) = lead(peer, group, &Member::new());
     let request = join(peer, group, &Member::new());
     let second = peer.begin(&request, 3);
-    hears(peer, "Heartbeat, while another joins", group, &first);
+    await_rebalance(peer, "Heartbeat, while another joins", group, &first);
     peer.ask("SyncGroup, while another joins", &first.sync(peer, group, &[]), 3);
     let request = commit(peer, group, &first, &[("membered", 0, 3)]);
     peer.ask("OffsetCommit, while another joins", &request, 8);

@@ -57,7 +57,7 @@ fn delete(peer: &Peer, group: &str, partitions: &[(&str, i32)]) -> OffsetDeleteR
     OffsetDeleteRequest::default().with_group_id(GroupId(peer.text(group))).with_topics(topics.collect())
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let id = create(peer, "committed", 3, &[]);
     create(peer, "committed-too", 1, &[]);
     commits(peer);
@@ -66,9 +66,9 @@ pub fn tell(peer: &mut Peer) {
     deletes(peer);
 }
 
-/// Requests of version 10, which no library of ours writes: topics by id.
+/// Sends version 10, which names topics by id. The requests are encoded by hand, because kafka-protocol lacks it.
 fn by_id(peer: &mut Peer, id: Uuid) {
-    let stranger = Uuid::from_u128(7);
+    let unknown = Uuid::from_u128(7);
     peer.await_group("by-id");
     let group = peer.text("by-id");
     let begin = |key: i16| {
@@ -115,16 +115,16 @@ fn by_id(peer: &mut Peer, id: Uuid) {
     };
     for (case, topics) in [
         ("one", [(id, 0, 5)].as_slice()),
-        ("an unknown one", &[(stranger, 0, 5)]),
-        ("both and an unknown partition", &[(stranger, 0, 5), (id, 1, 6), (id, 9, 7)]),
+        ("an unknown one", &[(unknown, 0, 5)]),
+        ("both and an unknown partition", &[(unknown, 0, 5), (id, 1, 6), (id, 9, 7)]),
         ("none", &[]),
     ] {
         peer.ask_bytes::<OffsetCommitRequest>(&format!("OffsetCommit v10, {case}"), &commit(topics), 10);
     }
     for (case, topics) in [
         ("one", Some([id].as_slice())),
-        ("an unknown one", Some([stranger].as_slice())),
-        ("both", Some([stranger, id].as_slice())),
+        ("an unknown one", Some([unknown].as_slice())),
+        ("both", Some([unknown, id].as_slice())),
         ("none", Some([].as_slice())),
         ("all", None),
     ] {
@@ -152,13 +152,13 @@ fn commits(peer: &mut Peer) {
         peer.await_group(group);
     }
     let (leader, _) = lead(peer, "led", &Member::new());
-    let stranger = Member { id: "stranger".to_owned(), ..leader };
+    let unknown = Member { id: "stranger".to_owned(), ..leader };
     let later = Member { generation: leader.generation + 1, ..leader.clone() };
     let nameless = Member { id: String::new(), ..leader };
     let out = Member { generation: -1, ..leader.clone() };
     let members = [
         ("a member", &leader),
-        ("a stranger", &stranger),
+        ("a stranger", &unknown),
         ("later", &later),
         ("no id", &nameless),
         ("no generation", &out),

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::peer::Peer;
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     coordinators(peer);
     create(peer, "grouped", 2, &[]);
     for group in ["stable", "simple", "nobody", "leaving"] {
@@ -88,7 +88,7 @@ fn coordinators(peer: &mut Peer) {
 }
 
 /// The requests that list all groups.
-pub fn tell_all(peer: &mut Peer) {
+pub fn run_all(peer: &mut Peer) {
     for version in 0..=5 {
         peer.ask(&format!("ListGroups v{version}"), &ListGroupsRequest::default(), version);
     }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 use tidemark_record::BatchBuilder;
 
 use super::producing::{append, batch, create, filled, text, to_partition, with_header};
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, TIMEOUT};
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 
@@ -16,7 +16,7 @@ fn sequenced(id: i64, epoch: i16, sequence: i32, records: i64) -> Bytes {
     filled(BatchBuilder::new().producer(id, epoch, sequence), records).build().expect("plain")
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let mut id = 0;
     for version in 0..=5 {
         let request = InitProducerIdRequest::default().with_transaction_timeout_ms(60_000);
@@ -98,9 +98,9 @@ fn transactional(peer: &mut Peer) {
     // Producers must retry until the coordinator has loaded.
     let first =
         to_partition(peer, "transacted", 0, Some(of(990_003))).with_transactional_id(Some(TransactionalId(text("t"))));
-    harness::eventually("the coordinator knows its transactions", PATIENCE, || {
-        let answer = peer.prepare(&first, 9);
-        (answer.responses[0].partition_responses[0].error_code != NOT_ENOUGH_REPLICAS).then_some(())
+    harness::eventually("the coordinator knows its transactions", TIMEOUT, || {
+        let response = peer.prepare(&first, 9);
+        (response.responses[0].partition_responses[0].error_code != NOT_ENOUGH_REPLICAS).then_some(())
     });
     let nobodys = with_header(&batch(1), 21, &0x10_i16.to_be_bytes());
     let control = with_header(&of(990_004), 21, &0x30_i16.to_be_bytes());

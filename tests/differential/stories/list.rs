@@ -10,40 +10,40 @@ use crate::peer::Peer;
 /// A scenario, and whether it can run twice on one broker with different prefixes.
 pub struct Story {
     pub name: &'static str,
-    pub tell: fn(&mut Peer),
+    pub run: fn(&mut Peer),
     pub repeatable: bool,
 }
 
-const fn story(name: &'static str, tell: fn(&mut Peer)) -> Story {
-    Story { name, tell, repeatable: true }
+const fn story(name: &'static str, run: fn(&mut Peer)) -> Story {
+    Story { name, run, repeatable: true }
 }
 
 /// Every story.
 pub const ALL: &[Story] = &[
-    story("api_versions", api_versions::tell),
-    story("raw", raw::tell),
-    story("topics", topics::tell),
-    Story { name: "metadata", tell: metadata::tell, repeatable: false },
-    story("metadata of topics", metadata::tell_topics),
-    story("replicas", replicas::tell),
-    story("configs", configs::tell),
-    Story { name: "client_quotas", tell: client_quotas::tell, repeatable: false },
-    story("features", features::tell),
-    story("scram", scram::tell),
-    Story { name: "owner_configs", tell: owner_configs::tell, repeatable: false },
-    story("produce", produce::tell),
-    story("idempotence", idempotence::tell),
-    story("fetch", fetch::tell),
-    story("fetch_sessions", fetch_sessions::tell),
-    story("list_offsets", list_offsets::tell),
-    story("delete_records", delete_records::tell),
-    story("groups", groups::tell),
-    Story { name: "groups, all of them", tell: groups::tell_all, repeatable: false },
-    story("group_members", group_members::tell),
-    story("group_offsets", group_offsets::tell),
+    story("api_versions", api_versions::run),
+    story("raw", raw::run),
+    story("topics", topics::run),
+    Story { name: "metadata", run: metadata::run, repeatable: false },
+    story("metadata of topics", metadata::run_topics),
+    story("replicas", replicas::run),
+    story("configs", configs::run),
+    Story { name: "client_quotas", run: client_quotas::run, repeatable: false },
+    story("features", features::run),
+    story("scram", scram::run),
+    Story { name: "owner_configs", run: owner_configs::run, repeatable: false },
+    story("produce", produce::run),
+    story("idempotence", idempotence::run),
+    story("fetch", fetch::run),
+    story("fetch_sessions", fetch_sessions::run),
+    story("list_offsets", list_offsets::run),
+    story("delete_records", delete_records::run),
+    story("groups", groups::run),
+    Story { name: "groups, all of them", run: groups::run_all, repeatable: false },
+    story("group_members", group_members::run),
+    story("group_offsets", group_offsets::run),
     // Topic names are embedded in the members' metadata.
-    Story { name: "consumer_groups", tell: consumer_groups::tell, repeatable: false },
-    story("consumers_in_transactions", consumers_in_transactions::tell),
+    Story { name: "consumer_groups", run: consumer_groups::run, repeatable: false },
+    story("consumers_in_transactions", consumers_in_transactions::run),
 ];
 
 /// One broker has a record that the other lacks.
@@ -51,7 +51,7 @@ pub fn plant(one: &mut Peer, two: &mut Peer) {
     for (peer, records) in [(one, 1), (two, 2)] {
         producing::create(peer, "planted", 1, &[]);
         producing::append(peer, "planted", producing::batch(records));
-        peer.answers.clear();
+        peer.responses.clear();
         let request = list_offsets::request(peer, "planted", -1, -1);
         peer.ask("planted", &request, 7);
     }

@@ -17,7 +17,7 @@ pub fn request(peer: &Peer, topic: &str, timestamp: i64, current_leader_epoch: i
     ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic])
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "listed", 1, &[]);
     create(peer, "listed-empty", 1, &[]);
     append(peer, "listed", packed(10, Compression::Zstd));
@@ -32,12 +32,12 @@ pub fn tell(peer: &mut Peer) {
         for special in [-1, -2, -3, -4, -5] {
             let first = [1, 1, 7, 8, 9][usize::try_from(-special - 1).expect("small")];
             if version >= first || version == 1 {
-                let asked = request(peer, "listed", special, -1);
-                peer.ask(&format!("ListOffsets v{version}, {special}"), &asked, version);
+                let requested = request(peer, "listed", special, -1);
+                peer.ask(&format!("ListOffsets v{version}, {special}"), &requested, version);
             }
         }
-        let asked = request(peer, "listed", T0 + 4500, -1);
-        peer.ask(&format!("ListOffsets v{version}, inside a packed batch"), &asked, version);
+        let requested = request(peer, "listed", T0 + 4500, -1);
+        peer.ask(&format!("ListOffsets v{version}, inside a packed batch"), &requested, version);
     }
     for (case, timestamp) in [
         ("0", 0),
@@ -54,18 +54,18 @@ pub fn tell(peer: &mut Peer) {
         ("-7", -7),
         ("i64::MIN", i64::MIN),
     ] {
-        let asked = request(peer, "listed", timestamp, -1);
-        peer.ask(&format!("ListOffsets, time {case}"), &asked, 9);
+        let requested = request(peer, "listed", timestamp, -1);
+        peer.ask(&format!("ListOffsets, time {case}"), &requested, 9);
     }
     for special in [-1, -2, -3, -4, -5, 0] {
-        let asked = request(peer, "listed-empty", special, -1);
-        peer.ask(&format!("ListOffsets, empty, {special}"), &asked, 9);
+        let requested = request(peer, "listed-empty", special, -1);
+        peer.ask(&format!("ListOffsets, empty, {special}"), &requested, 9);
         let unknown = request(peer, "nobody", special, -1);
         peer.ask(&format!("ListOffsets, unknown topic, {special}"), &unknown, 9);
     }
     for (case, epoch) in [("the current epoch", peer.epoch(0)), ("an epoch of the future", peer.epoch(1))] {
-        let asked = request(peer, "listed", -1, epoch);
-        peer.ask(&format!("ListOffsets, {case}"), &asked, 9);
+        let requested = request(peer, "listed", -1, epoch);
+        peer.ask(&format!("ListOffsets, {case}"), &requested, 9);
     }
     let committed = request(peer, "listed", -1, -1).with_isolation_level(1);
     peer.ask("ListOffsets, read committed", &committed, 9);

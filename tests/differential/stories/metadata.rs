@@ -12,7 +12,7 @@ use super::producing::{append, batch, create, text};
 use crate::peer::Peer;
 
 /// The requests that list all topics, including those of other scenarios.
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let quiet = MetadataRequest::default().with_allow_auto_topic_creation(false);
     for version in [1, 4, 8, 9, 12, 13] {
         let request = if version < 4 { MetadataRequest::default() } else { quiet.clone() };
@@ -30,7 +30,7 @@ fn named(name: TopicName) -> MetadataRequestTopic {
 }
 
 /// The requests that name their topics.
-pub fn tell_topics(peer: &mut Peer) {
+pub fn run_topics(peer: &mut Peer) {
     let id = create(peer, "met", 3, &[]);
     for version in 0..=13 {
         let topics = vec![
@@ -80,12 +80,12 @@ pub fn tell_topics(peer: &mut Peer) {
     );
     let twice = MetadataRequest::default().with_topics(Some(vec![named(peer.topic("met")), named(peer.topic("met"))]));
     peer.ask("Metadata, one name twice", &twice, 9);
-    let made = MetadataRequest::default()
+    let created = MetadataRequest::default()
         .with_topics(Some(vec![named(peer.topic("made-on-the-way"))]))
         .with_allow_auto_topic_creation(true);
-    peer.ask("Metadata creates a topic", &made, 9);
+    peer.ask("Metadata creates a topic", &created, 9);
     peer.await_topic("made-on-the-way", 1);
-    peer.ask("Metadata of the topic created", &made, 9);
+    peer.ask("Metadata of the topic created", &created, 9);
     let bad = MetadataRequest::default()
         .with_topics(Some(vec![named(TopicName(text("a/b")))]))
         .with_allow_auto_topic_creation(true);

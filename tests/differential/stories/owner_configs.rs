@@ -21,7 +21,7 @@ fn describe(peer: &mut Peer, case: &str, kind: i8, name: &'static str) {
     peer.ask(&format!("DescribeConfigs, {case}"), &request, 4);
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     const SET: i8 = 0;
     const DELETE: i8 = 1;
     const APPEND: i8 = 2;

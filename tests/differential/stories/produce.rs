@@ -14,7 +14,7 @@ use super::{
 };
 use crate::peer::{Peer, now_ms};
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     let id = create(peer, "written", 2, &[]);
     versions(peer, id);
     twice(peer);
@@ -71,11 +71,11 @@ fn acks(peer: &mut Peer) {
         peer.ask(&format!("Produce, timeout {timeout}"), &request, 9);
     }
     let silent = to_partition(peer, "written", 0, Some(batch(1))).with_acks(0);
-    peer.tell("Produce, acks 0", &silent, 9);
+    peer.send_without_response("Produce, acks 0", &silent, 9);
     let silent = to_partition(peer, "nobody", 0, Some(batch(1))).with_acks(0);
-    peer.tell("Produce, acks 0 to nobody", &silent, 9);
+    peer.send_without_response("Produce, acks 0 to nobody", &silent, 9);
     let silent = to_partition(peer, "written", 0, Some(with_crc(&batch(1)))).with_acks(0);
-    peer.tell("Produce, acks 0 with a bad checksum", &silent, 9);
+    peer.send_without_response("Produce, acks 0 with a bad checksum", &silent, 9);
 }
 
 fn targets(peer: &mut Peer, id: Uuid) {

@@ -21,7 +21,7 @@ pub fn with(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
     out.to_vec()
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     for (case, key, version) in [
         ("an unknown key", 9999, 0),
         ("a negative key", -1, 0),

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use super::producing::{create, text};
 use crate::peer::Peer;
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     create(peer, "led", 2, &[]);
     elections(peer);
     moves(peer);

@@ -4,13 +4,13 @@ use super::{
     list_offsets::request,
     producing::{append, batch, create},
 };
-use crate::peer::{PATIENCE, Peer};
+use crate::peer::{Peer, TIMEOUT};
 
 const EARLIEST: i64 = -2;
 
 /// A topic that may keep nothing loses the records of its active segment, too; one that may keep a byte keeps that
 /// segment.
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     for (topic, retention_bytes) in [("keeps-one", "1"), ("keeps-nothing", "0")] {
         create(peer, topic, 1, &[("retention.bytes", retention_bytes), ("retention.ms", "-1")]);
         append(peer, topic, batch(5));
@@ -19,6 +19,6 @@ pub fn tell(peer: &mut Peer) {
         let request = request(peer, topic, EARLIEST, -1);
         peer.prepare(&request, 7).topics[0].partitions[0].offset
     };
-    harness::eventually("all records go", PATIENCE, || (earliest("keeps-nothing") == 5).then_some(()));
+    harness::eventually("all records go", TIMEOUT, || (earliest("keeps-nothing") == 5).then_some(()));
     assert_eq!(earliest("keeps-one"), 0);
 }

@@ -33,7 +33,7 @@ fn configured(mut topic: CreatableTopic, key: &str, value: Option<&str>) -> Crea
     topic
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     creation(peer);
     configs_at_creation(peer);
     assignments(peer);
@@ -44,10 +44,10 @@ pub fn tell(peer: &mut Peer) {
 fn creation(peer: &mut Peer) {
     for version in 2..=7 {
         let name = format!("made-v{version}");
-        let made = topic(peer.topic(&name), 2, 1);
-        peer.ask(&format!("CreateTopics v{version}"), &request(vec![made.clone()]), version);
+        let created = topic(peer.topic(&name), 2, 1);
+        peer.ask(&format!("CreateTopics v{version}"), &request(vec![created.clone()]), version);
         peer.await_topic(&name, 2);
-        peer.ask(&format!("CreateTopics v{version}, it exists"), &request(vec![made]), version);
+        peer.ask(&format!("CreateTopics v{version}, it exists"), &request(vec![created]), version);
     }
     let counts: &[(&str, i32, i16)] = &[
         ("a million partitions", 1_000_000, 1),
@@ -58,8 +58,8 @@ fn creation(peer: &mut Peer) {
         ("replication 3", 1, 3),
     ];
     for (case, partitions, replication) in counts {
-        let made = topic(peer.topic("counts"), *partitions, *replication);
-        peer.ask(&format!("CreateTopics, {case}"), &request(vec![made]), 5);
+        let created = topic(peer.topic("counts"), *partitions, *replication);
+        peer.ask(&format!("CreateTopics, {case}"), &request(vec![created]), 5);
     }
     let defaults = topic(peer.topic("defaults"), -1, -1);
     peer.ask("CreateTopics v4, broker's defaults", &request(vec![defaults]), 4);
@@ -74,8 +74,8 @@ fn creation(peer: &mut Peer) {
         ("250 letters", "x".repeat(250)),
         ("the metadata topic", "__cluster_metadata".to_owned()),
     ] {
-        let made = topic(TopicName(text(&name)), 1, 1).with_name(TopicName(text(&name)));
-        peer.ask(&format!("CreateTopics, name {case}"), &request(vec![made]), 7);
+        let created = topic(TopicName(text(&name)), 1, 1).with_name(TopicName(text(&name)));
+        peer.ask(&format!("CreateTopics, name {case}"), &request(vec![created]), 7);
     }
     create(peer, "collide.a_b", 1, &[]);
     let colliding = topic(peer.topic("collide_a.b"), 1, 1);
@@ -147,15 +147,15 @@ fn configs_at_creation(peer: &mut Peer) {
         ("", Some("1")),
     ];
     for (at, (key, value)) in configs.iter().enumerate() {
-        let made = configured(topic(peer.topic(&format!("configured-{at}")), 1, 1), key, *value);
-        peer.ask(&format!("CreateTopics, config {key}={value:?}"), &request(vec![made]), 7);
+        let created = configured(topic(peer.topic(&format!("configured-{at}")), 1, 1), key, *value);
+        peer.ask(&format!("CreateTopics, config {key}={value:?}"), &request(vec![created]), 7);
     }
-    let made = configured(
+    let created = configured(
         configured(topic(peer.topic("configured-twice"), 1, 1), "retention.ms", Some("1")),
         "retention.ms",
         Some("2"),
     );
-    peer.ask("CreateTopics, one config twice", &request(vec![made]).with_validate_only(true), 7);
+    peer.ask("CreateTopics, one config twice", &request(vec![created]).with_validate_only(true), 7);
 }
 
 fn assignments(peer: &mut Peer) {
@@ -173,8 +173,8 @@ fn assignments(peer: &mut Peer) {
         ("to a negative broker", -1, -1, &[(0, &[-1])]),
     ];
     for (at, (case, partitions, replication, assignment)) in cases.iter().enumerate() {
-        let made = assigned(topic(peer.topic(&format!("assigned-{at}")), *partitions, *replication), assignment);
-        peer.ask(&format!("CreateTopics, assignment {case}"), &request(vec![made]), 7);
+        let created = assigned(topic(peer.topic(&format!("assigned-{at}")), *partitions, *replication), assignment);
+        peer.ask(&format!("CreateTopics, assignment {case}"), &request(vec![created]), 7);
     }
 }
 

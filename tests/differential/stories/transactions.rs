@@ -63,7 +63,7 @@ fn look(peer: &mut Peer, when: &str) {
     peer.ask(&format!("DescribeProducers, {when}"), &request, 0);
 }
 
-pub fn tell(peer: &mut Peer) {
+pub fn run(peer: &mut Peer) {
     // Markers carry the current time, far from the records' timestamps. That would roll the segment, and Kafka ends a
     // fetch at a segment boundary.
     create(peer, TOPIC, 1, &[("segment.ms", "9223372036854775807")]);

@@ -1,4 +1,4 @@
-//! Real sockets of this process, which is broker 1, behind a front of broker 2.
+//! Tests the proxies with real sockets. This process plays broker 1 and connects to the proxy of broker 2.
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Condition, Network, OUTSIDE};
-use crate::wait::PATIENCE;
+use crate::wait::TIMEOUT;
 
 /// Long enough for bytes that could pass to have passed.
 const QUIET: Duration = Duration::from_millis(150);
@@ -18,7 +18,7 @@ struct Pair {
     caller: TcpStream,
     callee: TcpStream,
     accepted: Receiver<TcpStream>,
-    front: super::Front,
+    front: super::ProxyAddress,
 }
 
 fn pair() -> Pair {
@@ -30,13 +30,13 @@ fn pair() -> Pair {
     let (sender, accepted) = channel();
     std::thread::spawn(move || listener.incoming().map_while(Result::ok).try_for_each(|stream| sender.send(stream)));
     let caller = TcpStream::connect(front.address()).unwrap();
-    let callee = accepted.recv_timeout(PATIENCE).unwrap();
+    let callee = accepted.recv_timeout(TIMEOUT).unwrap();
     Pair { network, caller, callee, accepted, front }
 }
 
 /// Whether these bytes come before long.
 fn arrives(stream: &mut TcpStream, bytes: &[u8]) -> bool {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut found = vec![0; bytes.len()];
     stream.read_exact(&mut found).unwrap();
     found == bytes
@@ -49,7 +49,7 @@ fn is_silent(stream: &mut TcpStream) -> bool {
 }
 
 fn ends(stream: &mut TcpStream) -> bool {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     match stream.read(&mut [0; 16]) {
         Ok(count) => count == 0,
         Err(error) => error.kind() == ErrorKind::ConnectionReset,
@@ -63,7 +63,7 @@ fn bytes_pass_both_ways_and_so_does_an_end() {
     assert!(arrives(&mut callee, b"to"));
     callee.write_all(b"fro").unwrap();
     assert!(arrives(&mut caller, b"fro"));
-    crate::eventually("all is counted", PATIENCE, || (network.carried_bytes() == 5).then_some(()));
+    crate::eventually("all is counted", TIMEOUT, || (network.carried_bytes() == 5).then_some(()));
     drop(caller);
     assert!(ends(&mut callee));
 }
@@ -77,13 +77,13 @@ fn a_cut_is_silent_and_connections_end_when_it_heals() {
     assert!(is_silent(&mut callee) && is_silent(&mut caller));
     let mut late = TcpStream::connect(front.address()).unwrap();
     // A connection that is accepted only after the heal would not be affected.
-    crate::eventually("the late call is taken", PATIENCE, || (network.calls() == 2).then_some(()));
+    crate::eventually("the late call is taken", TIMEOUT, || (network.calls() == 2).then_some(()));
     assert!(accepted.recv_timeout(QUIET).is_err(), "a call went through the cut");
     network.heal();
     assert!(ends(&mut caller) && ends(&mut callee) && ends(&mut late));
     let mut again = TcpStream::connect(front.address()).unwrap();
     again.write_all(b"back").unwrap();
-    assert!(arrives(&mut accepted.recv_timeout(PATIENCE).unwrap(), b"back"));
+    assert!(arrives(&mut accepted.recv_timeout(TIMEOUT).unwrap(), b"back"));
 }
 
 #[test]

@@ -41,7 +41,7 @@ pub enum Denial {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Need {
+pub struct Permission {
     pub operation: i8,
     pub resource: Resource,
     pub denial: Denial,
@@ -51,7 +51,7 @@ pub struct Need {
 pub struct Case {
     pub api: &'static str,
     pub versions: RangeInclusive<i16>,
-    pub needs: Vec<Need>,
+    pub needs: Vec<Permission>,
     encode: Box<dyn Fn(i16) -> Bytes>,
     decode: fn(Bytes, i16) -> String,
 }
@@ -89,7 +89,7 @@ impl Case {
     }
 
     pub fn needs_or(mut self, operation: i8, resource: Resource, denial: Denial) -> Self {
-        self.needs.push(Need { operation, resource, denial });
+        self.needs.push(Permission { operation, resource, denial });
         self
     }
 

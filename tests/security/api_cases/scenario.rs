@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use harness::{Connection, eventually, wait::PATIENCE};
+use harness::{Connection, eventually, wait::TIMEOUT};
 use kafka_protocol::messages::{create_acls_request::AclCreation, *};
 use uuid::Uuid;
 
@@ -36,7 +36,7 @@ pub fn create_acls(admin: &mut Connection, acls: Vec<AclCreation>) {
     let created = admin.ask(&CreateAclsRequest::default().with_creations(acls), 3);
     assert!(created.results.iter().all(|result| result.error_code == 0), "{created:?}");
     let request = any_acl().with_host_filter(Some(last.host)).with_resource_name_filter(Some(last.resource_name));
-    eventually("the ACLs are listed", PATIENCE, || admin.ask(&request, 3).resources.pop());
+    eventually("the ACLs are listed", TIMEOUT, || admin.ask(&request, 3).resources.pop());
 }
 
 /// A filter that matches every ACL.
@@ -53,7 +53,7 @@ pub fn prepare(admin: &mut Connection) -> Uuid {
     create_acls(admin, [(2, "*"), (3, "*"), (5, "*"), CLUSTER].map(|all| allow(Ipv4Addr::LOCALHOST, ALL, all)).into());
     let topic_id = admin.ask(&admin::new_topic(TOPIC.1), 7).topics[0].topic_id;
     let mut succeed = |case: Case, version| {
-        eventually(case.api, PATIENCE, || {
+        eventually(case.api, TIMEOUT, || {
             error_codes(&case.send(admin, version)).iter().all(|code| *code == 0).then_some(())
         });
     };
@@ -66,12 +66,12 @@ pub fn prepare(admin: &mut Connection) -> Uuid {
         (request.rebalance_timeout_ms, request.topic_partitions) = (60_000, Some(Vec::new()));
         request.subscribed_topic_names = Some(vec![text(TOPIC.1)]);
     });
-    eventually("an assignment", PATIENCE, || admin.ask(&join, 1).assignment?.topic_partitions.pop());
+    eventually("an assignment", TIMEOUT, || admin.ask(&join, 1).assignment?.topic_partitions.pop());
     let init = InitProducerIdRequest::default()
         .with_transactional_id(Some(text(TRANSACTION.1)))
         .with_transaction_timeout_ms(900_000);
     let producer =
-        eventually("a producer id", PATIENCE, || Some(admin.ask(&init, 4)).filter(|given| given.error_code == 0));
+        eventually("a producer id", TIMEOUT, || Some(admin.ask(&init, 4)).filter(|given| given.error_code == 0));
     let begin = transactions::add_partitions(producer.producer_id, &[TOPIC]);
     assert!(error_codes(&begin.send(admin, 3)).iter().all(|code| *code == 0));
     topic_id

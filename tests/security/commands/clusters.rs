@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use harness::{Process, eventually, wait::PATIENCE};
+use harness::{Process, eventually, wait::TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -17,7 +17,7 @@ fn free_ports(from: u16) -> u16 {
 /// Runs `cert init` and returns the command line of each broker.
 fn init(workspace: &Workspace, arguments: &str) -> Vec<String> {
     // A broker that has just started is fenced until it has caught up, and the command reports it as down.
-    let output = eventually("all brokers are unfenced", PATIENCE, || {
+    let output = eventually("all brokers are unfenced", TIMEOUT, || {
         let output = workspace.command(&format!("cert init certs {arguments} --json")).output().unwrap();
         (!String::from_utf8_lossy(&output.stderr).contains("is down")).then_some(output)
     });
@@ -30,7 +30,7 @@ fn init(workspace: &Workspace, arguments: &str) -> Vec<String> {
 fn start(workspace: &Workspace, lines: &[String]) -> Vec<Process> {
     let brokers: Vec<_> = lines.iter().map(|line| Process::start(workspace.command(line))).collect();
     for broker in &brokers {
-        broker.await_line(PATIENCE, |line| line.starts_with("listening").then_some(())).unwrap();
+        broker.await_line(TIMEOUT, |line| line.starts_with("listening").then_some(())).unwrap();
         assert!(!broker.printed().contains("key="), "a generated setting caused a warning");
     }
     brokers
@@ -39,7 +39,7 @@ fn start(workspace: &Workspace, lines: &[String]) -> Vec<Process> {
 /// Brokers listen a moment before the controller places replicas on them.
 fn create_topic(workspace: &Workspace, options: &str) {
     let line = format!("topic create orders --replication-factor 3 {options}");
-    eventually("three brokers are registered", PATIENCE, || {
+    eventually("three brokers are registered", TIMEOUT, || {
         workspace.command(&line).output().unwrap().status.success().then_some(())
     });
 }
@@ -85,7 +85,7 @@ fn a_running_cluster_is_secured_by_rolling_restarts() {
     for changes in [String::new(), format!("--set tidemark.raft.tls=required --set {authorizer}")] {
         for (broker, line) in brokers.iter_mut().zip(&lines) {
             broker.signal(Signal::TERM);
-            assert!(broker.wait(PATIENCE).success());
+            assert!(broker.wait(TIMEOUT).success());
             *broker = start(&workspace, &[format!("{line} {changes}")]).remove(0);
             workspace.run(&format!("produce orders plain {plain}")).success();
         }

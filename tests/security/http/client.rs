@@ -8,7 +8,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use harness::{http::Answer, wait::PATIENCE};
+use harness::{http::HttpResponse, wait::TIMEOUT};
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
@@ -52,10 +52,10 @@ impl Https {
     }
 
     /// Sends `METHOD PATH` over HTTP/1.0, whose responses have no chunks.
-    pub fn send(&self, line: &str, body: &str) -> Answer {
+    pub fn send(&self, line: &str, body: &str) -> HttpResponse {
         let Self { address, headers, .. } = self;
         let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket.set_nodelay(true).unwrap();
         let mut stream =
             StreamOwned::new(ClientConnection::new(Arc::new(self.config()), address.ip().into()).unwrap(), socket);
@@ -69,7 +69,7 @@ impl Https {
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let headers =
             head.lines().filter_map(|line| line.split_once(": ")).map(|(name, value)| (name.into(), value.into()));
-        Answer {
+        HttpResponse {
             status: head.split(' ').nth(1).unwrap().parse().unwrap(),
             headers: headers.collect(),
             body: body.into(),
@@ -77,7 +77,7 @@ impl Https {
     }
 
     #[track_caller]
-    pub fn expect(&self, status: u16, line: &str, body: &str) -> Answer {
+    pub fn expect(&self, status: u16, line: &str, body: &str) -> HttpResponse {
         let response = self.send(line, body);
         assert_eq!(response.status, status, "{line}: {}", String::from_utf8_lossy(&response.body));
         response

@@ -1,6 +1,6 @@
 //! Basic, Bearer and client certificates, and requests without any of them.
 
-use harness::{BrokerOptions, http::Http, wait::PATIENCE};
+use harness::{BrokerOptions, http::Http, wait::TIMEOUT};
 
 use super::{
     client::Https,
@@ -33,7 +33,7 @@ fn passwords_and_tokens_name_the_principal_and_all_bad_ones_look_alike() {
         }
         assert_eq!(https.bearer("x").expect(401, "GET /topics", "").json()["error_code"], 401);
         https.expect(200, "GET /ready", "");
-        log.await_line(PATIENCE, |line| {
+        log.await_line(TIMEOUT, |line| {
             ["audit", "login", "alice", "127.0.0.1"].iter().all(|word| line.contains(word)).then_some(())
         })
         .unwrap();

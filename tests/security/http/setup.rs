@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::UNIX_EPOCH};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
-use harness::{Process, wait::PATIENCE};
+use harness::{Process, wait::TIMEOUT};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
@@ -61,6 +61,6 @@ pub fn standalone(broker: &SecureBroker, arguments: &str) -> (Process, Https) {
         "bridge --client-config alice.properties --http 127.0.0.1:0 --json --log debug \
          --set ssl.keystore.location=certs/127.0.0.1/server.pem {arguments}"
     )));
-    let banner: Value = process.await_line(PATIENCE, |line| serde_json::from_str(line).ok()).unwrap();
+    let banner: Value = process.await_line(TIMEOUT, |line| serde_json::from_str(line).ok()).unwrap();
     (process, client(broker, banner["http"].as_str().unwrap().parse().unwrap()))
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use harness::{eventually, http::Http, wait::PATIENCE};
+use harness::{eventually, http::Http, wait::TIMEOUT};
 use rustix::process::Signal;
 use rustls::version::{TLS12, TLS13};
 use tidemark_server::os::checksum::crc32c;
@@ -97,7 +97,7 @@ fn a_broker_refuses_to_start_with_the_certificate_of_another_broker_or_cluster()
 /// Waits until every broker reports all replicas of the four partitions as in sync.
 fn await_in_sync(servers: &[Server]) {
     for server in servers {
-        eventually("all replicas are in sync", PATIENCE, || {
+        eventually("all replicas are in sync", TIMEOUT, || {
             let topics = server.connect("kafka").metadata()?.topics;
             let partitions = topics.iter().flat_map(|topic| &topic.partitions);
             (partitions
@@ -113,7 +113,7 @@ fn await_in_sync(servers: &[Server]) {
 
 /// Writes a record through a broker's HTTP bridge and returns its offset.
 fn append(server: &Server, topic: &str, partition: usize) -> u64 {
-    eventually("the record is written", PATIENCE, || {
+    eventually("the record is written", TIMEOUT, || {
         let mut http = Http::connect(server.address("http"));
         http.send(
             "POST",
@@ -142,7 +142,7 @@ fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
         ])
     };
     let mut servers = [0, 1, 2].map(|index| start(index, "off"));
-    eventually("all brokers are up", PATIENCE, || {
+    eventually("all brokers are up", TIMEOUT, || {
         (servers[0].connect("kafka").metadata()?.brokers.len() == 3).then_some(())
     });
     for topic in ["replicated --partitions 1 --replication-factor 3", "spread --partitions 3 --replication-factor 1"] {
@@ -160,7 +160,7 @@ fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
     for (step, mode) in ["accept", "accept", "accept", "required", "required", "required"].into_iter().enumerate() {
         let index = step % 3;
         servers[index].process.signal(Signal::TERM);
-        assert!(servers[index].process.wait(PATIENCE).success());
+        assert!(servers[index].process.wait(TIMEOUT).success());
         // With one broker down, the write needs a connection between the two others, whose modes may differ.
         let offset = append(&servers[(index + 1) % 3], "replicated", 0);
         assert!(offset > last_offset);
@@ -169,7 +169,7 @@ fn a_running_cluster_gains_a_tls_listener_and_switches_to_mutual_tls() {
         await_in_sync(&servers);
 
         let expected: Vec<i32> = ports[6..].iter().take(step + 1).map(|address| address.port().into()).collect();
-        eventually("only brokers with the TLS listener are advertised on it", PATIENCE, || {
+        eventually("only brokers with the TLS listener are advertised on it", TIMEOUT, || {
             let metadata = Client::tls(ports[6], &dirs[0].authority, None).metadata()?;
             let spread = metadata.topics.iter().find(|topic| topic.partitions.len() == 3)?;
             let unreachable =

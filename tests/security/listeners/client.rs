@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use harness::{connection::decode_response, encode_request, frame, wait::PATIENCE};
+use harness::{connection::decode_response, encode_request, frame, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         DescribeAclsRequest, MetadataRequest, MetadataResponse, SaslAuthenticateRequest, SaslAuthenticateResponse,
@@ -147,7 +147,7 @@ pub fn parse_keystore(pem: &str) -> (Vec<CertificateDer<'static>>, PrivateKeyDer
 
 fn socket(address: SocketAddr) -> TcpStream {
     let socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.set_nodelay(true).unwrap();
     socket
 }

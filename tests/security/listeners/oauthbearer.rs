@@ -8,7 +8,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use ring::{
     hmac,
     signature::{Ed25519KeyPair, KeyPair},
@@ -201,9 +201,9 @@ fn the_broker_starts_without_its_provider_and_refreshes_the_keys_later() {
     assert!(login(&server, &token).is_err());
     server.await_log(&["cannot load the JWKS", "503"]);
     provider.lock().unwrap().key_id = Some(1);
-    eventually("the key is loaded", PATIENCE, || login(&server, &token).ok());
+    eventually("the key is loaded", TIMEOUT, || login(&server, &token).ok());
     provider.lock().unwrap().key_id = Some(2);
-    eventually("the key is withdrawn", PATIENCE, || login(&server, &token).err());
+    eventually("the key is withdrawn", TIMEOUT, || login(&server, &token).err());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::{io::Write, net::SocketAddr, path::Path, process::Command};
 
-use harness::{Process, wait::PATIENCE};
+use harness::{Process, wait::TIMEOUT};
 use tempfile::{NamedTempFile, TempDir};
 
 use super::{authority::Authority, client::Client};
@@ -56,7 +56,7 @@ impl Directory {
     /// Returns the output of a broker that must refuse to start.
     pub fn refusal(&self, settings: &[&str]) -> String {
         let started =
-            self.start(settings).process.await_line(PATIENCE, |line| line.starts_with("listening").then_some(()));
+            self.start(settings).process.await_line(TIMEOUT, |line| line.starts_with("listening").then_some(()));
         started.expect_err(&format!("the broker started with {settings:?}"))
     }
 }
@@ -72,7 +72,7 @@ impl Server {
         let find = |line: &str| {
             line.strip_prefix("listen")?.split_whitespace().find_map(|word| word.strip_prefix(&prefix)?.parse().ok())
         };
-        self.process.await_line(PATIENCE, find).unwrap_or_else(|output| panic!("no listener {name}:\n{output}"))
+        self.process.await_line(TIMEOUT, find).unwrap_or_else(|output| panic!("no listener {name}:\n{output}"))
     }
 
     /// Connects without TLS.
@@ -82,8 +82,7 @@ impl Server {
 
     /// Waits for a log line that contains all the given texts.
     pub fn await_log(&self, texts: &[&str]) {
-        let found =
-            self.process.await_line(PATIENCE, |line| texts.iter().all(|text| line.contains(text)).then_some(()));
+        let found = self.process.await_line(TIMEOUT, |line| texts.iter().all(|text| line.contains(text)).then_some(()));
         found.unwrap_or_else(|output| panic!("no log line with {texts:?}:\n{output}"));
     }
 }

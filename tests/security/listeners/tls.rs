@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use harness::{eventually, http::Http, transactions::batch, wait::PATIENCE};
+use harness::{eventually, http::Http, transactions::batch, wait::TIMEOUT};
 use kafka_protocol::messages::{
     FetchRequest, MetadataRequest, ProduceRequest, TopicName,
     fetch_request::{FetchPartition, FetchTopic},
@@ -44,7 +44,7 @@ fn pipelined_batches_of_all_sizes_are_fetched_unchanged() {
     let (mut client, topic) = (Client::tls(server.address("SSL"), &dir.authority, None), TopicName("t".into()));
     let create = MetadataRequest::default()
         .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic.clone()))]));
-    eventually("the topic exists", PATIENCE, || (client.call(&create, 12)?.topics[0].error_code == 0).then_some(()));
+    eventually("the topic exists", TIMEOUT, || (client.call(&create, 12)?.topics[0].error_code == 0).then_some(()));
     let sizes = [1, 1600, 1700, 6500, 6600, 3].into_iter().chain([100_000; 8]);
     let batches: Vec<_> = sizes.map(|size| batch(-1, -1, -1, &"0123456789".repeat(size)).build().unwrap()).collect();
     for batch in &batches {
@@ -148,7 +148,7 @@ fn a_certificate_is_verified_again_after_the_session_limit() {
     let mut client = Client::tls(server.address("SSL"), &dir.authority, Some(&dir.authority.issue("alice")));
     assert!((0..100).all(|_| client.metadata().is_some()), "a valid certificate keeps its connection");
     dir.write("ca.pem", Authority::new("next").pem);
-    eventually("the connection closes", PATIENCE, || client.metadata().is_none().then_some(()));
+    eventually("the connection closes", TIMEOUT, || client.metadata().is_none().then_some(()));
     server.await_log(&["login failed", "User:CN=alice"]);
 }
 
@@ -171,7 +171,7 @@ fn changed_files_are_reloaded_without_a_failed_request() {
 
     let end = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(5 * 86_400 + 3600);
     dir.write("server.pem", dir.authority.issue_with("localhost", |params| params.not_after = end));
-    eventually("the new certificate is in use", PATIENCE, || {
+    eventually("the new certificate is in use", TIMEOUT, || {
         assert!(connect(&dir.authority, &dir.authority).metadata().is_some());
         server.process.printed().contains("expires soon").then_some(())
     });
@@ -180,7 +180,7 @@ fn changed_files_are_reloaded_without_a_failed_request() {
 
     dir.write("server.pem", next.issue("localhost"));
     dir.write("ca.pem", &next.pem);
-    eventually("the next authority is in use", PATIENCE, || connect(&next, &next).metadata());
+    eventually("the next authority is in use", TIMEOUT, || connect(&next, &next).metadata());
     assert!(connect(&next, &dir.authority).metadata().is_none());
     assert!(established.metadata().is_some());
 }

@@ -1,7 +1,8 @@
 //! Forwards a consumer request to the node that has the instance, as HTTP over a stream from [`Peers`].
 //!
-//! An instance is created on its group's coordinator and stays on that node when the coordinator moves. A node therefore
-//! tries the coordinator first, and then searches the other nodes. A forwarded request is never forwarded again.
+//! An instance is created on its group's coordinator and stays on that node when the coordinator moves. A node
+//! therefore tries the coordinator first, and then searches the other nodes. A forwarded request is never forwarded
+//! again.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},

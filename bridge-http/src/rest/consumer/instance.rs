@@ -94,7 +94,8 @@ impl Instance {
         result
     }
 
-    /// Continues in the caller's session. A principal can have other permissions at another address or with another token.
+    /// Continues in the caller's session. A principal can have other permissions at another address or with another
+    /// token.
     async fn switch_session(&mut self, caller: Bridge) -> Result<(), RestError> {
         if !self.bridge.is_same_session(&caller) {
             caller.client.admin().group_coordinator(&self.settings.consumer.group).await?;
@@ -272,7 +273,8 @@ async fn resolve_topics(bridge: &Bridge, subscription: &Subscription) -> Result<
     match subscription {
         Subscription::None => Ok(Vec::new()),
         Subscription::Topics(topics) => {
-            // Only the group's leader looks up the topics, so another member would never learn that it lacks permission.
+            // Only the group's leader looks up the topics, so another member would never learn that it lacks
+            // permission.
             let names: Vec<_> = topics.iter().map(String::as_str).collect();
             let outcomes = bridge.client.admin().describe_topics(&names).await?;
             let mut errors = outcomes.into_iter().filter_map(|(_, outcome)| outcome.err()).map(RestError::from);

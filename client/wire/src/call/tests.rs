@@ -15,15 +15,15 @@ fn topic() -> TopicName {
 }
 
 /// Checks in every version that an encoded response decodes to itself, and that no truncation of it decodes.
-fn holds<C: Call>(answers: impl Fn(i16) -> C::Response)
+fn holds<C: Call>(responses: impl Fn(i16) -> C::Response)
 where
     C::Response: PartialEq + std::fmt::Debug,
 {
     for version in C::VERSIONS.min..=C::VERSION_MAX {
-        let answer = answers(version);
-        let body = body::<C>(version, &answer);
+        let response = responses(version);
+        let body = body::<C>(version, &response);
         let decoded = decode_answer::<C>(version, body.clone());
-        assert_eq!(decoded.as_ref().ok(), Some(&answer), "{} {version}: {decoded:?}", C::NAME);
+        assert_eq!(decoded.as_ref().ok(), Some(&response), "{} {version}: {decoded:?}", C::NAME);
         for len in 0..body.len() {
             assert!(decode_answer::<C>(version, body.slice(..len)).is_err(), "{} {version} cut to {len}", C::NAME);
         }
@@ -32,13 +32,13 @@ where
     }
 }
 
-fn body<C: Call>(version: i16, answer: &C::Response) -> Bytes {
+fn body<C: Call>(version: i16, response: &C::Response) -> Bytes {
     let mut body = BytesMut::new();
     if <C::Response as HeaderVersion>::header_version(version) >= 1 {
-        // one unknown tag of two bytes
+        // One unknown tag of two bytes.
         body.put_slice(&[1, 9, 2, 0, 0]);
     }
-    answer.encode(&mut body, version).unwrap();
+    response.encode(&mut body, version).unwrap();
     body.freeze()
 }
 
@@ -46,12 +46,12 @@ fn body<C: Call>(version: i16, answer: &C::Response) -> Bytes {
 fn responses_about_the_cluster_match_their_shapes() {
     use api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
     holds::<ApiVersionsRequest>(|version| {
-        let answer = ApiVersionsResponse::default().with_api_keys(vec![ApiVersion::default().with_max_version(9); 3]);
-        let answer = if version >= 1 { answer.with_throttle_time_ms(5) } else { answer };
+        let response = ApiVersionsResponse::default().with_api_keys(vec![ApiVersion::default().with_max_version(9); 3]);
+        let response = if version >= 1 { response.with_throttle_time_ms(5) } else { response };
         if version < 3 {
-            return answer;
+            return response;
         }
-        answer
+        response
             .with_supported_features(vec![SupportedFeatureKey::default().with_name(name("f"))])
             .with_finalized_features(vec![FinalizedFeatureKey::default().with_name(name("f"))])
             .with_finalized_features_epoch(3)
@@ -99,10 +99,10 @@ fn responses_about_records_match_their_shapes() {
         if version >= 10 {
             partition = partition.with_current_leader(LeaderIdAndEpoch::default().with_leader_id(BrokerId(4)));
         }
-        let answer = TopicProduceResponse::default().with_partition_responses(vec![partition; 2]);
-        let answer = if version < 13 { answer.with_name(topic()) } else { answer };
-        let answer = ProduceResponse::default().with_responses(vec![answer]);
-        if version >= 10 { answer.with_node_endpoints(vec![NodeEndpoint::default()]) } else { answer }
+        let response = TopicProduceResponse::default().with_partition_responses(vec![partition; 2]);
+        let response = if version < 13 { response.with_name(topic()) } else { response };
+        let response = ProduceResponse::default().with_responses(vec![response]);
+        if version >= 10 { response.with_node_endpoints(vec![NodeEndpoint::default()]) } else { response }
     });
     use fetch_response::{AbortedTransaction, EpochEndOffset, FetchableTopicResponse, PartitionData, SnapshotId};
     holds::<FetchRequest>(|version| {
@@ -116,11 +116,11 @@ fn responses_about_records_match_their_shapes() {
                 .with_snapshot_id(SnapshotId::default().with_epoch(1));
         }
         let none = PartitionData::default().with_aborted_transactions(None).with_records(None);
-        let answer = FetchableTopicResponse::default().with_partitions(vec![partition, none]);
-        let answer = if version < 13 { answer.with_topic(topic()) } else { answer };
-        let answer = FetchResponse::default().with_responses(vec![answer]);
+        let response = FetchableTopicResponse::default().with_partitions(vec![partition, none]);
+        let response = if version < 13 { response.with_topic(topic()) } else { response };
+        let response = FetchResponse::default().with_responses(vec![response]);
         let endpoint = fetch_response::NodeEndpoint::default();
-        if version >= 16 { answer.with_node_endpoints(vec![endpoint]) } else { answer }
+        if version >= 16 { response.with_node_endpoints(vec![endpoint]) } else { response }
     });
     use list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
     holds::<ListOffsetsRequest>(|_| {
@@ -181,17 +181,17 @@ fn responses_about_several_brokers_match_their_shapes() {
         let replica = if version >= 1 { replica.with_last_fetch_timestamp(5) } else { replica };
         let partition = PartitionData::default().with_leader_id(BrokerId(2)).with_current_voters(vec![replica; 2]);
         let topic = TopicData::default().with_topic_name(topic()).with_partitions(vec![partition]);
-        let answer = DescribeQuorumResponse::default().with_topics(vec![topic]);
+        let response = DescribeQuorumResponse::default().with_topics(vec![topic]);
         let listener = Listener::default().with_name(name("l")).with_host(name("h")).with_port(60_000);
         let node = Node::default().with_listeners(vec![listener]);
-        if version >= 2 { answer.with_nodes(vec![node]) } else { answer }
+        if version >= 2 { response.with_nodes(vec![node]) } else { response }
     });
     use elect_leaders_response::{PartitionResult, ReplicaElectionResult};
     holds::<ElectLeadersRequest>(|version| {
         let partition = PartitionResult::default().with_error_code(84).with_error_message(Some(name("why")));
         let topic = ReplicaElectionResult::default().with_topic(topic()).with_partition_result(vec![partition; 2]);
-        let answer = ElectLeadersResponse::default().with_replica_election_results(vec![topic]);
-        if version >= 1 { answer.with_error_code(41) } else { answer }
+        let response = ElectLeadersResponse::default().with_replica_election_results(vec![topic]);
+        if version >= 1 { response.with_error_code(41) } else { response }
     });
     use alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
     holds::<AlterPartitionReassignmentsRequest>(|_| {
@@ -243,8 +243,8 @@ fn responses_about_groups_match_their_shapes() {
         }
         let partitions = vec![OffsetFetchResponsePartition::default().with_committed_offset(7); 2];
         let topic = OffsetFetchResponseTopic::default().with_name(topic()).with_partitions(partitions);
-        let answer = OffsetFetchResponse::default().with_topics(vec![topic]);
-        if version >= 2 { answer.with_error_code(16) } else { answer }
+        let response = OffsetFetchResponse::default().with_topics(vec![topic]);
+        if version >= 2 { response.with_error_code(16) } else { response }
     });
     use offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
     holds::<OffsetDeleteRequest>(|_| {
@@ -304,21 +304,21 @@ fn responses_to_members_of_groups_match_their_shapes() {
     holds::<JoinGroupRequest>(|version| {
         let member = JoinGroupResponseMember::default().with_member_id(name("m")).with_metadata(vec![1, 2].into());
         let instance = Some(name("i")).filter(|_| version >= 5);
-        let answer = JoinGroupResponse::default()
+        let response = JoinGroupResponse::default()
             .with_generation_id(3)
             .with_protocol_name(Some(name("range")))
             .with_members(vec![member.with_group_instance_id(instance); 2]);
-        if version >= 9 { answer.with_skip_assignment(true) } else { answer }
+        if version >= 9 { response.with_skip_assignment(true) } else { response }
     });
     holds::<SyncGroupRequest>(|version| {
-        let answer = SyncGroupResponse::default().with_assignment(vec![1, 2].into());
-        if version >= 5 { answer.with_protocol_name(Some(name("range"))) } else { answer }
+        let response = SyncGroupResponse::default().with_assignment(vec![1, 2].into());
+        if version >= 5 { response.with_protocol_name(Some(name("range"))) } else { response }
     });
     holds::<HeartbeatRequest>(|_| HeartbeatResponse::default().with_error_code(27));
     holds::<LeaveGroupRequest>(|version| {
         let member = leave_group_response::MemberResponse::default().with_member_id(name("m")).with_error_code(25);
-        let answer = LeaveGroupResponse::default();
-        if version >= 3 { answer.with_members(vec![member; 2]) } else { answer }
+        let response = LeaveGroupResponse::default();
+        if version >= 3 { response.with_members(vec![member; 2]) } else { response }
     });
 }
 

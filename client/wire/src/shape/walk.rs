@@ -28,7 +28,7 @@ pub enum Problem {
     #[error("is too long")]
     TooLong,
     /// A variable-length number of more than 5 bytes or 32 bits.
-    #[error("is no 32-bit number")]
+    #[error("is not a 32-bit number")]
     Varint,
     /// A marker of a nullable struct that is neither -1 nor 1.
     #[error("has an unknown marker")]

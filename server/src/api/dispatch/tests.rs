@@ -17,17 +17,17 @@ pub(super) fn round_trip<R: Request + PartialEq>(bytes: Bytes, version: i16) -> 
 }
 
 /// Generates random messages from a shape.
-struct Maker<'a> {
+struct MessageGenerator<'a> {
     random: &'a Random,
     version: i16,
     flexible: bool,
     out: BytesMut,
 }
 
-impl Maker<'_> {
+impl MessageGenerator<'_> {
     fn message(shape: &Shape, version: i16, random: &Random) -> Vec<u8> {
         let flexible = version >= shape.flexible_since;
-        let mut maker = Maker { random, version, flexible, out: BytesMut::new() };
+        let mut maker = MessageGenerator { random, version, flexible, out: BytesMut::new() };
         maker.fields(shape.fields);
         maker.out.to_vec()
     }
@@ -138,7 +138,7 @@ fn the_decoder_consumes_every_message_that_matches_the_shape() {
     let random = Random::seeded(11);
     each_version(|api, version| {
         for round in 0..60 {
-            let message = Maker::message(api.shape, version, &random);
+            let message = MessageGenerator::message(api.shape, version, &random);
             let name = api.name;
             assert_eq!(shape::check(api.shape, version, &message), Ok(()), "{name} v{version} round {round}");
             let decoded = (api.round_trip)(message.clone().into(), version);
@@ -152,7 +152,7 @@ fn truncated_and_extended_messages_are_rejected() {
     let random = Random::seeded(12);
     each_version(|api, version| {
         for _ in 0..8 {
-            let mut message = Maker::message(api.shape, version, &random);
+            let mut message = MessageGenerator::message(api.shape, version, &random);
             for cut in 0..message.len() {
                 let refused = shape::check(api.shape, version, &message[..cut]).is_err();
                 assert!(refused, "{} v{version} cut at {cut} of {}", api.name, message.len());
@@ -169,7 +169,7 @@ fn mutated_messages_cause_no_panic_in_the_check_or_the_decoder() {
     let mut passed = 0_u64;
     each_version(|api, version| {
         for _ in 0..150 {
-            let mut message = Maker::message(api.shape, version, &random);
+            let mut message = MessageGenerator::message(api.shape, version, &random);
             for _ in 0..=random.below(4) {
                 if message.is_empty() {
                     continue;

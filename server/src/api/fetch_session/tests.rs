@@ -14,7 +14,7 @@ fn wanted(topic: &str, partition: i32, fetch_offset: i64) -> RequestedPartition 
     }
 }
 
-fn told(high_watermark: i64) -> ReportedState {
+fn reported(high_watermark: i64) -> ReportedState {
     ReportedState { high_watermark, log_start_offset: 0, ..ReportedState::default() }
 }
 
@@ -22,8 +22,8 @@ fn trouble() -> ReportedState {
     ReportedState { high_watermark: -1, log_start_offset: -1, has_error: true, ..ReportedState::default() }
 }
 
-fn with_records(told: ReportedState) -> ReportedState {
-    ReportedState { has_records: true, ..told }
+fn with_records(reported: ReportedState) -> ReportedState {
+    ReportedState { has_records: true, ..reported }
 }
 
 fn request(id: i32, epoch: i32) -> SessionRequest {
@@ -50,14 +50,14 @@ impl Consumer {
     ) -> Result<(i32, Vec<(i32, bool)>), ResponseError> {
         let open = self.sessions.open(request, wanted, forgotten, self.now)?;
         let partitions: Vec<_> = open.wanted.iter().map(|wanted| wanted.partition).collect();
-        let told: Vec<_> = open.wanted.iter().map(tell).collect();
-        let settled = self.sessions.settle(open, &told, self.now)?;
+        let reported: Vec<_> = open.wanted.iter().map(tell).collect();
+        let settled = self.sessions.settle(open, &reported, self.now)?;
         Ok((settled.session_id, partitions.into_iter().zip(settled.include).collect()))
     }
 
     fn full(&self, partitions: i32) -> i32 {
         let all = (0..partitions).map(|partition| wanted("t", partition, 0)).collect();
-        self.fetch(request(0, 0), all, &[], |_| told(5)).unwrap().0
+        self.fetch(request(0, 0), all, &[], |_| reported(5)).unwrap().0
     }
 }
 
@@ -66,9 +66,9 @@ fn an_incremental_response_holds_only_what_changed() {
     let consumer = Consumer::new();
     let id = consumer.full(3);
     assert!(id > 0);
-    let same = consumer.fetch(request(id, 1), vec![], &[], |_| told(5)).unwrap();
+    let same = consumer.fetch(request(id, 1), vec![], &[], |_| reported(5)).unwrap();
     assert_eq!(same, (id, vec![(0, false), (1, false), (2, false)]));
-    let moved = |wanted: &RequestedPartition| told(if wanted.partition == 1 { 6 } else { 5 });
+    let moved = |wanted: &RequestedPartition| reported(if wanted.partition == 1 { 6 } else { 5 });
     assert_eq!(consumer.fetch(request(id, 2), vec![], &[], moved).unwrap().1, [(0, false), (1, true), (2, false)]);
     assert_eq!(consumer.fetch(request(id, 3), vec![], &[], moved).unwrap().1, [(0, false), (1, false), (2, false)]);
     let raised = |wanted: &RequestedPartition| ReportedState {
@@ -82,25 +82,26 @@ fn an_incremental_response_holds_only_what_changed() {
 fn errors_are_repeated_and_their_end_is_reported() {
     let consumer = Consumer::new();
     let id = consumer.full(2);
-    let bad = |wanted: &RequestedPartition| if wanted.partition == 0 { trouble() } else { told(5) };
+    let bad = |wanted: &RequestedPartition| if wanted.partition == 0 { trouble() } else { reported(5) };
     for epoch in 1..3 {
         assert_eq!(consumer.fetch(request(id, epoch), vec![], &[], bad).unwrap().1, [(0, true), (1, false)]);
     }
-    assert_eq!(consumer.fetch(request(id, 3), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, false)]);
-    assert_eq!(consumer.fetch(request(id, 4), vec![], &[], |_| told(5)).unwrap().1, [(0, false), (1, false)]);
+    assert_eq!(consumer.fetch(request(id, 3), vec![], &[], |_| reported(5)).unwrap().1, [(0, true), (1, false)]);
+    assert_eq!(consumer.fetch(request(id, 4), vec![], &[], |_| reported(5)).unwrap().1, [(0, false), (1, false)]);
     // A divergence counts as an error although its offsets are valid.
-    let diverging = |_: &RequestedPartition| ReportedState { has_error: true, ..told(5) };
+    let diverging = |_: &RequestedPartition| ReportedState { has_error: true, ..reported(5) };
     assert_eq!(consumer.fetch(request(id, 5), vec![], &[], diverging).unwrap().1, [(0, true), (1, true)]);
-    assert_eq!(consumer.fetch(request(id, 6), vec![], &[], |_| told(5)).unwrap().1, [(0, true), (1, true)]);
+    assert_eq!(consumer.fetch(request(id, 6), vec![], &[], |_| reported(5)).unwrap().1, [(0, true), (1, true)]);
 }
 
 #[test]
 fn a_partition_that_returned_records_moves_to_the_end() {
     let consumer = Consumer::new();
     let id = consumer.full(3);
-    let first = |wanted: &RequestedPartition| if wanted.partition == 0 { with_records(told(5)) } else { told(5) };
+    let first =
+        |wanted: &RequestedPartition| if wanted.partition == 0 { with_records(reported(5)) } else { reported(5) };
     assert_eq!(consumer.fetch(request(id, 1), vec![], &[], first).unwrap().1, [(0, true), (1, false), (2, false)]);
-    let order = consumer.fetch(request(id, 2), vec![], &[], |_| told(5)).unwrap().1;
+    let order = consumer.fetch(request(id, 2), vec![], &[], |_| reported(5)).unwrap().1;
     assert_eq!(order.iter().map(|(partition, _)| *partition).collect::<Vec<_>>(), [1, 2, 0]);
 }
 
@@ -115,7 +116,7 @@ fn requests_add_change_and_forget() {
     let now: Vec<_> = open.wanted.iter().map(|wanted| (wanted.partition, wanted.fetch_offset)).collect();
     assert_eq!(now, [(0, 42), (2, 0), (7, 1)]);
     assert_eq!(
-        consumer.sessions.settle(open, &[told(5), told(5), told(5)], consumer.now).unwrap().include,
+        consumer.sessions.settle(open, &[reported(5), reported(5), reported(5)], consumer.now).unwrap().include,
         [false, false, true]
     );
 }
@@ -124,13 +125,13 @@ fn requests_add_change_and_forget() {
 fn wrong_ids_epochs_and_kinds_are_refused_and_change_nothing() {
     let consumer = Consumer::new();
     let id = consumer.full(1);
-    let refused = |request| consumer.fetch(request, vec![wanted("t", 5, 0)], &[], |_| told(5)).unwrap_err();
+    let refused = |request| consumer.fetch(request, vec![wanted("t", 5, 0)], &[], |_| reported(5)).unwrap_err();
     assert_eq!(refused(request(id ^ 1, 1)), ResponseError::FetchSessionIdNotFound);
     assert_eq!(refused(request(0, 1)), ResponseError::FetchSessionIdNotFound);
     assert_eq!(refused(request(0, -7)), ResponseError::FetchSessionIdNotFound);
     assert_eq!(refused(request(id, 2)), ResponseError::InvalidFetchSessionEpoch);
     assert_eq!(refused(SessionRequest { by_id: true, ..request(id, 1) }), ResponseError::FetchSessionTopicIdError);
-    assert_eq!(consumer.fetch(request(id, 1), vec![], &[], |_| told(5)).unwrap().1.len(), 1);
+    assert_eq!(consumer.fetch(request(id, 1), vec![], &[], |_| reported(5)).unwrap().1.len(), 1);
 }
 
 #[test]
@@ -138,8 +139,8 @@ fn the_second_of_two_responses_on_one_session_is_refused() {
     let consumer = Consumer::new();
     let id = consumer.full(1);
     let slow = consumer.sessions.open(request(id, 1), vec![], &[], consumer.now).unwrap();
-    consumer.fetch(request(id, 2), vec![], &[], |_| told(5)).unwrap();
-    let late = consumer.sessions.settle(slow, &[told(5)], consumer.now);
+    consumer.fetch(request(id, 2), vec![], &[], |_| reported(5)).unwrap();
+    let late = consumer.sessions.settle(slow, &[reported(5)], consumer.now);
     assert_eq!(late, Err(ResponseError::InvalidFetchSessionEpoch));
 }
 
@@ -148,14 +149,14 @@ fn full_fetches_end_the_session_they_name() {
     let consumer = Consumer::new();
     for last in [0, -1] {
         let id = consumer.full(1);
-        let (next, _) = consumer.fetch(request(id, last), vec![wanted("t", 0, 0)], &[], |_| told(5)).unwrap();
+        let (next, _) = consumer.fetch(request(id, last), vec![wanted("t", 0, 0)], &[], |_| reported(5)).unwrap();
         assert!(next != id && (next == 0) == (last == -1));
-        let gone = consumer.fetch(request(id, 1), vec![], &[], |_| told(5));
+        let gone = consumer.fetch(request(id, 1), vec![], &[], |_| reported(5));
         assert_eq!(gone, Err(ResponseError::FetchSessionIdNotFound));
     }
     let id = consumer.full(1);
     let all = [(TopicKey::Name(Arc::from("t")), 0)];
-    assert_eq!(consumer.fetch(request(id, 1), vec![], &all, |_| told(5)), Ok((0, vec![])));
+    assert_eq!(consumer.fetch(request(id, 1), vec![], &all, |_| reported(5)), Ok((0, vec![])));
     assert_eq!(consumer.sessions.cache().partitions, 1, "one session of the first round is left");
 }
 
@@ -169,7 +170,7 @@ fn a_topic_keeps_the_name_that_its_id_first_had() {
     let consumer = Consumer::new();
     let by_id = |id, epoch| SessionRequest { by_id: true, ..request(id, epoch) };
     let topic = RequestedPartition { topic: TopicKey::Id(Uuid::from_u128(9)), ..wanted("", 0, 0) };
-    let named = |_: &RequestedPartition| ReportedState { name: Some(Arc::from("first")), ..told(5) };
+    let named = |_: &RequestedPartition| ReportedState { name: Some(Arc::from("first")), ..reported(5) };
     let (id, _) = consumer.fetch(by_id(0, 0), vec![topic.clone()], &[], named).unwrap();
     let open = consumer
         .sessions
@@ -187,10 +188,10 @@ fn there_is_no_session_beyond_the_bounds_until_one_is_idle() {
     }
     assert_eq!(consumer.full(1), 0);
     consumer.now += IDLE_BEFORE_EVICTION / 2;
-    consumer.fetch(request(first, 1), vec![], &[], |_| told(5)).unwrap();
+    consumer.fetch(request(first, 1), vec![], &[], |_| reported(5)).unwrap();
     consumer.now += IDLE_BEFORE_EVICTION / 2;
     assert!(consumer.full(1) > 0, "an idle session was evicted");
-    assert!(consumer.fetch(request(first, 2), vec![], &[], |_| told(5)).is_ok(), "the active session is kept");
+    assert!(consumer.fetch(request(first, 2), vec![], &[], |_| reported(5)).is_ok(), "the active session is kept");
     assert_eq!(consumer.sessions.cache().slots.len(), SESSIONS_MAX);
 }
 
@@ -202,7 +203,7 @@ fn partitions_are_bounded_over_all_sessions() {
     assert!(id > 0);
     assert_eq!(consumer.full(2), 0);
     let more = (0..2).map(|partition| wanted("more", partition, 0)).collect();
-    let outgrown = consumer.fetch(request(id, 1), more, &[], |_| told(5));
+    let outgrown = consumer.fetch(request(id, 1), more, &[], |_| reported(5));
     assert_eq!(outgrown, Err(ResponseError::FetchSessionIdNotFound));
     assert_eq!(consumer.sessions.cache().partitions, 0);
 }
@@ -210,7 +211,8 @@ fn partitions_are_bounded_over_all_sessions() {
 #[test]
 fn a_duplicate_partition_is_cached_once() {
     let consumer = Consumer::new();
-    let (id, _) = consumer.fetch(request(0, 0), vec![wanted("t", 0, 1), wanted("t", 0, 2)], &[], |_| told(5)).unwrap();
+    let (id, _) =
+        consumer.fetch(request(0, 0), vec![wanted("t", 0, 1), wanted("t", 0, 2)], &[], |_| reported(5)).unwrap();
     let open = consumer.sessions.open(request(id, 1), vec![], &[], consumer.now).unwrap();
     assert_eq!(open.wanted, [wanted("t", 0, 2)]);
 }

@@ -8,7 +8,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, fenced_since},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         txn_partitions::offsets_partition,
     },
     metadata::Operation,
@@ -28,11 +28,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnRequest) -> HandlerAction {
     let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
     if let Err(denial) = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id)) {
         let response = AddOffsetsToTxnResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (version, transactions) = (context.version, context.broker.transactions.clone());
     let added = AddPartitions {
@@ -41,7 +41,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddOffsetsToTxnR
         partitions: offsets_partition(&context.broker, &request.group_id),
         version: TransactionVersion::CLASSIC,
     };
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let code = match transactions.add_partitions(&added).await {
             Ok(()) => NONE,
             Err(error) => fenced_since(FENCED_SINCE, version, error.response_error()).code(),

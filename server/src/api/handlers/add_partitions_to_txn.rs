@@ -19,7 +19,7 @@ use crate::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, fenced_since},
         internal_topic::is_internal,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::Operation,
     txn::{AddPartitions, ProducerIdentity, TopicPartitions, TransactionVersion, TxnError},
@@ -53,13 +53,13 @@ const BROKERS_SINCE: i16 = 4;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToTxnRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToTxnRequest) -> HandlerAction {
     let version = context.version;
     if version >= BROKERS_SINCE
         && let Err(denial) = context.authorize_cluster(Operation::ClusterAction)
     {
         let response = AddPartitionsToTxnResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let transactions = if version < BROKERS_SINCE {
         vec![
@@ -73,16 +73,16 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddPartitionsToT
         request.transactions
     };
     let context = context.clone();
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let results = join_all(transactions.into_iter().map(|transaction| added(&context, transaction))).await;
-        let answer = AddPartitionsToTxnResponse::default();
-        let answer = if version < BROKERS_SINCE {
+        let response = AddPartitionsToTxnResponse::default();
+        let response = if version < BROKERS_SINCE {
             let topics = results.into_iter().flat_map(|result| result.topic_results).collect();
-            answer.with_results_by_topic_v3_and_below(topics)
+            response.with_results_by_topic_v3_and_below(topics)
         } else {
-            answer.with_results_by_transaction(results)
+            response.with_results_by_transaction(results)
         };
-        Reply::encode(&answer, version)
+        Reply::encode(&response, version)
     }))
 }
 

@@ -10,7 +10,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     controller::VoterKey,
@@ -34,11 +34,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AddRaftVoterRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AddRaftVoterRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         let response =
             AddRaftVoterResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (context, controller) = (context.clone(), context.broker.controller.clone());
     let voter = VoterKey {
@@ -47,7 +47,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AddRaftVoterRequ
         directory_id: request.voter_directory_id,
     };
     let within = Duration::from_millis(request.timeout_ms.clamp(0, CATCH_UP_MS_MAX).unsigned_abs().into());
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let outcome = controller.add_voter(&voter, within).await;
         match outcome.inspect(|()| context.audit("voter added", voter.broker_id)) {
             Ok(()) => AddRaftVoterResponse::default().with_error_code(NONE).with_error_message(None),

@@ -13,7 +13,7 @@ use crate::{
     api::{
         context::RequestContext,
         propagation,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
     },
     controller::QuotaChange,
@@ -47,13 +47,16 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::AlterConfigs) {
         let entries = request.entries.into_iter().map(|denied| entry(denied.entity, Err(denial.into())));
-        return Handling::ready(&AlterClientQuotasResponse::default().with_entries(entries.collect()), context.version);
+        return HandlerAction::ready(
+            &AlterClientQuotasResponse::default().with_entries(entries.collect()),
+            context.version,
+        );
     }
     let (context, controller) = (context.clone(), context.broker.controller.clone());
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let changes: Vec<_> = request.entries.iter().map(change).collect();
         let outcomes = controller.alter_client_quotas(&changes, request.validate_only).await;
         if !request.validate_only && outcomes.iter().any(Result::is_ok) {
@@ -67,7 +70,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterClientQuota
         let mut entries: Vec<EntryData> = Vec::with_capacity(outcomes.len());
         for ((requested, change), outcome) in request.entries.into_iter().zip(changes).zip(outcomes) {
             let entry = entry(requested.entity, outcome.map_err(Into::into));
-            let place = *places.entry(change.whom()).or_insert(entries.len());
+            let place = *places.entry(change.sorted_parts()).or_insert(entries.len());
             match entries.get_mut(place) {
                 Some(earlier) => *earlier = entry,
                 None => entries.push(entry),

@@ -10,7 +10,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, ResourceError},
         topic::text,
     },
@@ -36,10 +36,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterConfigsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterConfigsRequest) -> HandlerAction {
     let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let parsed = request.resources.iter().map(|resource| parse(&context, resource)).collect();
         let decide = |readable: Vec<_>| async move {
             controller.alter_configs(&readable, received_by, request.validate_only).await

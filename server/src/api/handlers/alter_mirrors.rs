@@ -14,7 +14,7 @@ use super::describe_mirrors::described;
 use crate::{
     api::{
         context::RequestContext,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, ResourceError},
         throttle::MutationCharge,
     },
@@ -25,9 +25,9 @@ use crate::{
 pub(in crate::api) static REQUEST: Shape = AlterMirrorsRequest::SHAPE;
 
 /// Responds when all valid changes are committed.
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequest) -> HandlerAction {
     let (context, controller) = (context.clone(), context.broker.controller.clone());
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let names: Vec<String> = request.topics.iter().map(|requested| requested.topic.clone()).collect();
         let changes: Option<Vec<MirrorChange>> = request.topics.into_iter().map(change).collect();
         let Some(changes) = changes else {
@@ -46,14 +46,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterMirrorsRequ
         let changed = resource::decided(checked.collect(), alter).await;
         let succeeded = names.iter().zip(&changed).filter(|(_, changed)| changed.is_ok());
         charge.settle(&succeeded.map(|(name, _)| name.as_str()).collect::<Vec<_>>());
-        let answer = |(name, changed): (String, Result<controller::MirroredTopic, ResourceError>)| match changed {
+        let response = |(name, changed): (String, Result<controller::MirroredTopic, ResourceError>)| match changed {
             Ok(controller::MirroredTopic { id, partitions, mirror, configs_left_out }) => MirroredTopic {
                 configs_left_out: configs_left_out.into_iter().map(|name| Name { name }).collect(),
                 ..described(&name, (id, partitions), &mirror)
             },
             Err(error) => refused(name, error.code, &error.message),
         };
-        AlterMirrorsResponse { topics: names.into_iter().zip(changed).map(answer).collect() }
+        AlterMirrorsResponse { topics: names.into_iter().zip(changed).map(response).collect() }
     })
 }
 

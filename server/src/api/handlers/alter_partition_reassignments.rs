@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     controller::{ControllerError, Reassignment},
@@ -39,7 +39,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterPartitionReassignmentsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterPartitionReassignmentsRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         let denied = ReassignablePartitionResponse::default().with_error_code(denial.code());
         let topics = request.topics.into_iter().map(|topic| {
@@ -50,11 +50,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterPartitionRe
         let response = AlterPartitionReassignmentsResponse::default()
             .with_error_code(denial.code())
             .with_error_message(denial_text(denial));
-        return Handling::ready(&response.with_responses(topics.collect()), context.version);
+        return HandlerAction::ready(&response.with_responses(topics.collect()), context.version);
     }
     let controller = context.broker.controller.clone();
     let allow_factor_change = request.allow_replication_factor_change;
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let moves: Vec<Reassignment> = request.topics.iter().flat_map(reassignments).collect();
         let mut altered = controller.alter_reassignments(&moves, allow_factor_change).await.into_iter();
         let topics = request.topics.into_iter().map(|topic| {

@@ -12,7 +12,7 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::NONE, partition_lookup::partition_of, reply::Handling},
+    api::{context::RequestContext, error_code::NONE, partition_lookup::partition_of, reply::HandlerAction},
     metadata::Operation,
 };
 
@@ -27,7 +27,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     )],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> HandlerAction {
     let denial = context.authorize_cluster(Operation::Alter).err().map(|denial| denial.code());
     let image = context.broker.controller.image();
     let log_dir = context.broker.partitions.log_dir();
@@ -52,5 +52,5 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterReplicaLogD
         });
         AlterReplicaLogDirTopicResult::default().with_topic_name(name).with_partitions(partitions.collect())
     });
-    Handling::ready(&AlterReplicaLogDirsResponse::default().with_results(results.collect()), context.version)
+    HandlerAction::ready(&AlterReplicaLogDirsResponse::default().with_results(results.collect()), context.version)
 }

@@ -20,7 +20,7 @@ use crate::{
     api::{
         context::RequestContext,
         propagation,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
     },
     controller::CredentialChange,
@@ -50,9 +50,9 @@ const FIELD_BYTES_MAX: usize = 1024;
 /// Each user's change, or the reason why it failed.
 type Changes = BTreeMap<StrBytes, Result<CredentialChange, ResourceError>>;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: AlterUserScramCredentialsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: AlterUserScramCredentialsRequest) -> HandlerAction {
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let mut changes = parse(&context.broker.controller.image(), &request);
         let outcome = alter(&context, &mut changes).await;
         let results = changes.into_iter().map(|(user, change)| {

@@ -15,7 +15,7 @@ use crate::{
         context::RequestContext,
         dispatch::{APIS, Api},
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     metadata::{FEATURES, Feature},
@@ -29,20 +29,20 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> HandlerAction {
     let ApiVersionsRequest { client_software_name: name, client_software_version: version, .. } = request;
     if context.version >= 3 && !(is_name(&name) && is_name(&version)) {
         let code = ResponseError::InvalidRequest.code();
-        return Handling::ready(&ApiVersionsResponse::default().with_error_code(code), context.version);
+        return HandlerAction::ready(&ApiVersionsResponse::default().with_error_code(code), context.version);
     }
-    let answer = ApiVersionsResponse::default()
+    let response = ApiVersionsResponse::default()
         .with_error_code(NONE)
         .with_api_keys(APIS.iter().filter(|api| api.is_kafka_api()).map(row).collect());
-    let answer = if context.version >= 3 { with_features(answer, context) } else { answer };
-    Handling::ready(&answer, context.version)
+    let response = if context.version >= 3 { with_features(response, context) } else { response };
+    HandlerAction::ready(&response, context.version)
 }
 
-fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVersionsResponse {
+fn with_features(response: ApiVersionsResponse, context: &RequestContext) -> ApiVersionsResponse {
     // The offset is read first. Clients keep the levels with the highest offset, so it must not be newer than they are.
     let image = context.broker.controller.image_handle();
     let epoch = image.applied() - 1;
@@ -65,7 +65,7 @@ fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVe
             .with_min_version(*feature.levels.start())
             .with_max_version(*feature.levels.end())
     });
-    answer
+    response
         .with_supported_features(supported.collect())
         .with_finalized_features_epoch(epoch)
         .with_finalized_features(finalized)
@@ -73,12 +73,12 @@ fn with_features(answer: ApiVersionsResponse, context: &RequestContext) -> ApiVe
 
 /// The response to an unsupported version. It uses version 0, which every client can read, and lists only this API
 /// (KIP-511).
-pub(in crate::api) fn unsupported() -> Handling {
+pub(in crate::api) fn unsupported() -> HandlerAction {
     let own = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions as i16);
-    let answer = ApiVersionsResponse::default()
+    let response = ApiVersionsResponse::default()
         .with_error_code(ResponseError::UnsupportedVersion.code())
         .with_api_keys(own.map(row).collect());
-    Handling::ready(&answer, 0)
+    HandlerAction::ready(&response, 0)
 }
 
 fn row(api: &Api) -> ApiVersion {

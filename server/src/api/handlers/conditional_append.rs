@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::{
     api::{
         context::RequestContext,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         writable_partition::{self, COMMIT_TIMEOUT, Rejection},
     },
     partition::AppendError,
@@ -18,16 +18,16 @@ use crate::{
 
 pub(in crate::api) static REQUEST: Shape = ConditionalAppendRequest::SHAPE;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ConditionalAppendRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ConditionalAppendRequest) -> HandlerAction {
     let ConditionalAppendRequest { topic, partition, expected_end, records } = request;
     let version = context.version;
     let partition = writable_partition::find(context, &topic, partition).map_err(rejected);
     let append =
         match partition.and_then(|partition| partition.append_if_ends_at(expected_end, &records).map_err(failed)) {
             Ok(append) => append,
-            Err(response) => return Handling::ready(&response, version),
+            Err(response) => return HandlerAction::ready(&response, version),
         };
-    Handling::Pipelined(Box::pin(async move {
+    HandlerAction::Pipelined(Box::pin(async move {
         let response = match timeout(COMMIT_TIMEOUT, append.done()).await {
             Ok(Ok(appended)) => {
                 ConditionalAppendResponse { end_offset: appended.last_offset + 1, ..Default::default() }

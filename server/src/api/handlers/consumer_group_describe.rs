@@ -16,7 +16,7 @@ use crate::{
         access::OPERATIONS_NOT_REQUESTED,
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     group::{ConsumerGroupDescription, ConsumerMemberDescription, GroupError, NamedPartitions},
@@ -34,7 +34,7 @@ const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 const UNKNOWN: i8 = -1;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupDescribeRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupDescribeRequest) -> HandlerAction {
     let version = context.version;
     let is_enabled = context.broker.serves_consumer_protocol();
     let groups = request.group_ids.into_iter().map(|group_id| {
@@ -62,7 +62,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupDes
             false => described.with_authorized_operations(OPERATIONS_NOT_REQUESTED),
         }
     });
-    Handling::ready(&ConsumerGroupDescribeResponse::default().with_groups(groups.collect()), version)
+    HandlerAction::ready(&ConsumerGroupDescribeResponse::default().with_groups(groups.collect()), version)
 }
 
 /// The description names all assigned topics, so the client must be allowed to describe each of them.

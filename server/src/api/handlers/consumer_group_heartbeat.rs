@@ -15,10 +15,10 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         topic::text,
     },
-    group::{Assignor, ConsumerHeartbeat, ConsumerHeartbeatAnswer, LEAVES, LEAVES_FOR_NOW, Partitions},
+    group::{Assignor, ConsumerHeartbeat, ConsumerHeartbeatResponse, LEAVES, LEAVES_FOR_NOW, Partitions},
     metadata::Operation,
 };
 
@@ -47,12 +47,12 @@ const MEMBER_ID_SINCE: i16 = 1;
 /// The value for an unchanged timeout.
 const NO_TIMEOUT: i32 = -1;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -> HandlerAction {
     if let Err(denial) = authorize(context, &request) {
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_error_code(denial.code())
             .with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let version = context.version;
     let groups = context.broker.groups.clone();
@@ -62,18 +62,18 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ConsumerGroupHea
         Ok(()) => unsupported_assignor(&request, &groups.config().consumer.assignors),
     };
     if let Some((error, message)) = refused {
-        let answer = ConsumerGroupHeartbeatResponse::default().with_error_code(error.code());
-        return Handling::ready(&answer.with_error_message(message.map(StrBytes::from)), version);
+        let response = ConsumerGroupHeartbeatResponse::default().with_error_code(error.code());
+        return HandlerAction::ready(&response.with_error_message(message.map(StrBytes::from)), version);
     }
     let heartbeat = heartbeat(context, request);
-    Handling::Exclusive(Box::pin(async move {
-        let answer = match groups.consumer_heartbeat(heartbeat).await {
-            Ok(answer) => answered(answer),
+    HandlerAction::Exclusive(Box::pin(async move {
+        let response = match groups.consumer_heartbeat(heartbeat).await {
+            Ok(response) => answered(response),
             Err(error) => ConsumerGroupHeartbeatResponse::default()
                 .with_error_code(error.error_code())
                 .with_error_message(Some(text(&error.to_string()))),
         };
-        Reply::encode(&answer, version)
+        Reply::encode(&response, version)
     }))
 }
 
@@ -148,8 +148,8 @@ fn heartbeat(context: &RequestContext, request: ConsumerGroupHeartbeatRequest) -
     }
 }
 
-fn answered(answer: ConsumerHeartbeatAnswer) -> ConsumerGroupHeartbeatResponse {
-    let assignment = answer.assignment.map(|partitions| {
+fn answered(response: ConsumerHeartbeatResponse) -> ConsumerGroupHeartbeatResponse {
+    let assignment = response.assignment.map(|partitions| {
         let topics = partitions.into_iter().map(|(topic_id, partitions)| {
             TopicPartitions::default().with_topic_id(topic_id).with_partitions(partitions.into_iter().collect())
         });
@@ -157,8 +157,8 @@ fn answered(answer: ConsumerHeartbeatAnswer) -> ConsumerGroupHeartbeatResponse {
     });
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(NONE)
-        .with_member_id(Some(answer.member_id.into()))
-        .with_member_epoch(answer.member_epoch)
-        .with_heartbeat_interval_ms(answer.heartbeat_interval_ms)
+        .with_member_id(Some(response.member_id.into()))
+        .with_member_epoch(response.member_epoch)
+        .with_heartbeat_interval_ms(response.heartbeat_interval_ms)
         .with_assignment(assignment)
 }

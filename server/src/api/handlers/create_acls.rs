@@ -14,7 +14,7 @@ use crate::{
     api::{
         context::RequestContext,
         propagation,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
     },
     metadata::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType},
@@ -39,9 +39,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The longest resource name, principal or host.
 const TEXT_BYTES_MAX: usize = 4096;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: CreateAclsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: CreateAclsRequest) -> HandlerAction {
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let acls: Vec<_> = request.creations.iter().map(parse).collect();
         let outcome = create(&context, &acls).await;
         let results = acls.into_iter().map(|acl| {

@@ -13,7 +13,7 @@ use crate::{
         await_leaders::await_leaders,
         context::RequestContext,
         error_code::ErrorCode,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, code_and_message},
         throttle::MutationCharge,
     },
@@ -40,9 +40,9 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const QUOTA_ERROR_SINCE: i16 = 3;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitionsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitionsRequest) -> HandlerAction {
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let (controller, topics) = (&context.broker.controller, &request.topics);
         let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
         let checked = topics.iter().map(grow).map(|topic| {

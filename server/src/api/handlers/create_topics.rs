@@ -18,7 +18,7 @@ use crate::{
         config_entry::{ConfigEntry, TopicEntries},
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, ResourceError},
         throttle::MutationCharge,
         topic::text,
@@ -57,22 +57,26 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const QUOTA_ERROR_SINCE: i16 = 6;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequest) -> HandlerAction {
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let (controller, topics) = (&context.broker.controller, &request.topics);
         let mut charge = MutationCharge::new(&context, context.version >= QUOTA_ERROR_SINCE);
         let checked = topics.iter().map(new_topic).map(|topic| {
             context.authorize_cluster_or_topic(Operation::Create, &topic.name)?;
             if !request.validate_only && controller.image().topic(&topic.name).is_none() {
-                charge.admit(&topic.name, controller.partitions_asked(std::slice::from_ref(&topic)))?;
+                charge.admit(&topic.name, controller.requested_partitions(std::slice::from_ref(&topic)))?;
             }
             Ok(topic)
         });
         let create = |topics: Vec<_>| async move { controller.create_topics(&topics, request.validate_only).await };
-        let made = resource::decided(checked.collect(), create).await;
-        let names: Vec<&str> =
-            topics.iter().zip(&made).filter(|(_, made)| made.is_ok()).map(|(topic, _)| topic.name.as_str()).collect();
+        let created = resource::decided(checked.collect(), create).await;
+        let names: Vec<&str> = topics
+            .iter()
+            .zip(&created)
+            .filter(|(_, created)| created.is_ok())
+            .map(|(topic, _)| topic.name.as_str())
+            .collect();
         let throttle_ms = charge.settle(&names);
         await_leaders(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
         // A repeated name gets one error.
@@ -81,9 +85,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequ
         let results = request
             .topics
             .into_iter()
-            .zip(made)
+            .zip(created)
             .filter(|(topic, _)| seen.insert(topic.name.clone()))
-            .map(|(topic, made)| result(&context, topic.name, made, &entries));
+            .map(|(topic, created)| result(&context, topic.name, created, &entries));
         CreateTopicsResponse::default().with_topics(results.collect()).with_throttle_time_ms(throttle_ms)
     })
 }
@@ -111,11 +115,11 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic {
 fn result(
     context: &RequestContext,
     name: TopicName,
-    made: Result<CreatedTopic, ResourceError>,
+    created: Result<CreatedTopic, ResourceError>,
     entries: &TopicEntries,
 ) -> CreatableTopicResult {
     let result = CreatableTopicResult::default().with_name(name);
-    match made {
+    match created {
         Ok(topic) if !context.may(Operation::DescribeConfigs, ResourceType::Topic, &result.name) => result
             .with_topic_id(topic.id)
             .with_error_message(None)

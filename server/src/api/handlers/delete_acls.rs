@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         propagation,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
     },
     metadata::{Acl, AclFilter, Operation},
@@ -20,9 +20,9 @@ use crate::{
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 2, fields: &[field("filters", Kind::Array(FILTER))] };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DeleteAclsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DeleteAclsRequest) -> HandlerAction {
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let filters: Vec<_> = request.filters.iter().map(parse_filter).collect();
         let mut deleted = delete(&context, &filters).await.map(Vec::into_iter);
         let results = filters.into_iter().map(|filter| {

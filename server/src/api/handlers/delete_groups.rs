@@ -13,7 +13,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::Operation,
 };
@@ -21,11 +21,11 @@ use crate::{
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 2, fields: &[field("groups_names", Kind::List(&Kind::String))] };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> HandlerAction {
     let (version, context) = (context.version, context.clone());
     let mut seen = HashSet::new();
     let groups: Vec<_> = request.groups_names.into_iter().filter(|group| seen.insert(group.clone())).collect();
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         // The deletions run concurrently, so that their records are committed together.
         let deleted = join_all(groups.iter().map(|group| delete(&context, group))).await;
         let results = groups.iter().zip(deleted).map(|(group, deleted)| {

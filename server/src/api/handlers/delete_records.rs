@@ -20,7 +20,7 @@ use crate::{
         error_code::ErrorCode,
         internal_topic::is_internal,
         partition_lookup::partition_of,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::{Image, Operation},
     partition::DeletedRecords,
@@ -46,7 +46,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The minimum wait for the local disk. In Kafka, the request's timeout applies only to other replicas.
 const DISK_WAIT_MIN_MS: u64 = 1000;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsRequest) -> HandlerAction {
     let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0).max(DISK_WAIT_MIN_MS);
     let deadline = Instant::now() + Duration::from_millis(wait_ms);
     let image = context.broker.controller.image();
@@ -59,7 +59,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteRecordsReq
         topics.push((topic.name.clone(), moves.collect()));
     }
     let version = context.version;
-    Handling::Exclusive(Box::pin(async move { Reply::encode(&finish(topics, deadline).await, version) }))
+    HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&finish(topics, deadline).await, version) }))
 }
 
 /// Removes duplicate partitions. As in Kafka, the last entry applies.
@@ -101,7 +101,7 @@ fn start(
 }
 
 async fn finish(topics: Vec<(TopicName, Moves)>, deadline: Instant) -> DeleteRecordsResponse {
-    let mut answers = Vec::with_capacity(topics.len());
+    let mut responses = Vec::with_capacity(topics.len());
     for (name, moves) in topics {
         let mut partitions = Vec::with_capacity(moves.len());
         for (index, started) in moves {
@@ -112,13 +112,13 @@ async fn finish(topics: Vec<(TopicName, Moves)>, deadline: Instant) -> DeleteRec
                 },
                 Err(error) => Err(error),
             };
-            let answer = DeleteRecordsPartitionResult::default().with_partition_index(index);
+            let response = DeleteRecordsPartitionResult::default().with_partition_index(index);
             partitions.push(match done {
-                Ok(low_watermark) => answer.with_low_watermark(low_watermark),
-                Err(error) => answer.with_low_watermark(-1).with_error_code(error.code()),
+                Ok(low_watermark) => response.with_low_watermark(low_watermark),
+                Err(error) => response.with_low_watermark(-1).with_error_code(error.code()),
             });
         }
-        answers.push(DeleteRecordsTopicResult::default().with_name(name).with_partitions(partitions));
+        responses.push(DeleteRecordsTopicResult::default().with_name(name).with_partitions(partitions));
     }
-    DeleteRecordsResponse::default().with_topics(answers)
+    DeleteRecordsResponse::default().with_topics(responses)
 }

@@ -16,7 +16,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, ResourceError},
         throttle::MutationCharge,
         topic::text,
@@ -38,7 +38,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version whose clients understand THROTTLING_QUOTA_EXCEEDED.
 const QUOTA_ERROR_SINCE: i16 = 5;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> HandlerAction {
     let named = |name| DeleteTopicState::default().with_name(Some(name));
     let requested: Vec<DeleteTopicState> = match context.version {
         ..=5 => request.topic_names.into_iter().map(named).collect(),
@@ -48,10 +48,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         let error =
             if context.version < 3 { ResponseError::InvalidRequest } else { ResponseError::TopicDeletionDisabled };
         let results = requested.into_iter().map(|topic| refused(topic, error.code(), "Topic deletion is disabled."));
-        return Handling::ready(&DeleteTopicsResponse::default().with_responses(results.collect()), context.version);
+        return HandlerAction::ready(
+            &DeleteTopicsResponse::default().with_responses(results.collect()),
+            context.version,
+        );
     }
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         // A repeated topic gets one error.
         let mut seen = HashSet::new();
         let (mut requested, again): (Vec<_>, Vec<_>) =

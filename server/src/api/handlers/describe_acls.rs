@@ -13,7 +13,7 @@ use tidemark_wire::shape::{Field, Kind, Shape, field};
 use crate::{
     api::{
         context::RequestContext,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
         topic::text,
     },
@@ -38,11 +38,11 @@ pub(in crate::api) const FILTER: &[Field] = &[
 
 pub(in crate::api) static REQUEST: Shape = Shape { flexible_since: 2, fields: FILTER };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> HandlerAction {
     let resources = describe(context, request);
     let (code, message) = code_and_message(&resources);
     let response = DescribeAclsResponse::default().with_error_code(code).with_error_message(message);
-    Handling::ready(&response.with_resources(resources.unwrap_or_default()), context.version)
+    HandlerAction::ready(&response.with_resources(resources.unwrap_or_default()), context.version)
 }
 
 fn describe(

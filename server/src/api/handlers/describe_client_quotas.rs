@@ -17,7 +17,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     metadata::{EntityType, Operation, QuotaEntity, QuotaValue},
@@ -50,29 +50,29 @@ type Filter = BTreeMap<EntityType, NameFilter>;
 /// An error and its message.
 type FilterError = (ResponseError, String);
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::DescribeConfigs) {
         let response = DescribeClientQuotasResponse::default()
             .with_error_code(denial.code())
             .with_error_message(denial_text(denial))
             .with_entries(None);
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let filter = match filter(&request.components) {
         Ok(filter) => filter,
         Err((error, message)) => {
-            let answer = DescribeClientQuotasResponse::default().with_error_code(error.code()).with_entries(None);
-            return Handling::ready(&answer.with_error_message(Some(text(&message))), context.version);
+            let response = DescribeClientQuotasResponse::default().with_error_code(error.code()).with_entries(None);
+            return HandlerAction::ready(&response.with_error_message(Some(text(&message))), context.version);
         }
     };
     let image = context.broker.controller.image();
     let found = image.client_quotas().iter().filter(|(entity, _)| matches(&filter, entity, request.strict));
     let entries = found.map(|(entity, quotas)| entry(entity, quotas)).collect();
-    let answer = DescribeClientQuotasResponse::default()
+    let response = DescribeClientQuotasResponse::default()
         .with_error_code(NONE)
         .with_error_message(None)
         .with_entries(Some(entries));
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }
 
 fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {

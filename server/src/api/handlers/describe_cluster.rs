@@ -13,7 +13,7 @@ use crate::api::{
     access::OPERATIONS_NOT_REQUESTED,
     context::RequestContext,
     error_code::NONE,
-    reply::Handling,
+    reply::HandlerAction,
     topic::{Endpoint, controller_id, endpoint, text},
 };
 
@@ -29,8 +29,8 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterRequest) -> Handling {
-    let asks_for_mirrors = request.unknown_tagged_fields.contains_key(&mirror::TAG);
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterRequest) -> HandlerAction {
+    let wants_mirrors = request.unknown_tagged_fields.contains_key(&mirror::TAG);
     let DescribeClusterRequest { include_cluster_authorized_operations, endpoint_type, include_fenced_brokers, .. } =
         request;
     let refused = match endpoint_type {
@@ -43,9 +43,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         other => Some((ResponseError::UnsupportedEndpointType, format!("Unsupported endpoint type {other}"))),
     };
     if let Some((error, message)) = refused {
-        let answer =
+        let response =
             DescribeClusterResponse::default().with_error_code(error.code()).with_error_message(Some(message.into()));
-        return Handling::ready(&answer, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let image = context.broker.controller.image();
     let listed = image.brokers().filter(|broker| include_fenced_brokers || !broker.fenced);
@@ -58,7 +58,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         true => context.authorized_cluster_operations(),
         false => OPERATIONS_NOT_REQUESTED,
     };
-    let answer = DescribeClusterResponse::default()
+    let response = DescribeClusterResponse::default()
         .with_error_code(NONE)
         .with_error_message(None)
         .with_endpoint_type(BROKERS)
@@ -66,12 +66,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         .with_controller_id(controller_id(context))
         .with_brokers(brokers.collect())
         .with_cluster_authorized_operations(operations);
-    let answer = match asks_for_mirrors {
-        true => answer.with_unknown_tagged_field(
+    let response = match wants_mirrors {
+        true => response.with_unknown_tagged_field(
             mirror::TAG,
             mirror::encode(&[&mirror::VERSIONS[..], &append::VERSIONS].concat()).into(),
         ),
-        false => answer,
+        false => response,
     };
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }

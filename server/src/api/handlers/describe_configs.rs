@@ -18,7 +18,7 @@ use crate::{
         config_entry::{ConfigEntry, TopicEntries, broker_default_entries, broker_entries, owner_entries},
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, BROKER_LOGGER, ResourceError, check_logger_owner},
         topic::text,
     },
@@ -46,7 +46,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// request.
 const REPEATS_MAX: usize = 100;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let show = Details { synonyms: request.include_synonyms, docs: request.include_documentation };
     let entries = TopicEntries::new(&context.broker.controller);
@@ -68,7 +68,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeConfigsR
             }
         }
     });
-    Handling::ready(&DescribeConfigsResponse::default().with_results(results.collect()), context.version)
+    HandlerAction::ready(&DescribeConfigsResponse::default().with_results(results.collect()), context.version)
 }
 
 fn repeated() -> ResourceError {

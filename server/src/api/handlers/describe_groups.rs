@@ -15,7 +15,7 @@ use crate::{
         access::OPERATIONS_NOT_REQUESTED,
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     group::{GroupDescription, GroupError, GroupState, MemberDescription},
@@ -30,7 +30,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version with an error for an unknown group.
 const NOT_FOUND_SINCE: i16 = 6;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeGroupsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeGroupsRequest) -> HandlerAction {
     let version = context.version;
     let groups = request.groups.into_iter().map(|group_id| {
         if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
@@ -48,7 +48,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeGroupsRe
             false => described.with_authorized_operations(OPERATIONS_NOT_REQUESTED),
         }
     });
-    Handling::ready(&DescribeGroupsResponse::default().with_groups(groups.collect()), version)
+    HandlerAction::ready(&DescribeGroupsResponse::default().with_groups(groups.collect()), version)
 }
 
 fn describe(group: GroupDescription) -> DescribedGroup {

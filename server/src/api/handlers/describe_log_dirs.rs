@@ -21,7 +21,7 @@ use uuid::Uuid;
 use crate::{
     api::{
         context::RequestContext,
-        reply::{Handling, Part, Reply},
+        reply::{HandlerAction, Part, Reply},
         topic::text,
     },
     metadata::Operation,
@@ -42,11 +42,11 @@ pub(in crate::api) const VERSION_MAX: i16 = 5;
 /// The lag that Kafka reports for an unavailable replica.
 const INVALID_OFFSET_LAG: i64 = -1;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let response = DescribeLogDirsResponse::default().with_error_code(denial.code());
         // Without a directory, the last two versions have the same bytes.
-        return Handling::ready(&response, context.version.min(VERSION_MAX - 1));
+        return HandlerAction::ready(&response, context.version.min(VERSION_MAX - 1));
     }
     let image = context.broker.controller.image();
     let requested = request.topics.map(|topics| requested(&topics));
@@ -77,11 +77,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeLogDirsR
         .with_topics(topics.collect())
         .with_total_bytes(log_dir.total_bytes)
         .with_usable_bytes(log_dir.usable_bytes);
-    let answer = DescribeLogDirsResponse::default().with_results(vec![result]);
+    let response = DescribeLogDirsResponse::default().with_results(vec![result]);
     match context.version {
-        VERSION_MAX => Reply::encode(&answer, VERSION_MAX - 1)
-            .map_or_else(Handling::Close, |reply| Handling::Ready(with_cordoned(reply))),
-        version => Handling::ready(&answer, version),
+        VERSION_MAX => Reply::encode(&response, VERSION_MAX - 1)
+            .map_or_else(HandlerAction::Close, |reply| HandlerAction::Ready(with_cordoned(reply))),
+        version => HandlerAction::ready(&response, version),
     }
 }
 

@@ -12,14 +12,14 @@ use tidemark_wire::{
 use uuid::Uuid;
 
 use crate::{
-    api::{context::RequestContext, error_code::NONE, reply::Handling},
+    api::{context::RequestContext, error_code::NONE, reply::HandlerAction},
     metadata::{MirrorState, Topic, TopicMirror},
 };
 
 pub(in crate::api) static REQUEST: Shape = DescribeMirrorsRequest::SHAPE;
 
 /// Topics that are not mirrored are omitted.
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsRequest) -> HandlerAction {
     let requested: HashSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let image = context.broker.controller.image();
     let topics = image.topics().filter(|topic| requested.is_empty() || requested.contains(&topic.name));
@@ -29,7 +29,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeMirrorsR
         Some(described(&topic.name, (topic.id, topic.partitions.len() as i32), mirror))
     };
     let topics = topics.filter_map(|topic| one(topic)).collect();
-    Handling::ready(&DescribeMirrorsResponse { topics }, context.version)
+    HandlerAction::ready(&DescribeMirrorsResponse { topics }, context.version)
 }
 
 /// Builds the response entry of a mirrored topic.

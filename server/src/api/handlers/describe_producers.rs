@@ -14,7 +14,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        context::RequestContext, error_code::denial_message, partition_lookup::partition_of, reply::Handling,
+        context::RequestContext, error_code::denial_message, partition_lookup::partition_of, reply::HandlerAction,
         topic::text,
     },
     metadata::{Operation, check_topic_name},
@@ -29,7 +29,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     )],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducersRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducersRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let mut seen = HashSet::new();
     let topics = request.topics.into_iter().map(|topic| {
@@ -40,25 +40,25 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeProducer
         let refusal = refusal.or_else(|| denial().map(|denial| (denial, denial_message(denial).to_owned())));
         let refusal = refusal.or_else(|| found.is_none().then(unknown_topic));
         let partitions = topic.partition_indexes.iter().map(|&index| {
-            let answer = PartitionResponse::default().with_partition_index(index);
+            let response = PartitionResponse::default().with_partition_index(index);
             if let Some((error, message)) = &refusal {
-                return answer.with_error_code(error.code()).with_error_message(Some(text(message)));
+                return response.with_error_code(error.code()).with_error_message(Some(text(message)));
             }
             match partition_of(&context.broker, found, index) {
                 // Repeating a partition with thousands of producers could exhaust the memory.
                 Ok(_) if !seen.insert((topic.name.clone(), index)) => {
-                    answer.with_error_code(ResponseError::InvalidRequest.code())
+                    response.with_error_code(ResponseError::InvalidRequest.code())
                 }
                 Ok(partition) => {
-                    answer.with_active_producers(partition.producers().into_iter().map(producer_state).collect())
+                    response.with_active_producers(partition.producers().into_iter().map(producer_state).collect())
                 }
-                Err(error) => answer.with_error_code(error.code()),
+                Err(error) => response.with_error_code(error.code()),
             }
         });
         let partitions = partitions.collect();
         TopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
-    Handling::ready(&DescribeProducersResponse::default().with_topics(topics.collect()), context.version)
+    HandlerAction::ready(&DescribeProducersResponse::default().with_topics(topics.collect()), context.version)
 }
 
 fn unknown_topic() -> (ResponseError, String) {

@@ -13,7 +13,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     controller::{ControllerError, Quorum, QuorumReplica},
@@ -36,18 +36,18 @@ const TOPIC: &str = "__cluster_metadata";
 /// The listener name under which the Raft port is reported.
 const LISTENER: &str = "CONTROLLER";
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let response =
             DescribeQuorumResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let known = match request.topics.as_slice() {
         [topic] => &*topic.topic_name == TOPIC && matches!(&topic.partitions[..], [only] if only.partition_index == 0),
         _ => false,
     };
     if !known {
-        return Handling::ready(&unknown(request), context.version);
+        return HandlerAction::ready(&unknown(request), context.version);
     }
     let controller = &context.broker.controller;
     let quorum = controller.quorum();
@@ -55,11 +55,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeQuorumRe
     let nodes = nodes(&quorum, &image);
     let described = partition(quorum, &image, context.version);
     let topic = TopicData::default().with_topic_name(TopicName(text(TOPIC))).with_partitions(vec![described]);
-    let mut answer = DescribeQuorumResponse::default().with_error_code(NONE).with_topics(vec![topic]);
+    let mut response = DescribeQuorumResponse::default().with_error_code(NONE).with_topics(vec![topic]);
     if context.version >= 2 {
-        answer = answer.with_nodes(nodes);
+        response = response.with_nodes(nodes);
     }
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }
 
 fn partition(quorum: Quorum, image: &Image, version: i16) -> PartitionData {

@@ -1,4 +1,5 @@
-//! DescribeReadiness, one of Tidemark's own requests: reports whether writes would succeed. The bridge's `/ready` uses it.
+//! DescribeReadiness, one of Tidemark's own requests: reports whether writes would succeed. The bridge's `/ready` uses
+//! it.
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
@@ -11,7 +12,7 @@ use crate::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
         internal_topic::is_internal,
-        reply::Handling,
+        reply::HandlerAction,
         topic::describe,
     },
     partition::AckLevel,
@@ -22,9 +23,9 @@ pub(in crate::api) static REQUEST: Shape = DescribeReadinessRequest::SHAPE;
 pub(in crate::api) fn handle(
     context: &RequestContext,
     DescribeReadinessRequest { acks }: DescribeReadinessRequest,
-) -> Handling {
+) -> HandlerAction {
     let error_code = check(context, acks).map_or_else(|error| error.code(), |()| NONE);
-    Handling::ready(&DescribeReadinessResponse { error_code }, context.version)
+    HandlerAction::ready(&DescribeReadinessResponse { error_code }, context.version)
 }
 
 fn check(context: &RequestContext, acks: i16) -> Result<(), ResponseError> {

@@ -8,16 +8,16 @@ use tidemark_wire::{
 
 use crate::api::{
     context::RequestContext,
-    reply::{Handling, Reply},
+    reply::{HandlerAction, Reply},
     writable_partition::{self, Rejection},
 };
 
 pub(in crate::api) static REQUEST: Shape = DescribeSequenceRequest::SHAPE;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeSequenceRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeSequenceRequest) -> HandlerAction {
     let DescribeSequenceRequest { topic, partition, producer } = request;
     let (partition, version) = (writable_partition::find(context, &topic, partition), context.version);
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let deduplicator = async { writable_partition::deduplicator(partition?).await }.await;
         let unknown = DescribeSequenceResponse { epoch: -1, ..Default::default() };
         let response = match deduplicator.map(|deduplicator| deduplicator.last_sequence(producer.as_u128())) {

@@ -18,7 +18,7 @@ use crate::{
     api::{
         context::RequestContext,
         internal_topic::is_internal,
-        reply::Handling,
+        reply::HandlerAction,
         topic::{describe, text},
     },
     metadata::{Image, Operation, ResourceType, Topic, check_topic_name},
@@ -34,7 +34,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPartitionsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPartitionsRequest) -> HandlerAction {
     let named: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.as_str(), cursor.partition_index),
@@ -42,7 +42,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
     };
     let known_cursor = request.cursor.is_none() || named.is_empty() || named.contains(first_topic);
     let Some(first_partition) = usize::try_from(first_partition).ok().filter(|_| known_cursor) else {
-        return Handling::ready(&refused(&request), context.version);
+        return HandlerAction::ready(&refused(&request), context.version);
     };
     let image = context.broker.controller.image();
     let (names, denied): (Vec<&str>, Vec<&str>) = if named.is_empty() {
@@ -64,8 +64,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTopicPar
             .with_error_code(ResponseError::TopicAuthorizationFailed.code())
             .with_name(Some(TopicName(text(name))))
     }));
-    let answer = DescribeTopicPartitionsResponse::default().with_topics(page.topics).with_next_cursor(page.next);
-    Handling::ready(&answer, context.version)
+    let response = DescribeTopicPartitionsResponse::default().with_topics(page.topics).with_next_cursor(page.next);
+    HandlerAction::ready(&response, context.version)
 }
 
 /// The response to an invalid cursor.

@@ -10,16 +10,16 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
+    api::{context::RequestContext, error_code::ErrorCode, reply::HandlerAction},
     metadata::Operation,
 };
 
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: 0, fields: &[field("transactional_ids", Kind::List(&Kind::String))] };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTransactionsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeTransactionsRequest) -> HandlerAction {
     let states = request.transactional_ids.into_iter().map(|id| described(context, id)).collect();
-    Handling::ready(&DescribeTransactionsResponse::default().with_transaction_states(states), context.version)
+    HandlerAction::ready(&DescribeTransactionsResponse::default().with_transaction_states(states), context.version)
 }
 
 fn described(context: &RequestContext, id: TransactionalId) -> TransactionState {
@@ -27,10 +27,10 @@ fn described(context: &RequestContext, id: TransactionalId) -> TransactionState 
         return TransactionState::default().with_transactional_id(id).with_error_code(denial.code());
     }
     let described = context.broker.transactions.describe(&id);
-    let answer = TransactionState::default().with_transactional_id(id);
+    let response = TransactionState::default().with_transactional_id(id);
     let found = match described {
         Ok(found) => found,
-        Err(error) => return answer.with_error_code(error.error_code()),
+        Err(error) => return response.with_error_code(error.error_code()),
     };
     let visible = found.partitions.into_iter().filter(|(topic, _)| context.may_describe_topic(topic));
     let topics = visible.map(|(topic, partitions)| {
@@ -38,7 +38,7 @@ fn described(context: &RequestContext, id: TransactionalId) -> TransactionState 
             .with_topic(TopicName(StrBytes::from(topic)))
             .with_partitions(partitions.into_iter().collect())
     });
-    answer
+    response
         .with_transaction_state(StrBytes::from_static_str(found.state.name()))
         .with_transaction_timeout_ms(found.timeout_ms)
         .with_transaction_start_time_ms(found.start_ms)

@@ -16,7 +16,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     metadata::Operation,
@@ -27,14 +27,14 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     fields: &[field("users", Kind::Array(&[field("name", Kind::String)])).nullable_since(0)],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScramCredentialsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScramCredentialsRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let result = DescribeUserScramCredentialsResult::default().with_error_code(denial.code());
         let results = vec![result; request.users.map_or(0, |users| users.len())];
         let response = DescribeUserScramCredentialsResponse::default()
             .with_error_code(denial.code())
             .with_error_message(denial_text(denial));
-        return Handling::ready(&response.with_results(results), context.version);
+        return HandlerAction::ready(&response.with_results(results), context.version);
     }
     let mut times: BTreeMap<StrBytes, usize> = BTreeMap::new();
     for user in request.users.into_iter().flatten() {
@@ -61,6 +61,6 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScra
             .with_error_code(error.code())
             .with_error_message(Some(text(message)))
     });
-    let answer = DescribeUserScramCredentialsResponse::default().with_error_code(NONE).with_error_message(None);
-    Handling::ready(&answer.with_results(results.collect()), context.version)
+    let response = DescribeUserScramCredentialsResponse::default().with_error_code(NONE).with_error_message(None);
+    HandlerAction::ready(&response.with_results(results.collect()), context.version)
 }

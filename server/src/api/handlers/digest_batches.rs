@@ -13,7 +13,7 @@ use crate::{
         context::RequestContext,
         error_code::ErrorCode,
         partition_lookup::partition_of,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::Operation,
     partition::{FetchParams, Partition},
@@ -25,13 +25,13 @@ pub(in crate::api) static REQUEST: Shape = DigestBatchesRequest::SHAPE;
 const READ_BYTES: usize = 256 << 10;
 
 /// Responds when the range is digested, or the part of it that one request may read.
-pub(in crate::api) fn handle(context: &RequestContext, request: DigestBatchesRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: DigestBatchesRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let partition = context
         .authorize_topic(Operation::Read, &request.topic)
         .and_then(|()| partition_of(&context.broker, image.topic(&request.topic), request.partition));
     let version = context.version;
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let digested = async { digest(&*partition?, &request).await }.await;
         let failed = |error: ResponseError| DigestBatchesResponse { error_code: error.code(), ..Default::default() };
         Reply::encode(&digested.unwrap_or_else(failed), version)

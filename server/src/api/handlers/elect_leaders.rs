@@ -15,7 +15,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{ResourceError, code_and_message},
         topic::text,
     },
@@ -36,7 +36,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         return refuse(context, request, denial.into());
     }
@@ -49,7 +49,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ElectLeadersRequ
         }
     };
     let controller = context.broker.controller.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let every = request.topic_partitions.is_none();
         let requested = request.topic_partitions.unwrap_or_else(|| all(&controller.image()));
         let mut results = elect(&controller, kind, requested).await;
@@ -100,7 +100,7 @@ fn result(partition: i32, outcome: Result<(), ResourceError>) -> PartitionResult
     PartitionResult::default().with_partition_id(partition).with_error_code(code).with_error_message(message)
 }
 
-fn refuse(context: &RequestContext, request: ElectLeadersRequest, error: ResourceError) -> Handling {
+fn refuse(context: &RequestContext, request: ElectLeadersRequest, error: ResourceError) -> HandlerAction {
     let topics = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {
         let refused = topic.partitions.iter().map(|partition| result(*partition, Err(error.clone())));
         ReplicaElectionResult::default().with_partition_result(refused.collect()).with_topic(topic.topic)
@@ -108,5 +108,5 @@ fn refuse(context: &RequestContext, request: ElectLeadersRequest, error: Resourc
     // Version 0 has no error code for the whole request.
     let response =
         ElectLeadersResponse::default().with_error_code(if context.version == 0 { NONE } else { error.code });
-    Handling::ready(&response.with_replica_election_results(topics.collect()), context.version)
+    HandlerAction::ready(&response.with_replica_election_results(topics.collect()), context.version)
 }

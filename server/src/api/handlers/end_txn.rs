@@ -7,7 +7,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, fenced_since},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::Operation,
     txn::{EndTransaction, ProducerIdentity, TransactionVersion},
@@ -28,10 +28,10 @@ const FENCED_SINCE: i16 = 2;
 /// The first version in which the producer gets a new epoch after each transaction.
 const BUMPED_SINCE: i16 = 5;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_transaction(Operation::Write, &request.transactional_id) {
         let response = EndTxnResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (version, transactions) = (context.version, context.broker.transactions.clone());
     let ended = EndTransaction {
@@ -40,15 +40,15 @@ pub(in crate::api) fn handle(context: &RequestContext, request: EndTxnRequest) -
         commit: request.committed,
         version: if version < BUMPED_SINCE { TransactionVersion::CLASSIC } else { TransactionVersion::EPOCH_BUMP },
     };
-    Handling::Exclusive(Box::pin(async move {
-        let answer = EndTxnResponse::default();
-        let answer = match transactions.end_transaction(&ended).await {
+    HandlerAction::Exclusive(Box::pin(async move {
+        let response = EndTxnResponse::default();
+        let response = match transactions.end_transaction(&ended).await {
             Ok(next) if version >= BUMPED_SINCE => {
-                answer.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
+                response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
             }
-            Ok(_) => answer,
-            Err(error) => answer.with_error_code(fenced_since(FENCED_SINCE, version, error.response_error()).code()),
+            Ok(_) => response,
+            Err(error) => response.with_error_code(fenced_since(FENCED_SINCE, version, error.response_error()).code()),
         };
-        Reply::encode(&answer, version)
+        Reply::encode(&response, version)
     }))
 }

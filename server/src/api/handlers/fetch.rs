@@ -33,7 +33,7 @@ use crate::{
     api::{
         context::RequestContext,
         fetch_session::{OpenFetch, ReportedState, RequestedPartition, SessionRequest, TopicKey},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         throttle::raise_field,
         topic::{Endpoint, brokers},
     },
@@ -97,7 +97,7 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 const UNKNOWN_HELD_MAX: usize = 1000;
 
 /// Reads immediately, and waits only if there is too little data and the request allows it.
-pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest) -> HandlerAction {
     let version = context.version;
     let by_id = version >= TOPIC_IDS_SINCE;
     let wanted = wanted(&request, by_id);
@@ -108,13 +108,13 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     let session = SessionRequest { id: request.session_id, epoch: request.session_epoch, by_id };
     let open = match context.broker.fetch_sessions.open(session, wanted, &forgotten(&request, by_id), now) {
         Ok(open) => open,
-        Err(error) => return Handling::Ready(session_error(error, version)),
+        Err(error) => return HandlerAction::Ready(session_error(error, version)),
     };
     let throttle_ms = context.throttle_ms(QuotaKind::Fetch);
     if throttle_ms > 0 {
         let empty =
             Envelope { error: None, session_id: open.established_session_id(), partitions: &[], endpoints: &[] };
-        return Handling::Ready(throttled(empty.encode(version), throttle_ms));
+        return HandlerAction::Ready(throttled(empty.encode(version), throttle_ms));
     }
     request.max_bytes = request.max_bytes.min(context.fetch_bytes_max());
     let replica_id = if version >= REPLICA_STATE_SINCE { request.replica_state.replica_id } else { request.replica_id };
@@ -127,9 +127,9 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     let read = fetch.read();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
     if wait.is_zero() || fetch.is_enough(&read) {
-        return Handling::Ready(fetch.answer(&read));
+        return HandlerAction::Ready(fetch.response(&read));
     }
-    Handling::Exclusive(Box::pin(fetch.wait(read, now + wait)))
+    HandlerAction::Exclusive(Box::pin(fetch.wait(read, now + wait)))
 }
 
 fn wanted(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
@@ -195,12 +195,12 @@ fn session_error(error: ResponseError, version: i16) -> Reply {
 }
 
 /// The response to an invalid isolation level. Kafka reports its error for the request and for each partition.
-fn undefined_isolation(wanted: &[RequestedPartition], version: i16) -> Handling {
+fn undefined_isolation(wanted: &[RequestedPartition], version: i16) -> HandlerAction {
     let error = ResponseError::UnknownServerError;
-    let answers: Vec<_> = wanted.iter().map(|wanted| refused(wanted, error, Some(Vec::new()))).collect();
-    let partitions: Vec<_> = answers.iter().collect();
+    let responses: Vec<_> = wanted.iter().map(|wanted| refused(wanted, error, Some(Vec::new()))).collect();
+    let partitions: Vec<_> = responses.iter().collect();
     let envelope = Envelope { error: Some(error), session_id: 0, partitions: &partitions, endpoints: &[] };
-    Handling::Ready(envelope.encode(version))
+    HandlerAction::Ready(envelope.encode(version))
 }
 
 /// A fetch whose partitions have been looked up.
@@ -227,21 +227,21 @@ impl Fetch {
     async fn wait(mut self, mut read: Read, deadline: Instant) -> Result<Reply, String> {
         loop {
             let waiter = FetchWaiter::new(self.limits.min_bytes.saturating_sub(read.bytes));
-            for (source, answer) in self.sources.iter().zip(&read.answers) {
+            for (source, response) in self.sources.iter().zip(&read.responses) {
                 if let Source::Here(partition) = source {
-                    let held_back = self.limits.read_committed && answer.last_stable_offset < answer.high_watermark;
+                    let held_back = self.limits.read_committed && response.last_stable_offset < response.high_watermark;
                     if held_back {
-                        partition.watch_markers(&waiter, answer.high_watermark);
+                        partition.watch_markers(&waiter, response.high_watermark);
                         continue;
                     }
-                    partition.watch(&waiter, answer.high_watermark);
+                    partition.watch(&waiter, response.high_watermark);
                 }
             }
             let in_time = waiter.wait(deadline).await;
             self.drop_revoked();
             read = self.read();
             if !in_time || self.is_enough(&read) {
-                return Ok(self.answer(&read));
+                return Ok(self.response(&read));
             }
         }
     }
@@ -265,18 +265,23 @@ impl Fetch {
         }
     }
 
-    fn answer(self, read: &Read) -> Reply {
+    fn response(self, read: &Read) -> Reply {
         let version = self.context.version;
-        let reported: Vec<_> =
-            self.open.wanted.iter().zip(&read.answers).map(|(wanted, answer)| self.reported(wanted, answer)).collect();
+        let reported: Vec<_> = self
+            .open
+            .wanted
+            .iter()
+            .zip(&read.responses)
+            .map(|(wanted, response)| self.reported(wanted, response))
+            .collect();
         let settled = match self.context.broker.fetch_sessions.settle(self.open, &reported, Instant::now()) {
             Ok(settled) => settled,
             Err(error) => return session_error(error, version),
         };
-        let included = read.answers.iter().zip(settled.include);
-        let mut partitions: Vec<_> = included.filter_map(|(answer, include)| include.then_some(answer)).collect();
+        let included = read.responses.iter().zip(settled.include);
+        let mut partitions: Vec<_> = included.filter_map(|(response, include)| include.then_some(response)).collect();
         // Unknown partitions come last, as in Kafka.
-        partitions.sort_by_key(|answer| answer.error.is_some() && answer.aborted.is_some());
+        partitions.sort_by_key(|response| response.error.is_some() && response.aborted.is_some());
         let endpoints = endpoints(&self.context, &partitions);
         let session_id = settled.session_id;
         let reply =
@@ -285,7 +290,7 @@ impl Fetch {
         throttled(reply, throttle_ms)
     }
 
-    fn reported(&self, wanted: &RequestedPartition, answer: &PartitionResult) -> ReportedState {
+    fn reported(&self, wanted: &RequestedPartition, response: &PartitionResult) -> ReportedState {
         let id = match wanted.topic {
             TopicKey::Id(id) if wanted.known_name.is_none() && self.open.has_session() => Some(id),
             _ => None,
@@ -293,10 +298,10 @@ impl Fetch {
         let image = id.map(|_| self.context.broker.controller.image());
         let topic = image.as_ref().zip(id).and_then(|(image, id)| image.topic_by_id(id));
         ReportedState {
-            high_watermark: answer.high_watermark,
-            log_start_offset: answer.log_start_offset,
-            has_records: answer.records.bytes > 0 || answer.preferred_replica.is_some(),
-            has_error: answer.error.is_some() || answer.diverging_epoch.is_some(),
+            high_watermark: response.high_watermark,
+            log_start_offset: response.log_start_offset,
+            has_records: response.records.bytes > 0 || response.preferred_replica.is_some(),
+            has_error: response.error.is_some() || response.diverging_epoch.is_some(),
             name: topic.map(|topic| Arc::from(topic.name.as_str())),
         }
     }

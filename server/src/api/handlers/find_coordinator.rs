@@ -16,7 +16,7 @@ use crate::{
         error_code::{NONE, denial_message},
         internal_topic::{automatic, coordinated_by},
         partition_lookup::leader_of,
-        reply::Handling,
+        reply::HandlerAction,
         topic::{Endpoint, endpoint, text},
     },
     group::OFFSETS_TOPIC,
@@ -42,7 +42,7 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorRequest) -> HandlerAction {
     let version = context.version;
     let kind = if version == 0 { GROUP } else { request.key_type };
     let keys = if version < KEYS_SINCE { vec![request.key] } else { request.coordinator_keys };
@@ -58,7 +58,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
         Ok(topic) => topic,
         Err(error) => {
             let refused = keys.into_iter().map(|key| (key, Err(error))).collect();
-            return Handling::ready(&answer(version, refused), version);
+            return HandlerAction::ready(&response(version, refused), version);
         }
     };
     let authorize = |key: &str| match kind {
@@ -69,14 +69,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     if keys.iter().all(|(authorized, _)| authorized.is_err())
         || context.broker.controller.image().topic(topic).is_some()
     {
-        return Handling::ready(&answer(version, found(context, topic, keys)), version);
+        return HandlerAction::ready(&response(version, found(context, topic, keys)), version);
     }
     // Kafka would respond with COORDINATOR_NOT_AVAILABLE and let the client retry. This waits briefly instead.
     let context = context.clone();
-    Handling::decided(version, async move {
+    HandlerAction::decided(version, async move {
         auto_create::create(&context, &[automatic(&context.broker, topic)]).await;
         await_leaders(&context.broker.controller, &[topic], AUTO_CREATE_WAIT_MS).await;
-        answer(version, found(&context, topic, keys))
+        response(version, found(&context, topic, keys))
     })
 }
 
@@ -93,7 +93,7 @@ fn found(context: &RequestContext, topic: &str, keys: Vec<(Result<(), ResponseEr
     keys.into_iter().map(|(authorized, key)| (key.clone(), authorized.and_then(|()| coordinator(&key)))).collect()
 }
 
-fn answer(version: i16, found: Coordinators) -> FindCoordinatorResponse {
+fn response(version: i16, found: Coordinators) -> FindCoordinatorResponse {
     let coordinators = found.into_iter().map(|(key, found)| coordinator(key, found));
     if version >= KEYS_SINCE {
         return FindCoordinatorResponse::default().with_coordinators(coordinators.collect());

@@ -7,7 +7,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
     },
     group::{GroupError, Heartbeat},
     metadata::Operation,
@@ -23,20 +23,20 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: HeartbeatRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: HeartbeatRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
         let response = HeartbeatResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
-    let code = match beat(context, request) {
+    let code = match heartbeat(context, request) {
         // A member need not react while the coordinator is loading.
         Ok(()) | Err(GroupError::CoordinatorLoadInProgress) => NONE,
         Err(error) => error.error_code(),
     };
-    Handling::ready(&HeartbeatResponse::default().with_error_code(code), context.version)
+    HandlerAction::ready(&HeartbeatResponse::default().with_error_code(code), context.version)
 }
 
-fn beat(context: &RequestContext, request: HeartbeatRequest) -> Result<(), GroupError> {
+fn heartbeat(context: &RequestContext, request: HeartbeatRequest) -> Result<(), GroupError> {
     if request.group_id.is_empty() {
         return Err(GroupError::InvalidGroupId);
     }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::{
     api::{
         context::RequestContext,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         writable_partition::{self, COMMIT_TIMEOUT, Rejection},
     },
     partition::Deduplicator,
@@ -22,14 +22,14 @@ use crate::{
 pub(in crate::api) static REQUEST: Shape = IdempotentAppendRequest::SHAPE;
 
 /// Appends at once if the table is loaded and the partition has capacity. Otherwise the connection waits for both.
-pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppendRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppendRequest) -> HandlerAction {
     let version = context.version;
     let partition = match writable_partition::find(context, &request.topic, request.partition) {
         Ok(partition) => partition,
-        Err(rejection) => return Handling::ready(&rejected(rejection), version),
+        Err(rejection) => return HandlerAction::ready(&rejected(rejection), version),
     };
     if BatchHeader::parse(&request.records).is_ok_and(|header| header.records_count > RECORDS_MAX as i32) {
-        return Handling::ready(&rejected(ResponseError::RecordListTooLarge.into()), version);
+        return HandlerAction::ready(&rejected(ResponseError::RecordListTooLarge.into()), version);
     }
     let mut ready = Box::pin(async move {
         timeout(COMMIT_TIMEOUT, partition.wait_for_capacity()).await.map_err(|_| ResponseError::RequestTimedOut)?;
@@ -37,17 +37,21 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppend
     });
     match ready.as_mut().now_or_never() {
         Some(deduplicator) => append(deduplicator, &request, version),
-        None => Handling::Exclusive(Box::pin(async move { append(ready.await, &request, version).reply().await })),
+        None => HandlerAction::Exclusive(Box::pin(async move { append(ready.await, &request, version).reply().await })),
     }
 }
 
-fn append(deduplicator: Result<Deduplicator, Rejection>, request: &IdempotentAppendRequest, version: i16) -> Handling {
+fn append(
+    deduplicator: Result<Deduplicator, Rejection>,
+    request: &IdempotentAppendRequest,
+    version: i16,
+) -> HandlerAction {
     let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
     let committed = match deduplicator.and_then(|deduplicator| Ok(deduplicator.append(&request.records, gaps)?)) {
         Ok(committed) => committed,
-        Err(rejection) => return Handling::ready(&rejected(rejection), version),
+        Err(rejection) => return HandlerAction::ready(&rejected(rejection), version),
     };
-    Handling::Pipelined(Box::pin(async move {
+    HandlerAction::Pipelined(Box::pin(async move {
         let response = match timeout(COMMIT_TIMEOUT, committed).await {
             Ok(Ok(verdicts)) => IdempotentAppendResponse {
                 verdicts: verdicts.into_iter().map(Into::into).collect(),

@@ -18,7 +18,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{self, BROKER_LOGGER, ResourceError, check_logger_owner},
         topic::text,
     },
@@ -58,7 +58,7 @@ fn is_logger(resource: &AlterConfigsResource) -> bool {
     resource.resource_type == BROKER_LOGGER
 }
 
-pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlterConfigsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlterConfigsRequest) -> HandlerAction {
     let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
     let loggers = request.resources.iter().filter(|resource| is_logger(resource));
     let mut named: HashMap<&str, usize> = HashMap::new();
@@ -71,7 +71,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlter
     });
     let mut of_loggers = of_loggers.collect::<Vec<_>>().into_iter();
     let context = context.clone();
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let parsed = request
             .resources
             .iter()

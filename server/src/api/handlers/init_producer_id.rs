@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, fenced_since},
-        reply::Handling,
+        reply::HandlerAction,
     },
     controller::{ControllerError, ProposeError},
     metadata::Operation,
@@ -34,27 +34,27 @@ const NO_EPOCH: i16 = -1;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRequest) -> HandlerAction {
     let authorized = match &request.transactional_id {
         Some(id) => context.authorize_transaction(Operation::Write, id),
         None if context.may_write_any_topic() => Ok(()),
         None => context.authorize_cluster(Operation::IdempotentWrite),
     };
     if let Err(denial) = authorized {
-        return Handling::ready(&refused(denial), context.version);
+        return HandlerAction::ready(&refused(denial), context.version);
     }
     let version = context.version;
     let former = match (request.producer_id.0, request.producer_epoch) {
         (NO_PRODUCER_ID, NO_EPOCH) => None,
         (NO_PRODUCER_ID, _) | (_, NO_EPOCH) => {
-            return Handling::ready(&refused(ResponseError::InvalidRequest), version);
+            return HandlerAction::ready(&refused(ResponseError::InvalidRequest), version);
         }
         (id, epoch) => Some(ProducerIdentity { id, epoch }),
     };
     let broker = context.broker.clone();
     // Without a transactional id, Kafka allocates a new producer id and ignores the other fields.
     let Some(transactional_id) = request.transactional_id else {
-        return Handling::decided(version, async move {
+        return HandlerAction::decided(version, async move {
             match broker.controller.allocate_producer_id().await {
                 Ok(id) => initialised(ProducerIdentity { id, epoch: 0 }),
                 // Kafka returns this retriable error when no controller can allocate a block of ids.
@@ -67,7 +67,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRe
     };
     let (transactional_id, timeout_ms) = (transactional_id.to_string(), request.transaction_timeout_ms);
     let request = InitProducerId { transactional_id, timeout_ms, former };
-    Handling::decided(version, async move {
+    HandlerAction::decided(version, async move {
         let initialised_as = broker.transactions.init_producer_id(&request).await;
         initialised_as
             .map_or_else(|error| refused(fenced_since(FENCED_SINCE, version, error.response_error())), initialised)

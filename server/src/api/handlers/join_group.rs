@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         topic::text,
     },
     group::{GroupError, JoinError, JoinGroup, JoinResponse, JoinedMember},
@@ -39,25 +39,25 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 /// The first version in which the leader can be instructed to skip the assignment.
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: JoinGroupRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: JoinGroupRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
         let response = JoinGroupResponse::default()
             .with_error_code(denial.code())
             .with_protocol_name(protocol_name(None, context.version));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let version = context.version;
     if request.group_id.is_empty() {
         let (error, member_id) = (GroupError::InvalidGroupId, request.member_id.to_string());
-        return Handling::ready(&refused(JoinError { error, member_id }, version), version);
+        return HandlerAction::ready(&refused(JoinError { error, member_id }, version), version);
     }
     let (groups, join) = (context.broker.groups.clone(), join_group(context, request));
-    Handling::Exclusive(Box::pin(async move {
-        let answer = match groups.join(join).await {
+    HandlerAction::Exclusive(Box::pin(async move {
+        let response = match groups.join(join).await {
             Ok(member) => joined(member, version),
             Err(refusal) => refused(refusal, version),
         };
-        Reply::encode(&answer, version)
+        Reply::encode(&response, version)
     }))
 }
 

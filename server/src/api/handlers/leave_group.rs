@@ -13,7 +13,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
     },
     group::{GroupError, LeavingMember, LeftMember},
     metadata::Operation,
@@ -39,10 +39,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version with a list of members.
 const MEMBERS_SINCE: i16 = 3;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: LeaveGroupRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: LeaveGroupRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
         let response = LeaveGroupResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let version = context.version;
     let members = match version {
@@ -53,14 +53,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: LeaveGroupReques
         true => Err(GroupError::InvalidGroupId),
         false => context.broker.groups.leave(&request.group_id, members.into_iter().map(leaving).collect()),
     };
-    let answer = match left {
+    let response = match left {
         Err(error) => LeaveGroupResponse::default().with_error_code(error.error_code()),
         Ok(left) if version < MEMBERS_SINCE => {
             LeaveGroupResponse::default().with_error_code(left.first().map_or(NONE, code))
         }
         Ok(left) => LeaveGroupResponse::default().with_members(left.into_iter().map(member).collect()),
     };
-    Handling::ready(&answer, version)
+    HandlerAction::ready(&response, version)
 }
 
 fn leaving(member: MemberIdentity) -> LeavingMember {

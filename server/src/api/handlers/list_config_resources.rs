@@ -14,7 +14,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::NONE,
-        reply::Handling,
+        reply::HandlerAction,
         resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
         topic::text,
     },
@@ -27,10 +27,10 @@ pub(in crate::api) static REQUEST: Shape =
 /// Every type, in Kafka's order.
 const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResourcesRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResourcesRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::DescribeConfigs) {
         let response = ListConfigResourcesResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let requested = match (context.version, request.resource_types.is_empty()) {
         (0, _) => vec![CLIENT_METRICS],
@@ -39,14 +39,14 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListConfigResour
     };
     if requested.iter().any(|kind| !TYPES.contains(kind)) {
         let code = ResponseError::UnsupportedVersion.code();
-        return Handling::ready(&ListConfigResourcesResponse::default().with_error_code(code), context.version);
+        return HandlerAction::ready(&ListConfigResourcesResponse::default().with_error_code(code), context.version);
     }
     let image = context.broker.controller.image();
     let mut seen = HashSet::new();
     let resources = requested.into_iter().filter(|kind| seen.insert(*kind)).flat_map(|kind| resources(&image, kind));
-    let answer =
+    let response =
         ListConfigResourcesResponse::default().with_error_code(NONE).with_config_resources(resources.collect());
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }
 
 fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {

@@ -7,7 +7,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
     },
     group::{ListFilter, ListedGroup},
     metadata::{Operation, ResourceType},
@@ -21,12 +21,12 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ListGroupsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ListGroupsRequest) -> HandlerAction {
     let filter = ListFilter {
         states: request.states_filter.iter().map(ToString::to_string).collect(),
         types: request.types_filter.iter().map(ToString::to_string).collect(),
     };
-    let answer = match context.broker.groups.list(&filter) {
+    let response = match context.broker.groups.list(&filter) {
         Ok(mut groups) => {
             if !context.may_on_cluster(Operation::Describe) {
                 groups.retain(|group| context.may(Operation::Describe, ResourceType::Group, &group.group_id));
@@ -35,7 +35,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListGroupsReques
         }
         Err(error) => ListGroupsResponse::default().with_error_code(error.error_code()),
     };
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }
 
 fn listed(group: ListedGroup) -> list_groups_response::ListedGroup {

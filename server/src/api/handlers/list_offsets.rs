@@ -15,7 +15,7 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of, reply::Handling},
+    api::{context::RequestContext, error_code::ErrorCode, partition_lookup::partition_of, reply::HandlerAction},
     metadata::{Image, Operation},
     partition::{FoundOffset, OffsetSpec},
 };
@@ -55,7 +55,7 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// The isolation level read_committed. The only other level is 0.
 const READ_COMMITTED: i8 = 1;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let mut seen = BTreeSet::new();
     let mut twice = BTreeSet::new();
@@ -84,13 +84,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListOffsetsReque
             } else {
                 lookup(context, &image, &topic.name, requested, read_committed)
             };
-            answer(requested.partition_index, found, context.version)
+            response(requested.partition_index, found, context.version)
         });
         let partitions = partitions.collect();
         ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
     let version = context.version.min(ListOffsetsResponse::VERSIONS.max);
-    Handling::ready(&ListOffsetsResponse::default().with_topics(topics.collect()), version)
+    HandlerAction::ready(&ListOffsetsResponse::default().with_topics(topics.collect()), version)
 }
 
 fn lookup(
@@ -125,7 +125,7 @@ fn spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
     (version >= since).then_some(spec)
 }
 
-fn answer(index: i32, found: Result<FoundOffset, ResponseError>, version: i16) -> ListOffsetsPartitionResponse {
+fn response(index: i32, found: Result<FoundOffset, ResponseError>, version: i16) -> ListOffsetsPartitionResponse {
     let code = found.as_ref().map_or_else(ResponseError::code, |_| 0);
     let found = found.unwrap_or(FoundOffset::NONE);
     let leader_epoch = if version >= LEADER_EPOCH_SINCE { found.leader_epoch } else { -1 };

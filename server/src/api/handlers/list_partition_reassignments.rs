@@ -10,7 +10,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     metadata::{Operation, PartitionInfo, Topic},
@@ -28,7 +28,7 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionReassignmentsRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionReassignmentsRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let topics = request.topics.into_iter().flatten().map(|topic| {
             let partition = |index| OngoingPartitionReassignment::default().with_partition_index(index);
@@ -38,7 +38,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionRea
         let response = ListPartitionReassignmentsResponse::default()
             .with_error_code(denial.code())
             .with_error_message(denial_text(denial));
-        return Handling::ready(&response.with_topics(topics.collect()), context.version);
+        return HandlerAction::ready(&response.with_topics(topics.collect()), context.version);
     }
     let image = context.broker.controller.image();
     let topics = match request.topics {
@@ -50,11 +50,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ListPartitionRea
             found.collect()
         }
     };
-    let answer = ListPartitionReassignmentsResponse::default()
+    let response = ListPartitionReassignmentsResponse::default()
         .with_error_code(NONE)
         .with_error_message(None)
         .with_topics(topics);
-    Handling::ready(&answer, context.version)
+    HandlerAction::ready(&response, context.version)
 }
 
 /// The reassignments among these partitions of a topic, if there are any.

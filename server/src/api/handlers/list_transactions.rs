@@ -12,7 +12,7 @@ use kafka_protocol::{
 use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
-    api::{context::RequestContext, error_code::ErrorCode, reply::Handling},
+    api::{context::RequestContext, error_code::ErrorCode, reply::HandlerAction},
     group::name_pattern,
     metadata::{Operation, ResourceType},
     txn::{self, TransactionFilter},
@@ -28,15 +28,15 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: ListTransactionsRequest) -> Handling {
-    Handling::ready(&listed(context, request), context.version)
+pub(in crate::api) fn handle(context: &RequestContext, request: ListTransactionsRequest) -> HandlerAction {
+    HandlerAction::ready(&listed(context, request), context.version)
 }
 
 fn listed(context: &RequestContext, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let answer = ListTransactionsResponse::default();
+    let response = ListTransactionsResponse::default();
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let Ok(pattern) = pattern.map(name_pattern).transpose() else {
-        return answer.with_error_code(ResponseError::InvalidRegularExpression.code());
+        return response.with_error_code(ResponseError::InvalidRegularExpression.code());
     };
     let filter = TransactionFilter {
         states: request.state_filters.iter().map(ToString::to_string).collect(),
@@ -45,7 +45,7 @@ fn listed(context: &RequestContext, request: ListTransactionsRequest) -> ListTra
     };
     let transactions = match context.broker.transactions.list(&filter) {
         Ok(transactions) => transactions,
-        Err(error) => return answer.with_error_code(error.error_code()),
+        Err(error) => return response.with_error_code(error.error_code()),
     };
     let is_wanted = |id: &str| {
         pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
@@ -58,5 +58,5 @@ fn listed(context: &RequestContext, request: ListTransactionsRequest) -> ListTra
             .with_transaction_state(StrBytes::from_static_str(listed.state.name()))
     });
     let unknown = request.state_filters.into_iter().filter(|name| !txn::TransactionState::is_name(name));
-    answer.with_unknown_state_filters(unknown.collect()).with_transaction_states(states.collect())
+    response.with_unknown_state_filters(unknown.collect()).with_transaction_states(states.collect())
 }

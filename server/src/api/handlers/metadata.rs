@@ -20,7 +20,7 @@ use crate::{
         auto_create,
         context::{BrokerServices, RequestContext},
         internal_topic::{automatic, is_internal},
-        reply::Handling,
+        reply::HandlerAction,
         topic::{Endpoint, PartitionDescription, brokers, controller_id, describe, text},
     },
     controller::NewTopic,
@@ -48,11 +48,11 @@ enum TopicSelection {
     Ids(Vec<Uuid>),
 }
 
-pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest) -> HandlerAction {
     let version = context.version;
     let mut wanted = match wanted(&request, version) {
         Ok(wanted) => wanted,
-        Err(error) => return Handling::ready(&refused(request, error), version),
+        Err(error) => return HandlerAction::ready(&refused(request, error), version),
     };
     let image = context.broker.controller.image();
     let creates = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
@@ -62,15 +62,15 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MetadataRequest)
         _ => Vec::new(),
     };
     // As in Kafka, a topic that this request creates appears only in the response to the client's retry.
-    let mut answer = answer(context, &image, &request, &wanted);
-    answer.topics.extend(denied);
+    let mut response = response(context, &image, &request, &wanted);
+    response.topics.extend(denied);
     if missing.is_empty() {
-        return Handling::ready(&answer, version);
+        return HandlerAction::ready(&response, version);
     }
     let context = context.clone();
-    Handling::decided(version, async move {
+    HandlerAction::decided(version, async move {
         auto_create::create(&context, &missing).await;
-        answer
+        response
     })
 }
 
@@ -143,7 +143,7 @@ fn remove_denied(
     }
 }
 
-fn answer(
+fn response(
     context: &RequestContext,
     image: &Image,
     request: &MetadataRequest,

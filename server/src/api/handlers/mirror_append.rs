@@ -18,7 +18,7 @@ use crate::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_message},
         partition_lookup::partition_of,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     metadata::{Image, MirrorState, Operation},
     partition::{Append, AppendError, Partition},
@@ -33,7 +33,7 @@ const CAPACITY_WAIT: Duration = Duration::from_secs(1);
 
 /// Appends as soon as the partitions have capacity, and responds after the commit. Further requests are read during the
 /// commit.
-pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let partitions: Vec<_> =
         request.partitions.into_iter().map(|requested| Target::find(context, &image, requested)).collect();
@@ -44,20 +44,20 @@ pub(in crate::api) fn handle(context: &RequestContext, request: MirrorAppendRequ
     }
     let version = context.version;
     // The connection is not read during this wait, which slows down a mirror that outpaces replication.
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let _ = timeout(CAPACITY_WAIT, join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity())))
             .await;
         append(version, partitions).reply().await
     }))
 }
 
-fn append(version: i16, targets: Vec<Target>) -> Handling {
+fn append(version: i16, targets: Vec<Target>) -> HandlerAction {
     let deadline = Instant::now() + COMMIT_WAIT;
     let pending: Vec<_> = targets.into_iter().map(Target::append).collect();
-    Handling::Pipelined(Box::pin(async move {
+    HandlerAction::Pipelined(Box::pin(async move {
         let mut partitions = Vec::with_capacity(pending.len());
         for one in pending {
-            partitions.push(one.answer(deadline).await);
+            partitions.push(one.response(deadline).await);
         }
         Reply::encode(&MirrorAppendResponse { partitions }, version)
     }))
@@ -74,7 +74,7 @@ struct Target {
 
 /// The uncommitted appends to one partition.
 struct PendingAppends {
-    answer: MirrorAppendedPartition,
+    response: MirrorAppendedPartition,
     partition: Option<Arc<Partition>>,
     appended: Result<Vec<Append>, Refusal>,
 }
@@ -101,13 +101,13 @@ impl Target {
             Ok((partition, appended)) => (Some(partition), appended),
             Err(refusal) => (None, Err(refusal)),
         };
-        let answer = MirrorAppendedPartition { topic_id, partition: index, ..MirrorAppendedPartition::default() };
-        PendingAppends { answer, partition, appended }
+        let response = MirrorAppendedPartition { topic_id, partition: index, ..MirrorAppendedPartition::default() };
+        PendingAppends { response, partition, appended }
     }
 }
 
 impl PendingAppends {
-    async fn answer(self, deadline: Instant) -> MirrorAppendedPartition {
+    async fn response(self, deadline: Instant) -> MirrorAppendedPartition {
         let mut committed_end = None;
         let done = async {
             let appends = self.appended?;
@@ -127,7 +127,7 @@ impl PendingAppends {
             Err((error, message)) => (error.code(), Some(message)),
         };
         let log_end_offset = committed_end.or_else(|| Some(self.partition?.log_end_offset())).unwrap_or(-1);
-        MirrorAppendedPartition { error_code, error_message, log_end_offset, ..self.answer }
+        MirrorAppendedPartition { error_code, error_message, log_end_offset, ..self.response }
     }
 }
 

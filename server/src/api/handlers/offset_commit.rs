@@ -15,7 +15,7 @@ use crate::{
         context::RequestContext,
         error_code::ErrorCode,
         group_topics::{GroupTopics, RequestedTopic, TopicResult},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     group::{CommitOffsets, GroupError, PartitionCommit, TopicCommit},
     metadata::Operation,
@@ -53,7 +53,7 @@ const MEMBER_EPOCHS_SINCE: i16 = 9;
 /// The value that selects the broker's retention time.
 const NO_RETENTION: i64 = -1;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequest) -> HandlerAction {
     let authorized = context.authorize_group(Operation::Read, &request.group_id);
     let version = context.version;
     let requested = request.topics.into_iter().map(|topic| RequestedTopic {
@@ -65,12 +65,12 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequ
     let sorted = GroupTopics::sort(context, authorized, requested.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
-        return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);
+        return HandlerAction::ready(&response(pending.answered(Ok(Vec::new()))), version);
     }
     let commit = CommitOffsets {
         group_id: request.group_id.to_string(),
         generation_id: request.generation_id_or_member_epoch,
-        speaks_member_epochs: version >= MEMBER_EPOCHS_SINCE,
+        supports_member_epochs: version >= MEMBER_EPOCHS_SINCE,
         member_id: request.member_id.to_string(),
         group_instance_id: request.group_instance_id.map(|id| id.to_string()),
         retention_time_ms: Some(request.retention_time_ms).filter(|retention_ms| *retention_ms != NO_RETENTION),
@@ -78,9 +78,9 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetCommitRequ
         transaction: None,
     };
     let groups = context.broker.groups.clone();
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let outcome = groups.commit_offsets(commit).await.map_err(|error| code(error, version));
-        Reply::encode(&answer(pending.answered(outcome)), version)
+        Reply::encode(&response(pending.answered(outcome)), version)
     }))
 }
 
@@ -101,7 +101,7 @@ fn code(error: GroupError, version: i16) -> i16 {
     }
 }
 
-fn answer(topics: Vec<TopicResult>) -> OffsetCommitResponse {
+fn response(topics: Vec<TopicResult>) -> OffsetCommitResponse {
     let topics = topics.into_iter().map(|TopicResult { name, topic_id, partitions }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             OffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)

@@ -15,7 +15,7 @@ use crate::{
         context::RequestContext,
         error_code::ErrorCode,
         group_topics::{GroupTopics, RequestedTopic, TopicResult},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     group::GroupError,
     metadata::Operation,
@@ -35,10 +35,10 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_group(Operation::Delete, &request.group_id) {
         let response = OffsetDeleteResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let version = context.version;
     let requested = request.topics.into_iter().map(|topic| RequestedTopic {
@@ -49,13 +49,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetDeleteRequ
     let index = |partition: &i32| *partition;
     let (topics, pending) = GroupTopics::sort(context, Ok(()), requested.collect(), index).ask(index);
     if request.group_id.is_empty() {
-        return Handling::ready(&refused(GroupError::InvalidGroupId), version);
+        return HandlerAction::ready(&refused(GroupError::InvalidGroupId), version);
     }
     let (groups, group_id) = (context.broker.groups.clone(), request.group_id.to_string());
     let topics = topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let deleted = groups.delete_offsets(&group_id, topics).await;
-        let message = deleted.map_or_else(refused, |results| answer(pending.answered(Ok(results))));
+        let message = deleted.map_or_else(refused, |results| response(pending.answered(Ok(results))));
         Reply::encode(&message, version)
     }))
 }
@@ -65,7 +65,7 @@ fn refused(error: GroupError) -> OffsetDeleteResponse {
     OffsetDeleteResponse::default().with_error_code(error.error_code())
 }
 
-fn answer(topics: Vec<TopicResult>) -> OffsetDeleteResponse {
+fn response(topics: Vec<TopicResult>) -> OffsetDeleteResponse {
     let topics = topics.into_iter().map(|TopicResult { name, partitions, .. }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             OffsetDeleteResponsePartition::default().with_partition_index(partition).with_error_code(code)

@@ -22,7 +22,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
         topic_ids::TOPIC_IDS_SINCE,
     },
@@ -67,12 +67,12 @@ const GROUPS_SINCE: i16 = 8;
 /// The first version with an error for the whole response.
 const WHOLE_ERROR_SINCE: i16 = 2;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchRequest) -> HandlerAction {
     let (version, image) = (context.version, context.broker.controller.image());
     if version >= GROUPS_SINCE {
         let stable = request.require_stable;
         let groups = request.groups.into_iter().map(|group| fetched(context, &image, group, stable).in_groups());
-        return Handling::ready(&OffsetFetchResponse::default().with_groups(groups.collect()), version);
+        return HandlerAction::ready(&OffsetFetchResponse::default().with_groups(groups.collect()), version);
     }
     let topics = request.topics.map(|topics| {
         let topic = |topic: OffsetFetchRequestTopic| {
@@ -81,7 +81,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: OffsetFetchReque
         topics.into_iter().map(topic).collect()
     });
     let group = OffsetFetchRequestGroup::default().with_group_id(request.group_id).with_topics(topics);
-    Handling::ready(&fetched(context, &image, group, request.require_stable).alone(version), version)
+    HandlerAction::ready(&fetched(context, &image, group, request.require_stable).alone(version), version)
 }
 
 /// The result for one group.
@@ -105,7 +105,7 @@ fn fetched(
     require_stable: bool,
 ) -> FetchedGroup {
     let version = context.version;
-    let (group_id, asks_all) = (requested.group_id, requested.topics.is_none());
+    let (group_id, wants_all) = (requested.group_id, requested.topics.is_none());
     if let Err(denial) = context.authorize_group(Operation::Describe, &group_id) {
         let topics = requested.topics.filter(|_| version < WHOLE_ERROR_SINCE).into_iter().flatten();
         let topics =
@@ -118,16 +118,16 @@ fn fetched(
         group_id: group_id.to_string(),
         member_id: requested.member_id.map(|id| id.to_string()),
         member_epoch: requested.member_epoch,
-        topics: (!asks_all).then_some(topics),
+        topics: (!wants_all).then_some(topics),
         require_stable,
     };
     match context.broker.groups.fetch_offsets(&request) {
         Ok(found) => {
-            let id_of = |name: &str| match asks_all {
+            let id_of = |name: &str| match wants_all {
                 true => image.topic(name).map(|topic| topic.id),
                 false => ids.get(name).copied(),
             };
-            let visible = found.into_iter().filter(|(name, _)| !asks_all || context.may_describe_topic(name));
+            let visible = found.into_iter().filter(|(name, _)| !wants_all || context.may_describe_topic(name));
             let topics = visible.filter_map(|(name, partitions)| {
                 let topic_id = id_of(&name);
                 // A deleted topic has no id by which the response could name it.

@@ -16,7 +16,7 @@ use crate::{
         context::RequestContext,
         error_code::ErrorCode,
         partition_lookup::{epoch_end, partition_of},
-        reply::Handling,
+        reply::HandlerAction,
     },
     metadata::{Image, Operation},
 };
@@ -43,21 +43,21 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: OffsetForLeaderEpochRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: OffsetForLeaderEpochRequest) -> HandlerAction {
     let image = context.broker.controller.image();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|requested| {
-            let answer = EpochEndOffset::default().with_partition(requested.partition);
+            let response = EpochEndOffset::default().with_partition(requested.partition);
             match lookup(context, &image, &topic.topic, requested) {
-                Ok(Some((epoch, end_offset))) => answer.with_leader_epoch(epoch).with_end_offset(end_offset),
-                Ok(None) => answer,
-                Err(error) => answer.with_error_code(error.code()),
+                Ok(Some((epoch, end_offset))) => response.with_leader_epoch(epoch).with_end_offset(end_offset),
+                Ok(None) => response,
+                Err(error) => response.with_error_code(error.code()),
             }
         });
         let partitions = partitions.collect();
         OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
     });
-    Handling::ready(&OffsetForLeaderEpochResponse::default().with_topics(topics.collect()), context.version)
+    HandlerAction::ready(&OffsetForLeaderEpochResponse::default().with_topics(topics.collect()), context.version)
 }
 
 fn lookup(

@@ -31,12 +31,12 @@ use crate::{
         error_code::ErrorCode,
         internal_topic::is_internal,
         partition_lookup::{leader_of, partition_of},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         topic::{Endpoint, Leader, brokers},
         unacknowledged::BatchSequence,
     },
     metadata::{Image, Operation, Topic},
-    partition::{AckLevel, Append, AppendError, AppendOptions, Appended, Partition},
+    partition::{AckLevel, Append, AppendError, AppendOptions, AppendResult, Partition},
     quota::QuotaKind,
 };
 
@@ -77,7 +77,7 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 
 /// Appends immediately, unless it must first verify a transaction or wait for a partition's full queue. Responds when
 /// `acks` is satisfied.
-pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceRequest) -> HandlerAction {
     drop_repeats(&mut request.topic_data);
     let image = context.broker.controller.image();
     let headers = parse_headers(&request);
@@ -95,7 +95,7 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: ProduceReque
     }
     let context = context.clone();
     // The connection is not read during this wait, which slows down a producer that outpaces replication.
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let capacity = join_all(full_partitions.iter().map(|partition| partition.wait_for_capacity()));
         // Without a majority the queue never drains, and the append reports the error.
         let _ = timeout(wait_of(&request), capacity).await;
@@ -151,7 +151,7 @@ fn append(
     request: ProduceRequest,
     headers: &[ParsedHeader],
     verified: Result<Verifications, ResponseError>,
-) -> Handling {
+) -> HandlerAction {
     let deadline = Instant::now() + wait_of(&request);
     let image = context.broker.controller.image();
     let (verified, refusal) = match verified {
@@ -160,25 +160,25 @@ fn append(
     };
     let options = refusal.map_or_else(|| options_of(&request, headers, context.version), Err);
     let silent = matches!(&options, Ok(options) if options.acks == AckLevel::None);
-    let answers = Vec::with_capacity(request.topic_data.len());
-    let mut work = Work { context, options, verified, answers, waits: Vec::new() };
+    let responses = Vec::with_capacity(request.topic_data.len());
+    let mut work = Work { context, options, verified, responses, waits: Vec::new() };
     let mut headers = headers.iter();
     request.topic_data.into_iter().for_each(|topic| work.topic(&image, topic, &mut headers));
-    let Work { answers, waits, .. } = work;
+    let Work { responses, waits, .. } = work;
     if silent {
-        let partitions = || answers.iter().flat_map(|topic| &topic.partition_responses);
+        let partitions = || responses.iter().flat_map(|topic| &topic.partition_responses);
         return match partitions().find(|partition| partition.error_code != 0) {
-            Some(PartitionProduceResponse { error_code, index, .. }) => {
-                Handling::Close(format!("produce with acks=0 failed with error {error_code} for partition {index}"))
-            }
-            None if waits.is_empty() => Handling::Silent,
-            None => Handling::Pipelined(Box::pin(await_appended(waits))),
+            Some(PartitionProduceResponse { error_code, index, .. }) => HandlerAction::Close(format!(
+                "produce with acks=0 failed with error {error_code} for partition {index}"
+            )),
+            None if waits.is_empty() => HandlerAction::Silent,
+            None => HandlerAction::Pipelined(Box::pin(await_appended(waits))),
         };
     }
     if waits.is_empty() {
-        return Handling::ready(&response(context, answers), context.version);
+        return HandlerAction::ready(&response(context, responses), context.version);
     }
-    Handling::Pipelined(Box::pin(answered(context.clone(), answers, waits, deadline)))
+    HandlerAction::Pipelined(Box::pin(answered(context.clone(), responses, waits, deadline)))
 }
 
 /// Removes duplicate partitions. As in Kafka, the last entry applies.
@@ -213,8 +213,8 @@ fn options_of(
 }
 
 /// The addresses of the leaders that the response names.
-fn endpoints(context: &RequestContext, answers: &[TopicProduceResponse]) -> Vec<NodeEndpoint> {
-    let partitions = || answers.iter().flat_map(|topic| &topic.partition_responses);
+fn endpoints(context: &RequestContext, responses: &[TopicProduceResponse]) -> Vec<NodeEndpoint> {
+    let partitions = || responses.iter().flat_map(|topic| &topic.partition_responses);
     let unnamed = LeaderIdAndEpoch::default();
     if partitions().all(|partition| partition.current_leader == unnamed) {
         return Vec::new();
@@ -246,43 +246,44 @@ async fn await_appended(waits: Vec<Wait>) -> Result<Reply, String> {
 
 async fn answered(
     context: RequestContext,
-    mut answers: Vec<TopicProduceResponse>,
+    mut responses: Vec<TopicProduceResponse>,
     waits: Vec<Wait>,
     deadline: Instant,
 ) -> Result<Reply, String> {
     for Wait { place, topic, batch, append } in waits {
-        let Some(answer) = answers.get_mut(place.0).and_then(|topic| topic.partition_responses.get_mut(place.1)) else {
+        let Some(result) = responses.get_mut(place.0).and_then(|topic| topic.partition_responses.get_mut(place.1))
+        else {
             continue;
         };
         match tokio::time::timeout_at(deadline, append.done()).await {
-            Ok(Ok(placed)) => place_in(answer, &placed),
-            Ok(Err(error)) => failed_later(&context, topic.as_ref(), answer, &error),
+            Ok(Ok(placed)) => place_in(result, &placed),
+            Ok(Err(error)) => failed_later(&context, topic.as_ref(), result, &error),
             // The batch may still be committed. As in Kafka, the response keeps its offset.
-            Err(_) => answer.error_code = ResponseError::RequestTimedOut.code(),
+            Err(_) => result.error_code = ResponseError::RequestTimedOut.code(),
         }
         if let Some(batch) = batch {
-            context.connection.unacknowledged.end(batch, ResponseError::try_from_code(answer.error_code));
+            context.connection.unacknowledged.end(batch, ResponseError::try_from_code(result.error_code));
         }
     }
-    Reply::encode(&response(&context, answers), context.version)
+    Reply::encode(&response(&context, responses), context.version)
 }
 
-fn place_in(answer: &mut PartitionProduceResponse, placed: &Appended) {
-    answer.base_offset = placed.base_offset;
-    answer.log_append_time_ms = placed.log_append_time_ms;
-    answer.log_start_offset = placed.log_start_offset;
+fn place_in(response: &mut PartitionProduceResponse, placed: &AppendResult) {
+    response.base_offset = placed.base_offset;
+    response.log_append_time_ms = placed.log_append_time_ms;
+    response.log_start_offset = placed.log_start_offset;
 }
 
 /// Records that an append failed after it had started. The result keeps any offset that it already has.
 fn failed_later(
     context: &RequestContext,
     topic: Option<&Arc<Topic>>,
-    answer: &mut PartitionProduceResponse,
+    response: &mut PartitionProduceResponse,
     error: &AppendError,
 ) {
     let error = error.response_error();
-    answer.error_code = error.code();
-    name_leader(context, topic, error, answer);
+    response.error_code = error.code();
+    name_leader(context, topic, error, response);
 }
 
 /// Adds the current leader for a client that sent the batch to the wrong broker.
@@ -290,18 +291,21 @@ fn name_leader(
     context: &RequestContext,
     topic: Option<&Arc<Topic>>,
     error: ResponseError,
-    answer: &mut PartitionProduceResponse,
+    response: &mut PartitionProduceResponse,
 ) {
     if context.version >= CURRENT_LEADER_SINCE && error == ResponseError::NotLeaderOrFollower {
-        let Leader { id, epoch } = leader_of(&context.broker, topic, answer.index);
-        answer.current_leader = LeaderIdAndEpoch::default().with_leader_id(id).with_leader_epoch(epoch);
+        let Leader { id, epoch } = leader_of(&context.broker, topic, response.index);
+        response.current_leader = LeaderIdAndEpoch::default().with_leader_id(id).with_leader_epoch(epoch);
     }
 }
 
-fn response(context: &RequestContext, answers: Vec<TopicProduceResponse>) -> ProduceResponse {
-    let endpoints = endpoints(context, &answers);
+fn response(context: &RequestContext, responses: Vec<TopicProduceResponse>) -> ProduceResponse {
+    let endpoints = endpoints(context, &responses);
     let throttle_ms = context.throttle_ms(QuotaKind::Produce).max(context.throttle_ms(QuotaKind::RequestTime));
-    ProduceResponse::default().with_responses(answers).with_throttle_time_ms(throttle_ms).with_node_endpoints(endpoints)
+    ProduceResponse::default()
+        .with_responses(responses)
+        .with_throttle_time_ms(throttle_ms)
+        .with_node_endpoints(endpoints)
 }
 
 /// The state of a request while its batches are appended.
@@ -309,7 +313,7 @@ struct Work<'a> {
     context: &'a RequestContext,
     options: Result<AppendOptions, ResponseError>,
     verified: Verifications,
-    answers: Vec<TopicProduceResponse>,
+    responses: Vec<TopicProduceResponse>,
     waits: Vec<Wait>,
 }
 
@@ -334,17 +338,17 @@ impl Work<'_> {
             };
             partitions.push(match appended {
                 Ok(append) => {
-                    let mut answer = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
+                    let mut response = PartitionProduceResponse::default().with_index(index).with_base_offset(-1);
                     if let Some(placed) = append.placed() {
-                        place_in(&mut answer, placed);
+                        place_in(&mut response, placed);
                     }
                     if append.is_waiting() {
-                        let place = (self.answers.len(), partitions.len());
+                        let place = (self.responses.len(), partitions.len());
                         self.waits.push(Wait { place, topic: topic.cloned(), batch, append });
                     } else if let Some(batch) = batch {
                         unacknowledged.end(batch, None);
                     }
-                    answer
+                    response
                 }
                 Err(failure) => {
                     if let Some(batch) = batch {
@@ -354,11 +358,11 @@ impl Work<'_> {
                 }
             });
         }
-        let answer = TopicProduceResponse::default().with_partition_responses(partitions);
+        let response = TopicProduceResponse::default().with_partition_responses(partitions);
         // The name is copied, because a slice would keep the frame's buffer from being reused until the response is
         // sent.
         let name = || TopicName(StrBytes::from_string(data.name.to_string()));
-        self.answers.push(if by_id { answer.with_topic_id(data.topic_id) } else { answer.with_name(name()) });
+        self.responses.push(if by_id { response.with_topic_id(data.topic_id) } else { response.with_name(name()) });
     }
 
     /// The producer id, epoch and sequence of a batch, or `None` for acks=0.
@@ -397,18 +401,18 @@ impl Work<'_> {
 
     /// Builds an error result with the details that this version supports.
     fn failed(&self, topic: Option<&Arc<Topic>>, index: i32, failure: Failure) -> PartitionProduceResponse {
-        let mut answer = PartitionProduceResponse::default()
+        let mut response = PartitionProduceResponse::default()
             .with_index(index)
             .with_error_code(failure.error.code())
             .with_base_offset(-1)
             .with_log_start_offset(failure.log_start_offset);
         let version = self.context.version;
         if version >= RECORD_ERRORS_SINCE {
-            answer.error_message = failure.message.map(StrBytes::from_string);
-            answer.record_errors = by_record(failure.records);
+            response.error_message = failure.message.map(StrBytes::from_string);
+            response.record_errors = by_record(failure.records);
         }
-        name_leader(self.context, topic, failure.error, &mut answer);
-        answer
+        name_leader(self.context, topic, failure.error, &mut response);
+        response
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     controller::VoterKey,
@@ -23,11 +23,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: RemoveRaftVoterRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: RemoveRaftVoterRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         let response =
             RemoveRaftVoterResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (context, controller) = (context.clone(), context.broker.controller.clone());
     let voter = VoterKey {
@@ -35,7 +35,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: RemoveRaftVoterR
         broker_id: request.voter_id,
         directory_id: request.voter_directory_id,
     };
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let outcome = controller.remove_voter(&voter).await;
         match outcome.inspect(|()| context.audit("voter removed", voter.broker_id)) {
             Ok(()) => RemoveRaftVoterResponse::default().with_error_code(NONE).with_error_message(None),

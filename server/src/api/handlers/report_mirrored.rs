@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::Handling,
+        reply::HandlerAction,
     },
     metadata::Operation,
 };
@@ -19,13 +19,13 @@ use crate::{
 pub(in crate::api) static REQUEST: Shape = ReportMirroredRequest::SHAPE;
 
 /// Responds when the controller has committed the offsets.
-pub(in crate::api) fn handle(context: &RequestContext, request: ReportMirroredRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: ReportMirroredRequest) -> HandlerAction {
     let controller = context.broker.controller.clone();
     let allowed = match controller.image().topic_by_id(request.topic_id) {
         Some(topic) => context.authorize_topic(Operation::Alter, &topic.name),
         None => Err(ResponseError::UnknownTopicId),
     };
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         if let Err(error) = allowed {
             return ReportMirroredResponse { error_code: error.code() };
         }

@@ -6,13 +6,13 @@ use kafka_protocol::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{context::RequestContext, reply::Handling, topic::text};
+use crate::api::{context::RequestContext, reply::HandlerAction, topic::text};
 
 pub(in crate::api) static REQUEST: Shape = Shape { flexible_since: 2, fields: &[field("auth_bytes", Kind::Bytes)] };
 
-pub(in crate::api) fn handle(context: &RequestContext, _request: SaslAuthenticateRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, _request: SaslAuthenticateRequest) -> HandlerAction {
     let response = SaslAuthenticateResponse::default()
         .with_error_code(ResponseError::IllegalSaslState.code())
         .with_error_message(Some(text("The connection is already authenticated, or its listener does not use SASL.")));
-    Handling::ready(&response, context.version)
+    HandlerAction::ready(&response, context.version)
 }

@@ -6,12 +6,12 @@ use kafka_protocol::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use crate::api::{context::RequestContext, reply::Handling};
+use crate::api::{context::RequestContext, reply::HandlerAction};
 
 pub(in crate::api) static REQUEST: Shape =
     Shape { flexible_since: i16::MAX, fields: &[field("mechanism", Kind::String)] };
 
-pub(in crate::api) fn handle(context: &RequestContext, _request: SaslHandshakeRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, _request: SaslHandshakeRequest) -> HandlerAction {
     let response = SaslHandshakeResponse::default().with_error_code(ResponseError::IllegalSaslState.code());
-    Handling::ready(&response, context.version)
+    HandlerAction::ready(&response, context.version)
 }

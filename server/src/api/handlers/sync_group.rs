@@ -11,7 +11,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     group::{GroupError, SyncGroup, SyncResponse},
     metadata::Operation,
@@ -33,21 +33,21 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 /// The first version that must name the protocol.
 const PROTOCOL_SINCE: i16 = 5;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: SyncGroupRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: SyncGroupRequest) -> HandlerAction {
     let version = context.version;
     let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
     if version >= PROTOCOL_SINCE && !names_protocol {
-        return Handling::ready(&refused(GroupError::InconsistentGroupProtocol), version);
+        return HandlerAction::ready(&refused(GroupError::InconsistentGroupProtocol), version);
     }
     if let Err(denial) = context.authorize_group(Operation::Read, &request.group_id) {
         let response = SyncGroupResponse::default().with_error_code(denial.code());
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     if request.group_id.is_empty() {
-        return Handling::ready(&refused(GroupError::InvalidGroupId), version);
+        return HandlerAction::ready(&refused(GroupError::InvalidGroupId), version);
     }
     let (groups, sync) = (context.broker.groups.clone(), sync_group(request));
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         Reply::encode(&groups.sync(sync).await.map_or_else(refused, synced), version)
     }))
 }

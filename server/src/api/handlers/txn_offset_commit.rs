@@ -20,7 +20,7 @@ use crate::{
         context::{BrokerServices, RequestContext},
         error_code::ErrorCode,
         group_topics::{GroupTopics, RequestedTopic, TopicResult},
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
         txn_partitions::{TxnProtocol, Writer, offsets_partition, verify_or_add},
     },
     group::{CommitOffsets, GroupError, OffsetsTransaction, PartitionCommit, TopicCommit},
@@ -64,7 +64,7 @@ const ABORTABLE_SINCE: i16 = 4;
 /// The first version whose partition is added by the broker.
 const ADDING_SINCE: i16 = 5;
 
-pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitRequest) -> HandlerAction {
     let authorized = context.authorize_transaction(Operation::Write, &request.transactional_id);
     let authorized = authorized.and_then(|()| context.authorize_group(Operation::Read, &request.group_id));
     let version = context.version;
@@ -77,7 +77,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
     let sorted = GroupTopics::sort(context, authorized, requested.collect(), index);
     let (topics, pending) = sorted.ask(index);
     if topics.is_empty() {
-        return Handling::ready(&answer(pending.answered(Ok(Vec::new()))), version);
+        return HandlerAction::ready(&response(pending.answered(Ok(Vec::new()))), version);
     }
     let producer = ProducerIdentity { id: request.producer_id.0, epoch: request.producer_epoch };
     let protocol = TxnProtocol::of(version, ABORTABLE_SINCE, ADDING_SINCE);
@@ -85,7 +85,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
     let mut commit = CommitOffsets {
         group_id: request.group_id.to_string(),
         generation_id: request.generation_id,
-        speaks_member_epochs: true,
+        supports_member_epochs: true,
         member_id: request.member_id.to_string(),
         group_instance_id: request.group_instance_id.map(|id| id.to_string()),
         retention_time_ms: None,
@@ -93,7 +93,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
         transaction: None,
     };
     let broker = context.broker.clone();
-    Handling::Exclusive(Box::pin(async move {
+    HandlerAction::Exclusive(Box::pin(async move {
         let outcome = match verified(&broker, &writer, &commit.group_id, version).await {
             Ok(verified) => {
                 let (producer_id, producer_epoch) = (producer.id, producer.epoch);
@@ -102,7 +102,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: TxnOffsetCommitR
             }
             Err(code) => Err(code),
         };
-        Reply::encode(&answer(pending.answered(outcome)), version)
+        Reply::encode(&response(pending.answered(outcome)), version)
     }))
 }
 
@@ -166,7 +166,7 @@ fn code(error: GroupError, version: i16) -> i16 {
     mapped.error_code()
 }
 
-fn answer(topics: Vec<TopicResult>) -> TxnOffsetCommitResponse {
+fn response(topics: Vec<TopicResult>) -> TxnOffsetCommitResponse {
     let topics = topics.into_iter().map(|TopicResult { name, partitions, .. }| {
         let partitions = partitions.into_iter().map(|(partition, code)| {
             TxnOffsetCommitResponsePartition::default().with_partition_index(partition).with_error_code(code)

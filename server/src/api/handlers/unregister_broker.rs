@@ -7,7 +7,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     metadata::Operation,
@@ -15,14 +15,14 @@ use crate::{
 
 pub(in crate::api) static REQUEST: Shape = Shape { flexible_since: 0, fields: &[field("broker_id", Kind::Int32)] };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         let response =
             UnregisterBrokerResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (context, controller) = (context.clone(), context.broker.controller.clone());
-    Handling::decided(context.version, async move {
+    HandlerAction::decided(context.version, async move {
         let outcome = controller.unregister_broker(request.broker_id.0).await;
         match outcome.inspect(|()| context.audit("broker unregistered", request.broker_id.0)) {
             Ok(()) => UnregisterBrokerResponse::default().with_error_code(NONE),

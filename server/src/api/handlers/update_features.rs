@@ -10,7 +10,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
-        reply::Handling,
+        reply::HandlerAction,
         topic::text,
     },
     controller::{FeatureUpdate, UpgradeType},
@@ -35,16 +35,16 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> HandlerAction {
     if let Err(denial) = context.authorize_cluster(Operation::Alter) {
         let response =
             UpdateFeaturesResponse::default().with_error_code(denial.code()).with_error_message(denial_text(denial));
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
     let (context, version) = (context.clone(), context.version);
-    Handling::decided(version, async move {
+    HandlerAction::decided(version, async move {
         let updates: Vec<_> = request.feature_updates.iter().map(update).collect();
-        let answer = UpdateFeaturesResponse::default();
+        let response = UpdateFeaturesResponse::default();
         let outcome = context.broker.controller.update_features(&updates, request.validate_only).await;
         if outcome.is_ok() && !request.validate_only {
             for FeatureUpdate { name, level, .. } in &updates {
@@ -52,9 +52,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
             }
         }
         match outcome {
-            Err(error) => answer.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string()))),
+            Err(error) => {
+                response.with_error_code(error.error_code()).with_error_message(Some(text(&error.to_string())))
+            }
             // From version 2, the response has one result for the whole request.
-            Ok(()) if version >= 2 => answer.with_error_code(NONE).with_error_message(None),
+            Ok(()) if version >= 2 => response.with_error_code(NONE).with_error_message(None),
             Ok(()) => {
                 let results = request.feature_updates.into_iter().map(|update| {
                     UpdatableFeatureResult::default()
@@ -62,7 +64,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
                         .with_error_code(NONE)
                         .with_error_message(None)
                 });
-                answer.with_error_code(NONE).with_error_message(None).with_results(results.collect())
+                response.with_error_code(NONE).with_error_message(None).with_results(results.collect())
             }
         }
     })

@@ -32,7 +32,7 @@ use crate::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
         partition_lookup::partition_of,
-        reply::{Handling, Reply},
+        reply::{HandlerAction, Reply},
     },
     group::{GroupError, OFFSETS_TOPIC},
     metadata::{Image, Operation},
@@ -75,7 +75,7 @@ fn version_of(marker: &WritableTxnMarker) -> TransactionVersion {
 const COMMIT_WAIT: Duration = Duration::from_secs(30);
 
 /// Appends immediately, and responds when all markers are committed or have timed out.
-pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> Handling {
+pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersRequest) -> HandlerAction {
     let lacks_producer = |marker: &WritableTxnMarker| marker.producer_id.0 < 0 || marker.producer_epoch < 0;
     let image = context.broker.controller.image();
     let denial = match context.may_on_cluster(Operation::ClusterAction) {
@@ -83,13 +83,13 @@ pub(in crate::api) fn handle(context: &RequestContext, request: WriteTxnMarkersR
         false => context.authorize_cluster(Operation::Alter).err(),
     };
     let refusal = denial.or(request.markers.iter().any(lacks_producer).then_some(ResponseError::UnknownServerError));
-    let mut work = Work { context, image: &image, refusal, answers: Vec::new(), waits: Vec::new() };
+    let mut work = Work { context, image: &image, refusal, responses: Vec::new(), waits: Vec::new() };
     request.markers.into_iter().for_each(|marker| work.write(marker));
-    let (response, waits) = (WriteTxnMarkersResponse::default().with_markers(work.answers), work.waits);
+    let (response, waits) = (WriteTxnMarkersResponse::default().with_markers(work.responses), work.waits);
     if waits.is_empty() {
-        return Handling::ready(&response, context.version);
+        return HandlerAction::ready(&response, context.version);
     }
-    Handling::Exclusive(Box::pin(answered(context.version, response, waits)))
+    HandlerAction::Exclusive(Box::pin(answered(context.version, response, waits)))
 }
 
 /// An uncommitted marker, with the indexes of its marker, topic and partition in the response.
@@ -111,8 +111,8 @@ async fn answered(version: i16, mut response: WriteTxnMarkersResponse, waits: Ve
         };
         let topics = response.markers.get_mut(marker).map(|marker| &mut marker.topics);
         let topic = topics.and_then(|topics| topics.get_mut(topic));
-        if let Some(answer) = topic.and_then(|topic| topic.partitions.get_mut(partition)) {
-            answer.error_code = code;
+        if let Some(result) = topic.and_then(|topic| topic.partitions.get_mut(partition)) {
+            result.error_code = code;
         }
     }
     Reply::encode(&response, version)
@@ -123,7 +123,7 @@ struct Work<'a> {
     image: &'a Image,
     /// The error for all partitions, if the request is denied or a marker has no valid producer.
     refusal: Option<ResponseError>,
-    answers: Vec<WritableTxnMarkerResult>,
+    responses: Vec<WritableTxnMarkerResult>,
     waits: Vec<Wait>,
 }
 
@@ -157,16 +157,16 @@ impl Work<'_> {
                 let appended = self.append(&topic_result.name, index, &batch, &options);
                 let code = appended.as_ref().map_or_else(|error| error.code(), |_| NONE);
                 if let Ok(written) = appended {
-                    let place = (self.answers.len(), place, topic_result.partitions.len());
+                    let place = (self.responses.len(), place, topic_result.partitions.len());
                     self.waits.push(Wait { place, written });
                 }
-                let answer = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
-                topic_result.partitions.push(answer.with_error_code(code));
+                let response = WritableTxnMarkerPartitionResult::default().with_partition_index(index);
+                topic_result.partitions.push(response.with_error_code(code));
             }
         }
         if !topics.is_empty() {
-            let answer = WritableTxnMarkerResult::default().with_producer_id(marker.producer_id);
-            self.answers.push(answer.with_topics(topics));
+            let response = WritableTxnMarkerResult::default().with_producer_id(marker.producer_id);
+            self.responses.push(response.with_topics(topics));
         }
     }
 

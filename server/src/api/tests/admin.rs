@@ -23,9 +23,9 @@ fn new_topic(topic: &'static str, partitions: i32) -> CreatableTopic {
 
 async fn create(client: &Client, topic: &'static str, partitions: i32) -> Uuid {
     let request = CreateTopicsRequest::default().with_topics(vec![new_topic(topic, partitions)]);
-    let made = client.ask(7, request).await.topics.remove(0);
-    assert_eq!(made.error_code, 0, "{:?}", made.error_message);
-    made.topic_id
+    let created = client.ask(7, request).await.topics.remove(0);
+    assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+    created.topic_id
 }
 
 fn by_name(names: &[&'static str]) -> MetadataRequest {
@@ -49,13 +49,14 @@ async fn api_versions_reports_the_table_and_checks_the_clients_name() {
         let number = StrBytes::from_static_str(if version >= 3 { "1.0" } else { "" });
         let request =
             ApiVersionsRequest::default().with_client_software_name(name).with_client_software_version(number);
-        let answer = client.ask(version, request).await;
-        let metadata = answer.api_keys.iter().find(|api| api.api_key == 3).unwrap();
-        assert_eq!((answer.error_code, metadata.min_version, metadata.max_version), (0, 0, 13));
-        let levels = answer.finalized_features.iter().map(|feature| (feature.name.as_str(), feature.max_version_level));
+        let response = client.ask(version, request).await;
+        let metadata = response.api_keys.iter().find(|api| api.api_key == 3).unwrap();
+        assert_eq!((response.error_code, metadata.min_version, metadata.max_version), (0, 0, 13));
+        let levels =
+            response.finalized_features.iter().map(|feature| (feature.name.as_str(), feature.max_version_level));
         let newest = [("group.version", 1), ("metadata.version", 30), ("transaction.version", 2)];
         assert_eq!(levels.collect::<Vec<_>>(), if version >= 3 { newest.to_vec() } else { Vec::new() });
-        assert_eq!(answer.finalized_features_epoch >= 0, version >= 3);
+        assert_eq!(response.finalized_features_epoch >= 0, version >= 3);
     }
     let odd = ApiVersionsRequest::default().with_client_software_name("-odd-".into());
     assert_eq!(client.ask(3, odd).await.error_code, code(InvalidRequest));
@@ -66,17 +67,17 @@ async fn metadata_reports_brokers_under_the_listeners_address() {
     let client = Client::new(ApiConfig::default()).await;
     let id = create(&client, "t", 3).await;
     for version in 0..=13 {
-        let answer = client.ask(version, by_name(&["t"])).await;
-        let broker = &answer.brokers[0];
+        let response = client.ask(version, by_name(&["t"])).await;
+        let broker = &response.brokers[0];
         assert_eq!((&*broker.host, broker.port, broker.node_id.0), ("listener.test", 9, 1), "v{version}");
-        let topic = &answer.topics[0];
+        let topic = &response.topics[0];
         assert_eq!((topic.error_code, topic.partitions.len()), (0, 3), "v{version}");
         let partition = &topic.partitions[2];
         assert_eq!((partition.error_code, partition.leader_id.0, partition.partition_index), (0, 1, 2));
         assert_eq!(partition.replica_nodes, partition.isr_nodes);
         assert!(version < 7 || partition.leader_epoch >= 0, "v{version}");
         assert!(version < 10 || topic.topic_id == id, "v{version}");
-        assert!(version < 2 || answer.cluster_id.as_deref() == Some("test-cluster"), "v{version}");
+        assert!(version < 2 || response.cluster_id.as_deref() == Some("test-cluster"), "v{version}");
         assert_eq!(topic.topic_authorized_operations, i32::MIN);
     }
     let requested = by_name(&["t"]).with_include_topic_authorized_operations(true);
@@ -90,25 +91,25 @@ async fn metadata_knows_all_none_unknown_and_ids() {
     let client = Client::new(ApiConfig { auto_create_topics: false, ..ApiConfig::default() }).await;
     let id = create(&client, "a", 1).await;
     create(&client, "b", 1).await;
-    let count = |answer: MetadataResponse| answer.topics.len();
+    let count = |response: MetadataResponse| response.topics.len();
     assert_eq!(count(client.ask(0, by_name(&[])).await), 2, "in version 0, an empty list means all topics");
     assert_eq!(count(client.ask(1, by_name(&[])).await), 0, "an empty list means no topics");
     assert_eq!(count(client.ask(1, MetadataRequest::default().with_topics(None)).await), 2, "null means all topics");
-    let answer = client.ask(1, by_name(&["b", "nope", "b", "no/pe"])).await;
+    let response = client.ask(1, by_name(&["b", "nope", "b", "no/pe"])).await;
     let expected = [("b", 0), ("nope", code(UnknownTopicOrPartition)), ("no/pe", code(InvalidTopicException))];
-    assert_eq!(errors(&answer.topics), expected.map(|(name, error)| (name.to_owned(), error)));
+    assert_eq!(errors(&response.topics), expected.map(|(name, error)| (name.to_owned(), error)));
     let ids = |ids: &[Uuid]| {
         let topics = ids.iter().map(|id| MetadataRequestTopic::default().with_topic_id(*id).with_name(None)).collect();
         MetadataRequest::default().with_topics(Some(topics))
     };
-    let answer = client.ask(12, ids(&[id, Uuid::from_u128(9)])).await;
-    assert_eq!((answer.topics[1].name.as_deref().map(|name| &**name), answer.topics[1].error_code), (Some("a"), 0));
-    let unknown = &answer.topics[0];
+    let response = client.ask(12, ids(&[id, Uuid::from_u128(9)])).await;
+    assert_eq!((response.topics[1].name.as_deref().map(|name| &**name), response.topics[1].error_code), (Some("a"), 0));
+    let unknown = &response.topics[0];
     assert_eq!((&unknown.name, unknown.error_code), (&None, code(UnknownTopicId)));
     for version in [10, 11] {
-        let answer = client.ask(version, ids(&[id])).await;
-        assert_eq!(errors(&answer.topics), [(String::new(), code(InvalidRequest))], "v{version}");
-        assert!(answer.brokers.is_empty());
+        let response = client.ask(version, ids(&[id])).await;
+        assert_eq!(errors(&response.topics), [(String::new(), code(InvalidRequest))], "v{version}");
+        assert!(response.brokers.is_empty());
     }
 }
 
@@ -125,9 +126,9 @@ async fn metadata_creates_topics_only_if_client_and_broker_allow_it() {
         unknown,
         "the next response includes the topic"
     );
-    let answer = client.ask(9, by_name(&["auto", "b/d"])).await;
-    assert_eq!(errors(&answer.topics), [("auto".into(), 0), ("b/d".into(), code(InvalidTopicException))]);
-    assert_eq!(answer.topics[0].partitions.len(), 2, "num.partitions");
+    let response = client.ask(9, by_name(&["auto", "b/d"])).await;
+    assert_eq!(errors(&response.topics), [("auto".into(), 0), ("b/d".into(), code(InvalidTopicException))]);
+    assert_eq!(response.topics[0].partitions.len(), 2, "num.partitions");
     let off = Client::new(ApiConfig { auto_create_topics: false, ..ApiConfig::default() }).await;
     for _ in 0..2 {
         assert_eq!(off.ask(9, by_name(&["auto"])).await.topics[0].error_code, unknown);
@@ -142,9 +143,9 @@ async fn topics_are_created_described_and_deleted() {
     let request = CreateTopicsRequest::default().with_topics(vec![topic]);
     let dry = client.ask(7, request.clone().with_validate_only(true)).await.topics.remove(0);
     assert_eq!((dry.error_code, dry.num_partitions), (0, 2));
-    let made = client.ask(7, request.clone()).await.topics.remove(0);
-    assert_eq!((made.error_code, made.num_partitions, made.replication_factor), (0, 2, 1));
-    let configs = made.configs.unwrap();
+    let created = client.ask(7, request.clone()).await.topics.remove(0);
+    assert_eq!((created.error_code, created.num_partitions, created.replication_factor), (0, 2, 1));
+    let configs = created.configs.unwrap();
     let config = configs.iter().find(|config| &*config.name == "retention.ms").unwrap();
     assert_eq!((config.value.as_deref(), config.config_source), (Some("1000"), 1));
     for version in 2..=7 {
@@ -156,8 +157,8 @@ async fn topics_are_created_described_and_deleted() {
         assert_eq!(client.ask(version, unknown).await.responses[0].error_code, code(UnknownTopicOrPartition));
     }
     let by_id = |id| DeleteTopicState::default().with_name(None).with_topic_id(id);
-    let both = DeleteTopicState::default().with_name(Some(name("t"))).with_topic_id(made.topic_id);
-    let request = DeleteTopicsRequest::default().with_topics(vec![both, by_id(Uuid::nil()), by_id(made.topic_id)]);
+    let both = DeleteTopicState::default().with_name(Some(name("t"))).with_topic_id(created.topic_id);
+    let request = DeleteTopicsRequest::default().with_topics(vec![both, by_id(Uuid::nil()), by_id(created.topic_id)]);
     let gone = client.ask(6, request.clone()).await.responses;
     assert_eq!((gone[0].error_code, gone[1].error_code), (code(InvalidRequest), code(InvalidRequest)));
     assert_eq!((gone[2].error_code, gone[2].name.as_deref().map(|name| &**name)), (0, Some("t")));
@@ -227,8 +228,8 @@ async fn configs_are_described_changed_and_replaced() {
     }
     let read = |keys: Vec<&'static str>| topic_configs(Some(keys.into_iter().map(StrBytes::from_static_str).collect()));
     for version in 1..=4 {
-        let answer = client.ask(version, read(vec!["cleanup.policy", "retention.ms"])).await.results.remove(0);
-        let found: Vec<_> = answer
+        let response = client.ask(version, read(vec!["cleanup.policy", "retention.ms"])).await.results.remove(0);
+        let found: Vec<_> = response
             .configs
             .iter()
             .map(|config| (&*config.name, config.value.as_deref(), config.config_source))
@@ -239,7 +240,7 @@ async fn configs_are_described_changed_and_replaced() {
             "v{version}"
         );
         let synonyms: Vec<_> =
-            answer.configs[0].synonyms.iter().map(|synonym| (&*synonym.name, synonym.source)).collect();
+            response.configs[0].synonyms.iter().map(|synonym| (&*synonym.name, synonym.source)).collect();
         assert_eq!(synonyms, [("cleanup.policy", 1), ("log.cleanup.policy", 5)]);
     }
     let kept =
@@ -252,8 +253,8 @@ async fn configs_are_described_changed_and_replaced() {
         let replaced = client.ask(version, AlterConfigsRequest::default().with_resources(vec![resource.clone()])).await;
         assert_eq!(replaced.responses[0].error_code, 0);
     }
-    let answer = client.ask(4, read(vec!["retention.ms", "segment.ms"])).await.results.remove(0);
-    let found: Vec<_> = answer.configs.iter().map(|config| (config.value.as_deref(), config.config_source)).collect();
+    let response = client.ask(4, read(vec!["retention.ms", "segment.ms"])).await.results.remove(0);
+    let found: Vec<_> = response.configs.iter().map(|config| (config.value.as_deref(), config.config_source)).collect();
     assert_eq!(found, [(Some("604800000"), 5), (Some("7"), 1)], "omitted settings return to their defaults");
 }
 
@@ -279,10 +280,10 @@ async fn brokers_show_every_key_and_refuse_others_ids() {
         (2, "/", InvalidTopicException),
     ];
     for (kind, name, error) in cases {
-        let answer = client.ask(4, ask(kind, name)).await.results.remove(0);
-        assert_eq!((answer.error_code, answer.configs.len()), (error.code(), 0), "{kind} {name}");
+        let response = client.ask(4, ask(kind, name)).await.results.remove(0);
+        assert_eq!((response.error_code, response.configs.len()), (error.code(), 0), "{kind} {name}");
         // Kafka sends no message for an unknown topic.
-        assert_eq!(answer.error_message.is_some_and(|message| message.is_empty()), name == "no");
+        assert_eq!(response.error_message.is_some_and(|message| message.is_empty()), name == "no");
     }
 }
 
@@ -291,13 +292,13 @@ async fn describe_cluster_knows_endpoint_types() {
     let client = Client::new(ApiConfig::default()).await;
     for version in 0..=2 {
         let requested = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
-        let answer = client.ask(version, requested).await;
-        assert_eq!((answer.error_code, &*answer.cluster_id, answer.controller_id.0), (0, "test-cluster", 1));
-        assert_eq!((&*answer.brokers[0].host, answer.cluster_authorized_operations), ("listener.test", 8096));
+        let response = client.ask(version, requested).await;
+        assert_eq!((response.error_code, &*response.cluster_id, response.controller_id.0), (0, "test-cluster", 1));
+        assert_eq!((&*response.brokers[0].host, response.cluster_authorized_operations), ("listener.test", 8096));
     }
     for (kind, error) in [(2, MismatchedEndpointType), (7, UnsupportedEndpointType)] {
-        let answer = client.ask(2, DescribeClusterRequest::default().with_endpoint_type(kind)).await;
-        assert_eq!(answer.error_code, error.code());
+        let response = client.ask(2, DescribeClusterRequest::default().with_endpoint_type(kind)).await;
+        assert_eq!(response.error_code, error.code());
     }
 }
 
@@ -310,8 +311,8 @@ async fn topic_partitions_come_page_by_page() {
     let mut request = DescribeTopicPartitionsRequest::default().with_response_partition_limit(2);
     let mut pages = Vec::new();
     loop {
-        let answer = client.ask(0, request.clone()).await;
-        let page: Vec<_> = answer
+        let response = client.ask(0, request.clone()).await;
+        let page: Vec<_> = response
             .topics
             .iter()
             .flat_map(|topic| {
@@ -322,7 +323,7 @@ async fn topic_partitions_come_page_by_page() {
             })
             .collect();
         pages.push(page);
-        let Some(next) = answer.next_cursor else { break };
+        let Some(next) = response.next_cursor else { break };
         request.cursor = Some(
             describe_topic_partitions_request::Cursor::default()
                 .with_topic_name(next.topic_name)
@@ -339,12 +340,12 @@ async fn topic_partitions_come_page_by_page() {
             names.iter().map(|topic| describe_topic_partitions_request::TopicRequest::default().with_name(name(topic)));
         DescribeTopicPartitionsRequest::default().with_topics(topics.collect()).with_response_partition_limit(100)
     };
-    let answer = client.ask(0, requested(&["nope", "b"])).await;
-    let found: Vec<_> = answer.topics.iter().map(|topic| (topic.error_code, topic.partitions.len())).collect();
+    let response = client.ask(0, requested(&["nope", "b"])).await;
+    let found: Vec<_> = response.topics.iter().map(|topic| (topic.error_code, topic.partitions.len())).collect();
     assert_eq!(found, [(0, 2), (code(UnknownTopicOrPartition), 0)]);
     let cursor = describe_topic_partitions_request::Cursor::default().with_partition_index(-1);
-    let answer = client.ask(0, requested(&["b"]).with_cursor(Some(cursor))).await;
-    assert_eq!(answer.topics[0].error_code, code(InvalidRequest));
+    let response = client.ask(0, requested(&["b"]).with_cursor(Some(cursor))).await;
+    assert_eq!(response.topics[0].error_code, code(InvalidRequest));
 }
 
 #[tokio::test]
@@ -356,10 +357,10 @@ async fn producer_ids_rise_and_transactional_ids_need_their_coordinator() {
             .with_transactional_id(None)
             .with_producer_id((-1).into())
             .with_producer_epoch(-1);
-        let answer = client.ask(version, plain).await;
-        assert_eq!((answer.error_code, answer.producer_epoch), (0, 0));
-        assert!(answer.producer_id.0 > last);
-        last = answer.producer_id.0;
+        let response = client.ask(version, plain).await;
+        assert_eq!((response.error_code, response.producer_epoch), (0, 0));
+        assert!(response.producer_id.0 > last);
+        last = response.producer_id.0;
     }
     let transactional = |id: &'static str, timeout_ms| {
         InitProducerIdRequest::default()
@@ -375,8 +376,8 @@ async fn producer_ids_rise_and_transactional_ids_need_their_coordinator() {
         ("t", 900_000, NotCoordinator),
     ];
     for (id, timeout_ms, error) in cases {
-        let answer = client.ask(4, transactional(id, timeout_ms)).await;
-        assert_eq!((answer.error_code, answer.producer_id.0, answer.producer_epoch), (error.code(), -1, -1));
+        let response = client.ask(4, transactional(id, timeout_ms)).await;
+        assert_eq!((response.error_code, response.producer_id.0, response.producer_epoch), (error.code(), -1, -1));
     }
     let half =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(5.into()).with_producer_epoch(-1);

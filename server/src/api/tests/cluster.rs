@@ -12,11 +12,11 @@ use kafka_protocol::{
     },
 };
 
-use super::{super::answer_forwarded, *};
+use super::{super::handle_forwarded, *};
 use crate::{
     controller::{
-        Answer, Heartbeat, Leadership, MessageKind, Order, OrderAnswer, PeerCallFuture, Peers, Registration,
-        Request as ControllerRequest, Role,
+        ControllerReply, Heartbeat, LeaderRequest, LeaderResponse, Leadership, MessageKind, PeerCallFuture, Peers,
+        Registration, Request as ControllerRequest, Role,
     },
     metadata::{Endpoint, first_replicas},
 };
@@ -31,7 +31,7 @@ impl Forward for Reach {
         let broker = self.0.lock().unwrap().get(&to).cloned();
         Box::pin(async move {
             let broker = broker.ok_or(ForwardError::Unreachable("cut off".into()))?;
-            answer_forwarded(&broker, 2, frame).await
+            handle_forwarded(&broker, 2, frame).await
         })
     }
 }
@@ -41,8 +41,8 @@ struct AcceptingLeaders;
 
 impl Peers for AcceptingLeaders {
     fn call(&self, _: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
-        let order = Order::decode(&message).map_err(|error| error.to_string());
-        Box::pin(async move { order.map(|_| OrderAnswer::Done.encode()) })
+        let order = LeaderRequest::decode(&message).map_err(|error| error.to_string());
+        Box::pin(async move { order.map(|_| LeaderResponse::Done.encode()) })
     }
 }
 
@@ -57,8 +57,9 @@ impl Pair {
     async fn new() -> Self {
         let (log, reach) = (Memory::default(), Reach::default());
         let brokers = [1, 2].map(|id| {
-            let broker =
-                broker_over(id, log.clone(), ApiConfig::default(), |made| made.in_cluster(Box::new(AcceptingLeaders)));
+            let broker = broker_over(id, log.clone(), ApiConfig::default(), |created| {
+                created.in_cluster(Box::new(AcceptingLeaders))
+            });
             Arc::new(BrokerServices { forward: Some(Arc::new(reach.clone())), ..broker })
         });
         reach.0.lock().unwrap().insert(1, brokers[0].clone());
@@ -76,7 +77,10 @@ impl Pair {
                 raft: endpoint(9093),
                 rack: Some(format!("r{id}")),
             };
-            assert_eq!(pair.say(&ControllerRequest::Register(registration)).await, Answer::Done);
+            assert_eq!(
+                pair.send_to_controller(&ControllerRequest::Register(registration)).await,
+                ControllerReply::Done
+            );
             pair.beat(id, false).await;
         }
         pair.beat(3, true).await;
@@ -93,17 +97,17 @@ impl Pair {
         }
     }
 
-    async fn say(&self, said: &ControllerRequest) -> Answer {
-        let answer = self.brokers[0].controller.serve(said.broker_id(), &said.encode()).await;
-        Answer::decode(&answer).unwrap()
+    async fn send_to_controller(&self, message: &ControllerRequest) -> ControllerReply {
+        let response = self.brokers[0].controller.serve(message.broker_id(), &message.encode()).await;
+        ControllerReply::decode(&response).unwrap()
     }
 
     async fn beat(&self, broker_id: i32, wants_fence: bool) {
         let (incarnation, metadata_offset) = (incarnation(broker_id), 1000);
         let beat = Heartbeat { broker_id, incarnation, metadata_offset, wants_fence, wants_shutdown: false };
         assert_eq!(
-            self.say(&ControllerRequest::Heartbeat(beat)).await,
-            Answer::Heard { fenced: wants_fence, may_stop: false }
+            self.send_to_controller(&ControllerRequest::Heartbeat(beat)).await,
+            ControllerReply::Heartbeat { fenced: wants_fence, may_stop: false }
         );
     }
 
@@ -121,15 +125,20 @@ impl Pair {
 
     /// Topic `t` over brokers 1, 2 and 3, led by 2 in epoch 4, with 1 and 2 in sync.
     async fn replicated(&self) -> Uuid {
-        let made = self.client(1).ask(7, create(vec![assigned("t", &[1, 2, 3])])).await.topics.remove(0);
-        assert_eq!(made.error_code, 0, "{:?}", made.error_message);
+        let created = self.client(1).ask(7, create(vec![assigned("t", &[1, 2, 3])])).await.topics.remove(0);
+        assert_eq!(created.error_code, 0, "{:?}", created.error_message);
         let voters = first_replicas(&[1, 2, 3]);
-        let led =
-            Leadership { topic_id: made.topic_id, partition: 0, leader_epoch: 4, isr: vec![2, 1, 3], members: voters };
+        let led = Leadership {
+            topic_id: created.topic_id,
+            partition: 0,
+            leader_epoch: 4,
+            isr: vec![2, 1, 3],
+            members: voters,
+        };
         let report = ControllerRequest::Report { broker_id: 2, incarnation: incarnation(2), leaderships: vec![led] };
-        assert_eq!(self.say(&report).await, Answer::Done);
+        assert_eq!(self.send_to_controller(&report).await, ControllerReply::Done);
         self.follow();
-        made.topic_id
+        created.topic_id
     }
 }
 
@@ -186,7 +195,7 @@ async fn an_older_broker_gets_plain_requests_and_no_security_records() {
             pair.brokers[index].node_id,
             Memory::default(),
             ApiConfig { authorizer, ..ApiConfig::default() },
-            |made| made,
+            |created| created,
         );
         let controller = pair.brokers[index].controller.clone();
         Client::of(Arc::new(BrokerServices {
@@ -222,8 +231,8 @@ async fn any_broker_takes_admin_requests() {
     let topic = CreatableTopic::default().with_name(topic_name("t")).with_num_partitions(4).with_replication_factor(2);
     for version in 2..=7 {
         let topic = topic.clone().with_name(topic_name(&format!("t{version}")));
-        let made = other.ask(version, create(vec![topic])).await.topics.remove(0);
-        assert_eq!(made.error_code, 0, "v{version}: {:?}", made.error_message);
+        let created = other.ask(version, create(vec![topic])).await.topics.remove(0);
+        assert_eq!(created.error_code, 0, "v{version}: {:?}", created.error_message);
     }
     assert_eq!(pair.brokers[0].controller.image().topics().len(), 6);
     assert_eq!(pair.brokers[1].controller.image().topics().len(), 0, "its image follows the log");
@@ -242,7 +251,7 @@ async fn a_request_waits_for_a_controller_until_its_timeout() {
     let other = pair.client(2);
     let refused = other.ask(7, create(vec![assigned("t", &[1])])).await.topics.remove(0);
     assert_eq!(refused.error_code, NotController.code(), "the error uses the response type of its API");
-    let waiting = other.answer(frame(7, 77, &create(vec![assigned("t", &[1])])));
+    let waiting = other.response(frame(7, 77, &create(vec![assigned("t", &[1])])));
     let elected = async {
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
         pair.elect(Some(2));
@@ -261,8 +270,8 @@ async fn a_request_is_retried_when_the_controller_changes() {
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
         pair.reach.0.lock().unwrap().insert(1, pair.brokers[0].clone());
     };
-    let (made, ()) = tokio::join!(other.ask(7, request.clone()), back);
-    assert_eq!(made.topics[0].error_code, 0, "{:?}", made.topics[0].error_message);
+    let (created, ()) = tokio::join!(other.ask(7, request.clone()), back);
+    assert_eq!(created.topics[0].error_code, 0, "{:?}", created.topics[0].error_message);
     pair.brokers[0].controller.set_role(Role::Observer { leader: Some(3) });
     pair.reach.0.lock().unwrap().insert(3, pair.brokers[0].clone());
     let refused = other.ask(7, request).await.topics.remove(0);
@@ -272,14 +281,14 @@ async fn a_request_is_retried_when_the_controller_changes() {
 #[tokio::test]
 async fn only_controller_requests_can_be_forwarded() {
     let pair = Pair::new().await;
-    let forwarded = |frame| answer_forwarded(&pair.brokers[0], 2, frame);
+    let forwarded = |frame| handle_forwarded(&pair.brokers[0], 2, frame);
     let fetch = forwarded(frame(12, 1, &MetadataRequest::default())).await;
     assert!(matches!(fetch, Err(ForwardError::Refused(_))));
     let whole = frame(7, 1, &create(vec![assigned("t", &[1])]));
     for end in 0..whole.len() {
         assert!(matches!(forwarded(whole.slice(..end)).await, Err(ForwardError::Refused(_))), "cut at {end}");
     }
-    let observer = answer_forwarded(&pair.brokers[1], 1, whole).await;
+    let observer = handle_forwarded(&pair.brokers[1], 1, whole).await;
     assert_eq!(observer, Err(ForwardError::NotController { leader: Some(1) }));
 }
 
@@ -298,11 +307,11 @@ async fn metadata_reports_leaders_epochs_racks_and_offline_replicas() {
     let pair = Pair::new().await;
     pair.replicated().await;
     for version in 0..=13 {
-        let answer = pair.client(1).ask(version, metadata("t")).await;
-        let brokers: Vec<_> = answer.brokers.iter().map(|broker| (broker.node_id.0, &*broker.host)).collect();
+        let response = pair.client(1).ask(version, metadata("t")).await;
+        let brokers: Vec<_> = response.brokers.iter().map(|broker| (broker.node_id.0, &*broker.host)).collect();
         assert_eq!(brokers, [(1, "listener.test"), (2, "host2")], "v{version}: no fenced broker");
-        assert!(version < 1 || answer.brokers[1].rack.as_deref() == Some("r2"));
-        let partition = &answer.topics[0].partitions[0];
+        assert!(version < 1 || response.brokers[1].rack.as_deref() == Some("r2"));
+        let partition = &response.topics[0].partitions[0];
         assert_eq!((partition.leader_id.0, &partition.isr_nodes), (2, &ids(&[1, 2])), "v{version}");
         assert!(version < 7 || partition.leader_epoch == 4, "v{version}");
         let (replicas, error) =
@@ -325,8 +334,8 @@ async fn describe_cluster_shows_fenced_brokers_where_asked() {
     let pair = Pair::new().await;
     for version in 0..=2 {
         let requested = DescribeClusterRequest::default().with_include_fenced_brokers(version == 2);
-        let answer = pair.client(2).ask(version, requested).await;
-        let found: Vec<_> = answer.brokers.iter().map(|broker| (broker.broker_id.0, broker.is_fenced)).collect();
+        let response = pair.client(2).ask(version, requested).await;
+        let found: Vec<_> = response.brokers.iter().map(|broker| (broker.broker_id.0, broker.is_fenced)).collect();
         let expected = [(1, false), (2, false), (3, true)];
         assert_eq!(found, expected[..if version == 2 { 3 } else { 2 }], "v{version}");
     }
@@ -364,9 +373,9 @@ async fn leaders_are_elected() {
         });
         ElectLeadersRequest::default().with_election_type(kind).with_topic_partitions(topics)
     };
-    let codes = |answer: ElectLeadersResponse| {
-        let results = answer.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
-        (answer.error_code, results.map(|result| result.error_code).collect::<Vec<_>>())
+    let codes = |response: ElectLeadersResponse| {
+        let results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+        (response.error_code, results.map(|result| result.error_code).collect::<Vec<_>>())
     };
     let named: &[(&str, i32)] = &[("t", 0), ("t", 1), ("u", 0)];
     for version in 0..=2 {
@@ -397,16 +406,16 @@ async fn reassignments_are_started_listed_and_cancelled() {
         let topic = ReassignableTopic::default().with_name(topic_name("t")).with_partitions(vec![partition]);
         AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
     };
-    let told = |answer: &AlterPartitionReassignmentsResponse| {
-        let partition = &answer.responses[0].partitions[0];
+    let reported = |response: &AlterPartitionReassignmentsResponse| {
+        let partition = &response.responses[0].partitions[0];
         (partition.error_code, partition.error_message.as_deref().map(str::to_owned))
     };
     let list = |topics| ListPartitionReassignmentsRequest::default().with_topics(topics);
     let taken_back = other.ask(1, alter(0, None)).await;
-    assert_eq!((taken_back.error_code, told(&taken_back)), (0, (NoReassignmentInProgress.code(), None)));
+    assert_eq!((taken_back.error_code, reported(&taken_back)), (0, (NoReassignmentInProgress.code(), None)));
     assert!(other.ask(0, list(None)).await.topics.is_empty());
     for version in 0..=1 {
-        assert_eq!(told(&other.ask(version, alter(0, Some(&[3, 1]))).await), (0, None), "v{version}");
+        assert_eq!(reported(&other.ask(version, alter(0, Some(&[3, 1]))).await), (0, None), "v{version}");
     }
     let requested = |name: &str| {
         let topic = ListPartitionReassignmentsTopics::default().with_name(topic_name(name));
@@ -419,10 +428,10 @@ async fn reassignments_are_started_listed_and_cancelled() {
     }
     assert!(other.ask(0, list(requested("u"))).await.topics.is_empty());
     let strict = alter(0, Some(&[3])).with_allow_replication_factor_change(false);
-    assert_eq!(told(&other.ask(1, strict).await).0, InvalidReplicationFactor.code());
-    assert_eq!(told(&other.ask(1, alter(0, Some(&[9]))).await).0, InvalidReplicaAssignment.code());
-    assert_eq!(told(&other.ask(1, alter(4, Some(&[1]))).await).0, UnknownTopicOrPartition.code());
-    assert_eq!(told(&other.ask(1, alter(0, None)).await), (0, None));
+    assert_eq!(reported(&other.ask(1, strict).await).0, InvalidReplicationFactor.code());
+    assert_eq!(reported(&other.ask(1, alter(0, Some(&[9]))).await).0, InvalidReplicaAssignment.code());
+    assert_eq!(reported(&other.ask(1, alter(4, Some(&[1]))).await).0, UnknownTopicOrPartition.code());
+    assert_eq!(reported(&other.ask(1, alter(0, None)).await), (0, None));
     assert!(other.ask(0, list(None)).await.topics.is_empty());
 }
 
@@ -435,21 +444,21 @@ async fn the_quorum_is_described() {
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![partition])])
     };
     for version in 0..=2 {
-        let answer = pair.client(2).ask(version, ask("__cluster_metadata", 0)).await;
-        let partition = &answer.topics[0].partitions[0];
-        let found = (answer.error_code, partition.error_code, partition.leader_id.0, partition.leader_epoch);
+        let response = pair.client(2).ask(version, ask("__cluster_metadata", 0)).await;
+        let partition = &response.topics[0].partitions[0];
+        let found = (response.error_code, partition.error_code, partition.leader_id.0, partition.leader_epoch);
         assert_eq!(found, (0, 0, 1, 3), "v{version}");
         let voters: Vec<_> = partition.current_voters.iter().map(|voter| voter.replica_id.0).collect();
         assert_eq!((voters, partition.observers[0].replica_id.0), (vec![1, 2], 3));
         assert!(version < 1 || partition.current_voters[0].last_caught_up_timestamp == 4);
         let nodes: Vec<_> =
-            answer.nodes.iter().map(|node| (&*node.listeners[0].host, node.listeners[0].port)).collect();
+            response.nodes.iter().map(|node| (&*node.listeners[0].host, node.listeners[0].port)).collect();
         assert_eq!(nodes, [("host1", 9093), ("host2", 9093)][..if version < 2 { 0 } else { 2 }], "v{version}");
     }
     for (topic, partition) in [("t", 0), ("__cluster_metadata", 1)] {
-        let answer = pair.client(2).ask(2, ask(topic, partition)).await;
-        let refused = &answer.topics[0].partitions[0];
-        assert_eq!((answer.error_code, refused.error_code), (0, UnknownTopicOrPartition.code()));
+        let response = pair.client(2).ask(2, ask(topic, partition)).await;
+        let refused = &response.topics[0].partitions[0];
+        assert_eq!((response.error_code, refused.error_code), (0, UnknownTopicOrPartition.code()));
     }
     assert!(pair.client(2).ask(2, DescribeQuorumRequest::default()).await.topics.is_empty());
 }
@@ -487,9 +496,9 @@ async fn voters_are_added_and_removed_and_invalid_changes_fail() {
         (add(2, Uuid::nil()), Some(DuplicateVoter)),
         (add(4, Uuid::nil()), Some(RequestTimedOut)),
     ] {
-        let answer = pair.client(2).ask(0, request).await;
-        assert_eq!(answer.error_code, expected.map_or(0, |error| error.code()), "{:?}", answer.error_message);
-        assert_eq!(answer.error_message.is_some(), answer.error_code != 0);
+        let response = pair.client(2).ask(0, request).await;
+        assert_eq!(response.error_code, expected.map_or(0, |error| error.code()), "{:?}", response.error_message);
+        assert_eq!(response.error_message.is_some(), response.error_code != 0);
     }
     let remove = |id: i32| RemoveRaftVoterRequest::default().with_cluster_id(None).with_voter_id(id);
     for (request, expected) in [
@@ -499,7 +508,7 @@ async fn voters_are_added_and_removed_and_invalid_changes_fail() {
         (remove(1), Some(InvalidRequest)),
         (remove(2).with_cluster_id(Some("other".into())), Some(InconsistentClusterId)),
     ] {
-        let answer = pair.client(2).ask(0, request).await;
-        assert_eq!(answer.error_code, expected.map_or(0, |error| error.code()), "{:?}", answer.error_message);
+        let response = pair.client(2).ask(0, request).await;
+        assert_eq!(response.error_code, expected.map_or(0, |error| error.code()), "{:?}", response.error_message);
     }
 }

@@ -60,8 +60,8 @@ async fn every_version_gives_the_bytes_that_were_sent() {
     for version in 4..=18 {
         let topic = if version >= 13 { by_id(id, vec![partition(0, 1)]) } else { from("t", vec![partition(0, 1)]) };
         for level in [0, 1] {
-            let answer = client.ask(version, request(vec![topic.clone()]).with_isolation_level(level)).await;
-            let data = only(&answer);
+            let response = client.ask(version, request(vec![topic.clone()]).with_isolation_level(level)).await;
+            let data = only(&response);
             assert_eq!((data.error_code, data.high_watermark, data.last_stable_offset), (0, 3, 3));
             assert_eq!(data.log_start_offset, if version >= 5 { 0 } else { -1 });
             assert_eq!(data.aborted_transactions, (level == 1).then(Vec::new));
@@ -102,15 +102,15 @@ async fn limits_hold_except_for_the_first_batch() {
     }
     // After the first records, the other partitions get the remaining bytes.
     let several = vec![from("t", vec![partition(1, 0), small(1)]), from("u", vec![partition(0, 0)])];
-    let answer = client.ask(11, request(several.clone()).with_max_bytes(0)).await;
-    assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, 0]);
-    let answer = client.ask(11, request(several).with_max_bytes(2 * one as i32)).await;
-    assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, one]);
+    let response = client.ask(11, request(several.clone()).with_max_bytes(0)).await;
+    assert_eq!(partitions(&response).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, 0]);
+    let response = client.ask(11, request(several).with_max_bytes(2 * one as i32)).await;
+    assert_eq!(partitions(&response).iter().map(|data| len(data)).collect::<Vec<_>>(), [0, one, one]);
     // Only the first batch may exceed the limit, and later ones are not truncated.
     let cut =
         vec![from("t", vec![small(1)]), from("u", vec![small(one as i32 - 1)]), from("v", vec![small(one as i32)])];
-    let answer = client.ask(11, request(cut)).await;
-    assert_eq!(partitions(&answer).iter().map(|data| len(data)).collect::<Vec<_>>(), [one, 0, one]);
+    let response = client.ask(11, request(cut)).await;
+    assert_eq!(partitions(&response).iter().map(|data| len(data)).collect::<Vec<_>>(), [one, 0, one]);
     // Negative limits get the same response as in Kafka.
     for (of_partition, of_request) in [(-1, MIB), (MIB, -1), (i32::MIN, i32::MIN)] {
         let request = request(vec![from("t", vec![small(of_partition)])]).with_max_bytes(of_request);
@@ -150,23 +150,26 @@ async fn errors_have_kafkas_error_codes_and_no_offsets() {
         ("t", partition(0, 0).with_current_leader_epoch(0), FencedLeaderEpoch, None),
     ];
     for (topic, requested, error, aborted) in cases {
-        let answer = client.ask(11, request(vec![from(topic, vec![requested.clone()])])).await;
-        let data = only(&answer);
+        let response = client.ask(11, request(vec![from(topic, vec![requested.clone()])])).await;
+        let data = only(&response);
         assert_eq!(data.error_code, error.code(), "{topic} {requested:?}");
         assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (-1, -1, -1));
         assert_eq!((&data.aborted_transactions, len(data)), (&aborted, 0));
     }
     let mixed = vec![from("none", vec![partition(0, 0)]), from("t", vec![partition(0, 0)])];
-    let answer = client.ask(11, request(mixed)).await;
-    assert_eq!(answer.responses.iter().map(|topic| topic.topic.as_str()).collect::<Vec<_>>(), ["t", "none"]);
+    let response = client.ask(11, request(mixed)).await;
+    assert_eq!(response.responses.iter().map(|topic| topic.topic.as_str()).collect::<Vec<_>>(), ["t", "none"]);
     // Any other negative epoch also disables the check.
     let unclaimed = partition(0, 0).with_current_leader_epoch(-7);
     assert_eq!(only(&client.ask(11, request(vec![from("t", vec![unclaimed])])).await).error_code, 0);
     let unknown = request(vec![by_id(Uuid::from_u128(5), vec![partition(0, 0)])]);
     assert_eq!(only(&client.ask(13, unknown).await).error_code, UnknownTopicId.code());
     // This isolation level does not exist.
-    let answer = client.ask(11, request(vec![from("t", vec![partition(0, 0)])]).with_isolation_level(7)).await;
-    assert_eq!((answer.error_code, only(&answer).error_code), (UnknownServerError.code(), UnknownServerError.code()));
+    let response = client.ask(11, request(vec![from("t", vec![partition(0, 0)])]).with_isolation_level(7)).await;
+    assert_eq!(
+        (response.error_code, only(&response).error_code),
+        (UnknownServerError.code(), UnknownServerError.code())
+    );
     // A client cannot fetch as a follower.
     let follower = request(vec![from("t", vec![partition(0, 0)])]).with_replica_id(BrokerId(5));
     assert_eq!(only(&client.ask(11, follower).await).error_code, NotLeaderOrFollower.code());
@@ -178,11 +181,11 @@ async fn a_fetch_with_an_old_epoch_gets_the_current_leader() {
     let id = create(&client, "t", &[]).await;
     for version in [13, 15, 16, 18] {
         let old = partition(0, 0).with_current_leader_epoch(0);
-        let answer = client.ask(version, request(vec![by_id(id, vec![old])])).await;
-        let leader = &only(&answer).current_leader;
-        let told = (leader.leader_id.0, leader.leader_epoch, answer.node_endpoints.len());
-        assert_eq!(told, if version >= 16 { (1, 1, 1) } else { (-1, -1, 0) }, "version {version}");
-        if let Some(endpoint) = answer.node_endpoints.first() {
+        let response = client.ask(version, request(vec![by_id(id, vec![old])])).await;
+        let leader = &only(&response).current_leader;
+        let reported = (leader.leader_id.0, leader.leader_epoch, response.node_endpoints.len());
+        assert_eq!(reported, if version >= 16 { (1, 1, 1) } else { (-1, -1, 0) }, "version {version}");
+        if let Some(endpoint) = response.node_endpoints.first() {
             assert_eq!((endpoint.node_id.0, endpoint.host.as_str(), endpoint.port), (1, "listener.test", 9));
         }
     }
@@ -224,8 +227,8 @@ async fn a_read_continues_into_the_next_segments() {
     for first in 0..7 {
         for most in [3, 100] {
             let requested = partition(0, first).with_partition_max_bytes((most * one) as i32);
-            let answer = client.ask(4, request(vec![from("t", vec![requested])]).with_max_bytes(i32::MAX)).await;
-            assert_eq!(len(only(&answer)), (7 - first as usize).min(most) * one, "from {first}");
+            let response = client.ask(4, request(vec![from("t", vec![requested])]).with_max_bytes(i32::MAX)).await;
+            assert_eq!(len(only(&response)), (7 - first as usize).min(most) * one, "from {first}");
         }
     }
 }
@@ -234,7 +237,9 @@ async fn a_read_continues_into_the_next_segments() {
 const LONG: Duration = Duration::from_secs(60);
 
 fn waiting(client: &Client, version: i16, request: FetchRequest) -> Waiting {
-    let Handling::Exclusive(waiting) = client.dispatch(frame(version, 1, &request)) else { panic!("did not wait") };
+    let HandlerAction::Exclusive(waiting) = client.dispatch(frame(version, 1, &request)) else {
+        panic!("did not wait")
+    };
     waiting
 }
 
@@ -272,7 +277,7 @@ async fn a_fetch_does_not_wait_if_waiting_cannot_help() {
     produce(&client, "t", batch(1)).await;
     let patient = |topics| request(topics).with_max_wait_ms(i32::MAX).with_min_bytes(i32::MAX);
     let at_once = |version, request: FetchRequest| {
-        assert!(matches!(client.dispatch(frame(version, 1, &request)), Handling::Ready(_)), "{request:?}");
+        assert!(matches!(client.dispatch(frame(version, 1, &request)), HandlerAction::Ready(_)), "{request:?}");
     };
     at_once(4, patient(vec![]));
     at_once(4, patient(vec![from("none", vec![partition(0, 0)])]));
@@ -341,8 +346,8 @@ async fn a_session_repeats_only_what_changed() {
         (session(id ^ 1, 5, vec![]), 11, FetchSessionIdNotFound),
         (session(id, 5, vec![]), 13, FetchSessionTopicIdError),
     ] {
-        let answer = client.ask(version, request).await;
-        assert_eq!((answer.error_code, answer.session_id, answer.responses.len()), (error.code(), 0, 0));
+        let response = client.ask(version, request).await;
+        assert_eq!((response.error_code, response.session_id, response.responses.len()), (error.code(), 0, 0));
     }
     let closed = client.ask(11, session(id, -1, vec![from("t", vec![partition(0, 3)])])).await;
     assert_eq!((closed.error_code, closed.session_id, partitions(&closed).len()), (0, 0, 1));
@@ -357,11 +362,11 @@ async fn no_partition_of_a_session_starves() {
     create(&client, "u", &[]).await;
     produce(&client, "u", batch(1)).await;
     let both = vec![from("t", vec![partition(0, 0)]), from("u", vec![partition(0, 0)])];
-    let mut answer = client.ask(11, session(0, 0, both).with_max_bytes(1)).await;
+    let mut response = client.ask(11, session(0, 0, both).with_max_bytes(1)).await;
     let mut turns = Vec::new();
     for epoch in 1..=4 {
-        answer = client.ask(11, session(answer.session_id, epoch, vec![]).with_max_bytes(1)).await;
-        let gave = answer.responses.iter().find(|topic| len(&topic.partitions[0]) > 0).unwrap();
+        response = client.ask(11, session(response.session_id, epoch, vec![]).with_max_bytes(1)).await;
+        let gave = response.responses.iter().find(|topic| len(&topic.partitions[0]) > 0).unwrap();
         turns.push(gave.topic.to_string());
     }
     assert_eq!(turns, ["t", "u", "t", "u"]);
@@ -387,6 +392,6 @@ async fn a_hundred_thousand_partitions_are_answered_without_a_session() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let all = (0..100_001).map(|index| partition(index, 0)).collect();
-    let answer = client.ask(11, session(0, 0, vec![from("t", all)])).await;
-    assert_eq!((answer.session_id, partitions(&answer).len()), (0, 100_001));
+    let response = client.ask(11, session(0, 0, vec![from("t", all)])).await;
+    assert_eq!((response.session_id, partitions(&response).len()), (0, 100_001));
 }

@@ -38,7 +38,7 @@ async fn frames_without_a_response_have_a_close_reason() {
         (with(3, 0, &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff]), "field topics is null"),
     ];
     for (frame, reason) in cases {
-        let refused = client.answer(frame.clone().into()).await.unwrap_err();
+        let refused = client.response(frame.clone().into()).await.unwrap_err();
         assert!(refused.contains(reason), "{frame:02x?}: {refused}");
     }
 }
@@ -48,9 +48,9 @@ async fn frames_without_a_response_have_a_close_reason() {
 async fn trailing_bytes_of_a_request_are_ignored() {
     let client = Client::new(ApiConfig::default()).await;
     let request = [&header(3, 12), &[0xff, 0xff, 0][..], &[0, 1, 0, 0]].concat();
-    let answer = client.answer(request.clone().into()).await.unwrap();
-    let followed = client.answer([&request[..], &[1, 0, 0]].concat().into()).await.unwrap();
-    assert_eq!(followed, answer);
+    let response = client.response(request.clone().into()).await.unwrap();
+    let followed = client.response([&request[..], &[1, 0, 0]].concat().into()).await.unwrap();
+    assert_eq!(followed, response);
 }
 
 #[tokio::test]
@@ -58,9 +58,9 @@ async fn api_versions_beyond_ours_is_answered_in_version_0_without_reading_the_b
     let client = Client::new(ApiConfig::default()).await;
     for version in [5, 99, i16::MAX, -1] {
         let frame = [header(18, version), vec![0xff; 50]].concat();
-        let answer = client.answer(frame.into()).await.unwrap();
+        let response = client.response(frame.into()).await.unwrap();
         let expected: &[u8] = &[0, 0, 0, 16, 0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4];
-        assert_eq!(answer, expected, "version {version}");
+        assert_eq!(response, expected, "version {version}");
     }
 }
 
@@ -73,9 +73,9 @@ async fn a_hundred_thousand_duplicate_names_are_handled() {
     let begin = Instant::now();
     let names: Vec<_> = (0..100_000).map(|place| TopicName(format!("{place}").into())).collect();
     let request = DeleteTopicsRequest::default().with_topic_names([names.clone(), names].concat());
-    let answer = client.ask(5, request).await;
-    assert_eq!(answer.responses.len(), 100_000);
-    assert!(answer.responses.iter().all(|topic| topic.error_code == InvalidRequest.code()));
+    let response = client.ask(5, request).await;
+    assert_eq!(response.responses.len(), 100_000);
+    assert!(response.responses.iter().all(|topic| topic.error_code == InvalidRequest.code()));
     assert!(begin.elapsed() < NOT_LONG, "{:?}", begin.elapsed());
 }
 
@@ -87,9 +87,9 @@ async fn repeated_config_resources_are_limited() {
     let entries = one.results[0].configs.len();
     let request = DescribeConfigsRequest::default().with_include_synonyms(true).with_resources(vec![broker; 200_000]);
     let begin = Instant::now();
-    let answer = client.ask(4, request).await;
-    let told = answer.results.iter().filter(|result| result.error_code == 0);
-    assert!(told.clone().all(|result| result.configs.len() == entries));
-    assert_eq!((answer.results.len(), told.count()), (200_000, 101));
+    let response = client.ask(4, request).await;
+    let reported = response.results.iter().filter(|result| result.error_code == 0);
+    assert!(reported.clone().all(|result| result.configs.len() == entries));
+    assert_eq!((response.results.len(), reported.count()), (200_000, 101));
     assert!(begin.elapsed() < NOT_LONG, "{:?}", begin.elapsed());
 }

@@ -40,10 +40,10 @@ async fn append(
     records: Bytes,
 ) -> (Option<ResponseError>, i64) {
     let partition = MirrorAppendPartition { topic_id, partition: 1, mirror_epoch, expected_end, records };
-    let answer = client.ask(0, MirrorAppendRequest { partitions: vec![partition] }).await.partitions.remove(0);
-    assert_eq!((answer.topic_id, answer.partition), (topic_id, 1));
-    assert_eq!(answer.error_code == 0, answer.error_message.is_none());
-    (ResponseError::try_from_code(answer.error_code), answer.log_end_offset)
+    let response = client.ask(0, MirrorAppendRequest { partitions: vec![partition] }).await.partitions.remove(0);
+    assert_eq!((response.topic_id, response.partition), (topic_id, 1));
+    assert_eq!(response.error_code == 0, response.error_message.is_none());
+    (ResponseError::try_from_code(response.error_code), response.log_end_offset)
 }
 
 #[tokio::test]
@@ -83,9 +83,12 @@ async fn only_the_mirror_writes_to_a_copy_before_promotion() {
         client.ask(9, request).await.responses.remove(0).partition_responses.remove(0)
     };
     let refused = produce().await;
-    let said = refused.error_message.unwrap();
+    let message = refused.error_message.unwrap();
     assert_eq!(ResponseError::try_from_code(refused.error_code), Some(PolicyViolation));
-    assert!(said.contains("copy of topic sensors of cluster edge") && said.contains("mirror promote"), "{said}");
+    assert!(
+        message.contains("copy of topic sensors of cluster edge") && message.contains("mirror promote"),
+        "{message}"
+    );
     let topic = AddPartitionsToTxnTopic::default().with_name(name(COPY)).with_partitions(vec![0]);
     let add = AddPartitionsToTxnRequest::default().with_v3_and_below_topics(vec![topic]);
     let added = client.ask(3, add).await.results_by_topic_v3_and_below.remove(0).results_by_partition.remove(0);
@@ -114,6 +117,6 @@ async fn mirror_apis_are_advertised_only_on_request() {
     assert!(!listed.api_keys.is_empty() && listed.api_keys.iter().all(|api| api.api_key < 1000));
     let requested = DescribeClusterRequest::default().with_endpoint_type(1);
     assert!(client.ask(2, requested.clone()).await.unknown_tagged_fields.is_empty());
-    let told = client.ask(2, requested.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
-    assert_eq!(decode(&told[&TAG]), [&VERSIONS[..], &tidemark_wire::append::VERSIONS].concat());
+    let reported = client.ask(2, requested.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
+    assert_eq!(decode(&reported[&TAG]), [&VERSIONS[..], &tidemark_wire::append::VERSIONS].concat());
 }

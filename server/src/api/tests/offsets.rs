@@ -49,13 +49,13 @@ async fn offsets_are_listed_by_special_timestamp_and_by_time() {
             (-6, 99, -1, -1),
             (i64::MIN, 99, -1, -1),
         ] {
-            let answer = client.ask(version, list("t", &[(0, -1, timestamp)])).await;
-            let answer = &answer.topics[0].partitions[0];
+            let response = client.ask(version, list("t", &[(0, -1, timestamp)])).await;
+            let response = &response.topics[0].partitions[0];
             let (code, offset, found) =
                 if version >= since { (0, offset, found) } else { (UnsupportedVersion.code(), -1, -1) };
-            let told = (answer.error_code, answer.offset, answer.timestamp);
-            assert_eq!(told, (code, offset, found), "{timestamp} in version {version}");
-            assert!(version >= 4 || answer.leader_epoch == -1);
+            let reported = (response.error_code, response.offset, response.timestamp);
+            assert_eq!(reported, (code, offset, found), "{timestamp} in version {version}");
+            assert!(version >= 4 || response.leader_epoch == -1);
         }
     }
 }
@@ -72,14 +72,14 @@ async fn a_lookup_by_time_skips_badly_compressed_batches() {
     later.append_plain(NOW_MS + 50, None, None);
     produce(&client, "t", later.build().unwrap()).await;
     for (timestamp, offset) in [(NOW_MS + 2, 2), (NOW_MS + 3, 5), (NOW_MS + 50, 5), (NOW_MS + 51, -1)] {
-        let answer = client.ask(10, list("t", &[(0, -1, timestamp)])).await;
-        let answer = &answer.topics[0].partitions[0];
-        assert_eq!((answer.error_code, answer.offset), (0, offset), "{timestamp}");
+        let response = client.ask(10, list("t", &[(0, -1, timestamp)])).await;
+        let response = &response.topics[0].partitions[0];
+        assert_eq!((response.error_code, response.offset), (0, offset), "{timestamp}");
     }
     create(&client, "u", &[]).await;
     produce(&client, "u", edited(&batch(2), |header| header.attributes.0 = 2)).await;
-    let answer = client.ask(10, list("u", &[(0, -1, NOW_MS + 1)])).await;
-    assert_eq!((answer.topics[0].partitions[0].error_code, answer.topics[0].partitions[0].offset), (0, 0));
+    let response = client.ask(10, list("u", &[(0, -1, NOW_MS + 1)])).await;
+    assert_eq!((response.topics[0].partitions[0].error_code, response.topics[0].partitions[0].offset), (0, 0));
 }
 
 #[tokio::test]
@@ -87,8 +87,8 @@ async fn lookups_are_refused_with_kafkas_error_codes() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     let codes = async |topic, partitions: &[(i32, i32, i64)], level| {
-        let answer = client.ask(10, list(topic, partitions).with_isolation_level(level)).await;
-        answer.topics[0].partitions.iter().map(|answer| answer.error_code).collect::<Vec<_>>()
+        let response = client.ask(10, list(topic, partitions).with_isolation_level(level)).await;
+        response.topics[0].partitions.iter().map(|response| response.error_code).collect::<Vec<_>>()
     };
     assert_eq!(codes("none", &[(0, -1, -1)], 0).await, [UnknownTopicOrPartition.code()]);
     assert_eq!(codes("t", &[(7, -1, -1)], 0).await, [UnknownTopicOrPartition.code()]);
@@ -112,9 +112,9 @@ async fn epochs_end_where_kafka_says() {
             .with_current_leader_epoch(current)
             .with_leader_epoch(epoch);
         let topic = OffsetForLeaderTopic::default().with_topic(name("t")).with_partitions(vec![partition]);
-        let answer = client.ask(version, OffsetForLeaderEpochRequest::default().with_topics(vec![topic])).await;
-        let answer = answer.topics[0].partitions[0].clone();
-        (answer.error_code, answer.leader_epoch, answer.end_offset)
+        let response = client.ask(version, OffsetForLeaderEpochRequest::default().with_topics(vec![topic])).await;
+        let response = response.topics[0].partitions[0].clone();
+        (response.error_code, response.leader_epoch, response.end_offset)
     };
     for version in 2..=4 {
         assert_eq!(ask(version, 0, -1, 1).await, (0, 1, 3));
@@ -140,9 +140,9 @@ async fn deleted_records_are_gone_and_stay_within_bounds() {
         let partition = DeleteRecordsPartition::default().with_partition_index(index).with_offset(offset);
         let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
         let request = DeleteRecordsRequest::default().with_timeout_ms(-5).with_topics(vec![topic]);
-        let answer = client.ask(version, request).await;
-        let answer = &answer.topics[0].partitions[0];
-        (answer.error_code, answer.low_watermark)
+        let response = client.ask(version, request).await;
+        let response = &response.topics[0].partitions[0];
+        (response.error_code, response.low_watermark)
     };
     assert_eq!(delete(0, "t", 0, 2).await, (0, 2));
     assert_eq!(delete(1, "t", 0, 1).await, (0, 2), "the log start never moves back");
@@ -174,10 +174,10 @@ async fn delete_records_uses_the_last_entry_for_a_duplicate_partition() {
         DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions.iter().map(partition).collect())
     };
     let topics = vec![requested(&[(0, 4), (1, 0)]), requested(&[(0, 1), (0, 2)])];
-    let answer = client.ask(2, DeleteRecordsRequest::default().with_timeout_ms(9000).with_topics(topics)).await;
-    let seen: Vec<_> = answer.topics.iter().flat_map(|topic| &topic.partitions).collect();
-    let seen: Vec<_> = seen.iter().map(|told| (told.partition_index, told.low_watermark)).collect();
-    assert_eq!((answer.topics.len(), seen), (1, vec![(0, 2), (1, 0)]));
+    let response = client.ask(2, DeleteRecordsRequest::default().with_timeout_ms(9000).with_topics(topics)).await;
+    let seen: Vec<_> = response.topics.iter().flat_map(|topic| &topic.partitions).collect();
+    let seen: Vec<_> = seen.iter().map(|reported| (reported.partition_index, reported.low_watermark)).collect();
+    assert_eq!((response.topics.len(), seen), (1, vec![(0, 2), (1, 0)]));
 }
 
 #[tokio::test]
@@ -187,9 +187,9 @@ async fn describe_log_dirs_reports_partition_sizes() {
     create(&client, "u", &[]).await;
     produce(&client, "t", batch(5)).await;
     let seen = async |version, topics| {
-        let answer = client.ask(version, DescribeLogDirsRequest::default().with_topics(topics)).await;
-        assert_eq!((answer.error_code, answer.results.len()), (0, 1));
-        let result = &answer.results[0];
+        let response = client.ask(version, DescribeLogDirsRequest::default().with_topics(topics)).await;
+        assert_eq!((response.error_code, response.results.len()), (0, 1));
+        let result = &response.results[0];
         assert_eq!((result.error_code, result.log_dir.as_str()), (0, "/data"));
         assert_eq!(result.total_bytes >= 0, version >= 4);
         let mut seen = Vec::new();
@@ -221,8 +221,8 @@ async fn producers_are_described_by_partition() {
     produce(&client, "t", idempotent.build().unwrap()).await;
     let ask = async |topic, index| {
         let topic = TopicRequest::default().with_name(name(topic)).with_partition_indexes(vec![index]);
-        let answer = client.ask(0, DescribeProducersRequest::default().with_topics(vec![topic])).await;
-        answer.topics[0].partitions[0].clone()
+        let response = client.ask(0, DescribeProducersRequest::default().with_topics(vec![topic])).await;
+        response.topics[0].partitions[0].clone()
     };
     let known = ask("t", 0).await;
     let producer = &known.active_producers[0];
@@ -236,9 +236,9 @@ async fn producers_are_described_by_partition() {
     assert_eq!(ask("..", 0).await.error_code, InvalidTopicException.code());
     let twice = TopicRequest::default().with_name(name("t")).with_partition_indexes(vec![0, 0]);
     let request = DescribeProducersRequest::default().with_topics(vec![twice.clone(), twice]);
-    let answer = client.ask(0, request).await;
-    let told = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    let told: Vec<_> = told.map(|told| (told.error_code, told.active_producers.len())).collect();
+    let response = client.ask(0, request).await;
+    let reported = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let reported: Vec<_> = reported.map(|reported| (reported.error_code, reported.active_producers.len())).collect();
     let again = (InvalidRequest.code(), 0);
-    assert_eq!(told, [(0, 1), again, again, again]);
+    assert_eq!(reported, [(0, 1), again, again, again]);
 }

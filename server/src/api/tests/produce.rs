@@ -32,12 +32,12 @@ pub(super) async fn create(client: &Client, topic: &'static str, configs: &[(&'s
         .with_num_partitions(2)
         .with_replication_factor(1)
         .with_configs(configs.iter().map(config).collect());
-    let made = client.ask(7, CreateTopicsRequest::default().with_topics(vec![topic])).await.topics.remove(0);
-    assert_eq!(made.error_code, 0, "{:?}", made.error_message);
-    made.topic_id
+    let created = client.ask(7, CreateTopicsRequest::default().with_topics(vec![topic])).await.topics.remove(0);
+    assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+    created.topic_id
 }
 
-/// This many records, one millisecond apart.
+/// Builds a batch whose records are one millisecond apart.
 pub(super) fn batch(records: i64) -> Bytes {
     let mut builder = BatchBuilder::new();
     for record in 0..records {
@@ -74,15 +74,15 @@ pub(super) async fn produce(client: &Client, topic: &'static str, batch: Bytes) 
 }
 
 async fn produce_to(client: &Client, topic: &'static str, partition: i32, batch: Bytes) -> i64 {
-    let answer = only(client.ask(9, request(to(topic, partition, Some(batch)), -1)).await);
-    assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
-    answer.base_offset
+    let response = only(client.ask(9, request(to(topic, partition, Some(batch)), -1)).await);
+    assert_eq!(response.error_code, 0, "{:?}", response.error_message);
+    response.base_offset
 }
 
 async fn refusal(client: &Client, topic: &'static str, partition: i32, batch: Option<Bytes>) -> ResponseError {
-    let answer = only(client.ask(9, request(to(topic, partition, batch), -1)).await);
-    assert_eq!((answer.base_offset, answer.log_append_time_ms), (-1, -1));
-    ResponseError::try_from_code(answer.error_code).unwrap()
+    let response = only(client.ask(9, request(to(topic, partition, batch), -1)).await);
+    assert_eq!((response.base_offset, response.log_append_time_ms), (-1, -1));
+    ResponseError::try_from_code(response.error_code).unwrap()
 }
 
 #[tokio::test]
@@ -96,11 +96,11 @@ async fn every_version_appends_and_returns_the_offset() {
             if version >= 13 {
                 (topic.name, topic.topic_id) = (TopicName::default(), id);
             }
-            let answer = client.ask(version, request(topic, acks)).await;
-            assert_eq!(answer.responses[0].topic_id, if version >= 13 { id } else { Uuid::nil() });
-            let answer = only(answer);
-            assert_eq!((answer.error_code, answer.base_offset, answer.log_append_time_ms), (0, end, -1));
-            assert_eq!(answer.log_start_offset, if version >= 5 { 0 } else { -1 });
+            let response = client.ask(version, request(topic, acks)).await;
+            assert_eq!(response.responses[0].topic_id, if version >= 13 { id } else { Uuid::nil() });
+            let response = only(response);
+            assert_eq!((response.error_code, response.base_offset, response.log_append_time_ms), (0, end, -1));
+            assert_eq!(response.log_start_offset, if version >= 5 { 0 } else { -1 });
             end += 3;
         }
     }
@@ -116,7 +116,7 @@ async fn the_frame_is_released_while_waiting_for_the_disk() {
             (topic.name, topic.topic_id) = (TopicName::default(), id);
         }
         let frame = frame(version, 1, &request(topic, -1));
-        let Handling::Pipelined(waiting) = client.dispatch(frame.clone()) else { panic!("did not wait") };
+        let HandlerAction::Pipelined(waiting) = client.dispatch(frame.clone()) else { panic!("did not wait") };
         assert!(frame.is_unique(), "version {version}: its memory serves the next request");
         waiting.await.unwrap();
     }
@@ -163,10 +163,10 @@ async fn unknown_topics_take_precedence_over_invalid_acks() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
     for acks in [2, -2, i16::MAX] {
-        let answer = only(client.ask(9, request(to("t", 0, Some(batch(1))), acks)).await);
-        assert_eq!((answer.error_code, answer.log_start_offset), (InvalidRequiredAcks.code(), -1));
-        let answer = only(client.ask(9, request(to("u", 0, Some(batch(1))), acks)).await);
-        assert_eq!(answer.error_code, UnknownTopicOrPartition.code());
+        let response = only(client.ask(9, request(to("t", 0, Some(batch(1))), acks)).await);
+        assert_eq!((response.error_code, response.log_start_offset), (InvalidRequiredAcks.code(), -1));
+        let response = only(client.ask(9, request(to("u", 0, Some(batch(1))), acks)).await);
+        assert_eq!(response.error_code, UnknownTopicOrPartition.code());
     }
 }
 
@@ -174,9 +174,9 @@ async fn unknown_topics_take_precedence_over_invalid_acks() {
 async fn acks_0_is_silent_and_any_error_closes() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[]).await;
-    let silent = client.answer(frame(9, 1, &request(to("t", 0, Some(batch(2))), 0))).await;
+    let silent = client.response(frame(9, 1, &request(to("t", 0, Some(batch(2))), 0))).await;
     assert_eq!(silent, Err("silent".into()));
-    let closed = client.answer(frame(9, 1, &request(to("t", 7, Some(batch(2))), 0))).await.unwrap_err();
+    let closed = client.response(frame(9, 1, &request(to("t", 7, Some(batch(2))), 0))).await.unwrap_err();
     assert!(closed.contains("acks=0"), "{closed}");
     assert_eq!(produce(&client, "t", batch(1)).await, 2, "the batch with acks=0 was written");
 }
@@ -193,12 +193,12 @@ async fn each_partition_has_its_own_result() {
         topic("t", vec![data(1, batch(1))]),
     ];
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(topics);
-    let answer = client.ask(9, request).await;
-    let seen: Vec<_> = answer
+    let response = client.ask(9, request).await;
+    let seen: Vec<_> = response
         .responses
         .iter()
         .flat_map(|topic| &topic.partition_responses)
-        .map(|answer| (answer.index, answer.error_code, answer.base_offset))
+        .map(|response| (response.index, response.error_code, response.base_offset))
         .collect();
     let unknown = UnknownTopicOrPartition.code();
     // Partition 1 of t is repeated, so only its last entry applies.
@@ -216,10 +216,10 @@ async fn records_that_are_wrong_are_named_from_version_8() {
     }
     let keyless = keyless.build().unwrap();
     for version in [7, 8, 9, 12] {
-        let answer = only(client.ask(version, request(to("c", 0, Some(keyless.clone())), 1)).await);
-        assert_eq!(answer.error_code, InvalidRecord.code());
-        let named: Vec<_> = answer.record_errors.iter().map(|error| error.batch_index).collect();
-        let message = answer.error_message.is_some_and(|message| message.contains("2 record errors"));
+        let response = only(client.ask(version, request(to("c", 0, Some(keyless.clone())), 1)).await);
+        assert_eq!(response.error_code, InvalidRecord.code());
+        let named: Vec<_> = response.record_errors.iter().map(|error| error.batch_index).collect();
+        let message = response.error_message.is_some_and(|message| message.contains("2 record errors"));
         let expected = if version >= 8 { (vec![1, 3], true) } else { (vec![], false) };
         assert_eq!((named, message), expected, "version {version}");
     }
@@ -229,8 +229,8 @@ async fn records_that_are_wrong_are_named_from_version_8() {
 async fn log_append_time_is_returned_where_it_applies() {
     let client = Client::new(ApiConfig::default()).await;
     create(&client, "t", &[("message.timestamp.type", "LogAppendTime")]).await;
-    let answer = only(client.ask(9, request(to("t", 0, Some(batch(3))), -1)).await);
-    assert_eq!((answer.error_code, answer.log_append_time_ms), (0, NOW_MS));
+    let response = only(client.ask(9, request(to("t", 0, Some(batch(3))), -1)).await);
+    assert_eq!((response.error_code, response.log_append_time_ms), (0, NOW_MS));
 }
 
 #[tokio::test]
@@ -279,7 +279,7 @@ async fn the_response_waits_until_the_batch_is_on_disk() {
     create(&client, "t", &[]).await;
     let dispatched = |acks| client.dispatch(frame(9, 1, &request(to("t", 0, Some(batch(1))), acks)));
     for acks in [1, -1] {
-        let Handling::Pipelined(waiting) = dispatched(acks) else { panic!("acks={acks} did not wait") };
+        let HandlerAction::Pipelined(waiting) = dispatched(acks) else { panic!("acks={acks} did not wait") };
         tokio::time::timeout(Duration::from_secs(30), waiting).await.unwrap().unwrap();
     }
 }

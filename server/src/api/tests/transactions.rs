@@ -18,7 +18,7 @@ use super::{
     *,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const ID: &str = "t";
 
 /// A client of a broker whose transaction coordinator runs until the sender is dropped.
@@ -26,7 +26,7 @@ async fn client(mut config: ApiConfig) -> (Client, Arc<BrokerServices>, watch::S
     // The test's quorum has two voters, but only one broker exists.
     config.transactions_topic.replication_factor = Some(1);
     let (broker, stop) = (Arc::new(broker(config).await), watch::Sender::new(false));
-    broker.transactions.start(TxnOutside::new(&broker), stop.subscribe());
+    broker.transactions.start(BrokerTxnServices::new(&broker), stop.subscribe());
     let client = Client::of(broker.clone());
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![ID.into()]);
     let found = client.ask(4, find).await.coordinators.remove(0);
@@ -37,7 +37,7 @@ async fn client(mut config: ApiConfig) -> (Client, Arc<BrokerServices>, watch::S
 }
 
 async fn eventually(is_so: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !is_so().await {
         assert!(Instant::now() < deadline, "the condition did not become true in time");
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -57,8 +57,8 @@ async fn init(client: &Client, version: i16, former: (i64, i16)) -> (i16, i64, i
         .with_transaction_timeout_ms(60_000)
         .with_producer_id(former.0.into())
         .with_producer_epoch(former.1);
-    let answer = client.ask(version, request).await;
-    (answer.error_code, answer.producer_id.0, answer.producer_epoch)
+    let response = client.ask(version, request).await;
+    (response.error_code, response.producer_id.0, response.producer_epoch)
 }
 
 async fn take(client: &Client) -> (i64, i16) {
@@ -78,8 +78,8 @@ async fn add(client: &Client, version: i16, producer: (i64, i16), topic: &'stati
         .with_v3_and_below_producer_id(producer.0.into())
         .with_v3_and_below_producer_epoch(producer.1)
         .with_v3_and_below_topics(topics);
-    let mut answer = client.ask(version, request).await;
-    answer.results_by_topic_v3_and_below.remove(0).results_by_partition[0].partition_error_code
+    let mut response = client.ask(version, request).await;
+    response.results_by_topic_v3_and_below.remove(0).results_by_partition[0].partition_error_code
 }
 
 /// Writes a record in a transaction, and returns the error code and the offset.
@@ -92,8 +92,8 @@ async fn write(client: &Client, version: i16, producer: (i64, i16), sequence: i3
         .with_acks(-1)
         .with_timeout_ms(30_000)
         .with_topic_data(vec![TopicProduceData::default().with_name(name("a")).with_partition_data(vec![data])]);
-    let answer = client.ask(version, request).await.responses.remove(0).partition_responses.remove(0);
-    (answer.error_code, answer.base_offset)
+    let response = client.ask(version, request).await.responses.remove(0).partition_responses.remove(0);
+    (response.error_code, response.base_offset)
 }
 
 async fn end(client: &Client, version: i16, producer: (i64, i16), committed: bool) -> (i16, i64, i16) {
@@ -102,8 +102,8 @@ async fn end(client: &Client, version: i16, producer: (i64, i16), committed: boo
         .with_producer_id(producer.0.into())
         .with_producer_epoch(producer.1)
         .with_committed(committed);
-    let answer = client.ask(version, request).await;
-    (answer.error_code, answer.producer_id.0, answer.producer_epoch)
+    let response = client.ask(version, request).await;
+    (response.error_code, response.producer_id.0, response.producer_epoch)
 }
 
 fn is(error: ResponseError) -> (i16, i64) {
@@ -227,8 +227,8 @@ async fn brokers_ask_about_several_transactions_and_patterns_find_ids() {
     };
     for (verify_only, error) in [(true, TransactionAbortable.code()), (false, 0), (true, 0)] {
         let requested = vec![transaction(ID, verify_only), transaction("nobody", verify_only)];
-        let answer = client.ask(5, AddPartitionsToTxnRequest::default().with_transactions(requested)).await;
-        let codes = answer
+        let response = client.ask(5, AddPartitionsToTxnRequest::default().with_transactions(requested)).await;
+        let codes = response
             .results_by_transaction
             .iter()
             .map(|one| one.topic_results[0].results_by_partition[0].partition_error_code);
@@ -239,8 +239,8 @@ async fn brokers_ask_about_several_transactions_and_patterns_find_ids() {
             .with_state_filters(vec![state.into()])
             .with_duration_filter(-1)
             .with_transactional_id_pattern(Some(pattern.into()));
-        let answer = client.ask(2, request).await;
-        (answer.error_code, answer.transaction_states.len(), answer.unknown_state_filters.len())
+        let response = client.ask(2, request).await;
+        (response.error_code, response.transaction_states.len(), response.unknown_state_filters.len())
     };
     assert_eq!(list("[s-u]", "Ongoing").await, (0, 1, 0));
     assert_eq!(list("", "Ongoing").await, (0, 1, 0));

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::config::{error::ConfigError, settings::Settings, typed::Typed};
+use crate::config::{error::ConfigError, settings::Settings, typed::SettingType};
 
 /// The settings as one listener sees them.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ impl<'a> Scope<'a> {
         entry.filter(|entry| !entry.value.is_empty())
     }
 
-    pub fn number<T: Typed>(&self, key: &str, default: T) -> Result<T, ConfigError> {
+    pub fn number<T: SettingType>(&self, key: &str, default: T) -> Result<T, ConfigError> {
         self.get(key).map_or(Ok(default), |entry| T::read(entry.value).ok_or_else(|| entry.not_allowed(&T::allowed())))
     }
 

@@ -39,22 +39,22 @@ fn registered() -> Agent {
     let request = sent(&mut agent, &image, &[], 0);
     assert!(matches!(request, Request::Register(_)));
     assert_eq!(waits(&mut agent, &image, &[], 1), i64::MAX, "one at a time");
-    agent.answered(&request, Some(Answer::Done), 10);
+    agent.on_response(&request, Some(ControllerReply::Done), 10);
     agent
 }
 
-fn heard(agent: &mut Agent, fenced: bool, may_stop: bool, now_ms: i64) {
+fn on_heartbeat(agent: &mut Agent, fenced: bool, may_stop: bool, now_ms: i64) {
     let request = sent(agent, &Image::default(), &[], now_ms);
     assert!(matches!(request, Request::Heartbeat(Heartbeat { metadata_offset: 7, .. })), "{request:?}");
-    agent.answered(&request, Some(Answer::Heard { fenced, may_stop }), now_ms);
+    agent.on_response(&request, Some(ControllerReply::Heartbeat { fenced, may_stop }), now_ms);
 }
 
 #[test]
 fn a_broker_registers_catches_up_and_sends_heartbeats() {
     let (mut agent, image) = (registered(), Image::default());
-    heard(&mut agent, true, false, 10);
+    on_heartbeat(&mut agent, true, false, 10);
     assert!(agent.is_fenced());
-    heard(&mut agent, false, false, 10 + RETRY_MS);
+    on_heartbeat(&mut agent, false, false, 10 + RETRY_MS);
     assert!(!agent.is_fenced());
     assert_eq!(waits(&mut agent, &image, &[], 300), 10 + RETRY_MS + HEARTBEAT_MS);
 }
@@ -62,15 +62,15 @@ fn a_broker_registers_catches_up_and_sends_heartbeats() {
 #[test]
 fn requests_are_retried_and_a_lost_registration_is_repeated() {
     let (mut agent, image) = (registered(), Image::default());
-    for answer in [None, Some(Answer::Refused(Refused::NotController { leader: Some(3) }))] {
+    for response in [None, Some(ControllerReply::Refused(RejectionReason::NotController { leader: Some(3) }))] {
         let at = agent.pause_until_ms.max(10);
         let request = sent(&mut agent, &image, &[], at);
-        agent.answered(&request, answer, at);
+        agent.on_response(&request, response, at);
         assert_eq!(waits(&mut agent, &image, &[], at + 1), at + RETRY_MS);
     }
     assert_eq!(agent.controller_hint(), Some(3));
     let request = sent(&mut agent, &image, &[], 1000);
-    agent.answered(&request, Some(Answer::Refused(Refused::NotRegistered)), 1000);
+    agent.on_response(&request, Some(ControllerReply::Refused(RejectionReason::NotRegistered)), 1000);
     assert!(matches!(sent(&mut agent, &image, &[], 1000), Request::Register(_)));
 }
 
@@ -78,13 +78,13 @@ fn requests_are_retried_and_a_lost_registration_is_repeated() {
 fn a_duplicate_broker_id_is_reported_until_it_is_resolved() {
     let (mut agent, image) = (agent(), Image::default());
     let request = sent(&mut agent, &image, &[], 0);
-    agent.answered(&request, Some(Answer::Refused(Refused::DuplicateBroker)), 0);
+    agent.on_response(&request, Some(ControllerReply::Refused(RejectionReason::DuplicateBroker)), 0);
     assert_eq!(waits(&mut agent, &image, &[], 1), HEARTBEAT_MS);
     let request = sent(&mut agent, &image, &[], HEARTBEAT_MS);
-    agent.answered(&request, Some(Answer::Refused(Refused::DuplicateBroker)), HEARTBEAT_MS);
-    assert_eq!(agent.refused(), Some((&Refused::DuplicateBroker, 0)), "since the first time");
+    agent.on_response(&request, Some(ControllerReply::Refused(RejectionReason::DuplicateBroker)), HEARTBEAT_MS);
+    assert_eq!(agent.refused(), Some((&RejectionReason::DuplicateBroker, 0)), "since the first time");
     let request = sent(&mut agent, &image, &[], 2 * HEARTBEAT_MS);
-    agent.answered(&request, Some(Answer::Done), 2 * HEARTBEAT_MS);
+    agent.on_response(&request, Some(ControllerReply::Done), 2 * HEARTBEAT_MS);
     assert_eq!(agent.refused(), None);
 }
 
@@ -103,7 +103,7 @@ fn image_of_two(replicas: &[Replica]) -> Image {
 fn only_what_the_metadata_does_not_know_is_reported() {
     let (mut agent, replicas) = (registered(), first_replicas(&[1, ME]));
     let mut image = image_of_two(&replicas);
-    heard(&mut agent, false, false, 10);
+    on_heartbeat(&mut agent, false, false, 10);
     let state = |partition, leader_epoch| MetadataRecord::PartitionState {
         topic_id: TOPIC,
         partition,
@@ -122,7 +122,7 @@ fn only_what_the_metadata_does_not_know_is_reported() {
     let request = sent(&mut agent, &image, &led, 20);
     let Request::Report { leaderships, .. } = &request else { panic!("{request:?}") };
     assert_eq!(leaderships, &led[1..]);
-    agent.answered(&request, Some(Answer::Done), 20);
+    agent.on_response(&request, Some(ControllerReply::Done), 20);
     assert_eq!(waits(&mut agent, &image, &led, 21), 20 + REPORT_REPEAT_MS, "the report is on its way into the image");
     image.apply(&state(1, 4));
     assert_eq!(waits(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS), 10 + HEARTBEAT_MS);
@@ -132,7 +132,7 @@ fn only_what_the_metadata_does_not_know_is_reported() {
 fn new_reports_do_not_wait_for_earlier_ones_to_be_applied() {
     let (mut agent, members) = (registered(), first_replicas(&[1, ME]));
     let image = image_of_two(&members);
-    heard(&mut agent, false, false, 10);
+    on_heartbeat(&mut agent, false, false, 10);
     let led = [0, 1].map(|partition| Leadership {
         topic_id: TOPIC,
         partition,
@@ -145,10 +145,10 @@ fn new_reports_do_not_wait_for_earlier_ones_to_be_applied() {
         other => panic!("{other:?}"),
     };
     let request = sent(&mut agent, &image, &led[..1], 20);
-    agent.answered(&request, Some(Answer::Done), 20);
+    agent.on_response(&request, Some(ControllerReply::Done), 20);
     let request = sent(&mut agent, &image, &led, 21);
     assert_eq!(reported(&request), led[1..]);
-    agent.answered(&request, Some(Answer::Done), 22);
+    agent.on_response(&request, Some(ControllerReply::Done), 22);
     assert_eq!(waits(&mut agent, &image, &led, 23), 20 + REPORT_REPEAT_MS);
     assert_eq!(
         reported(&sent(&mut agent, &image, &led, 20 + REPORT_REPEAT_MS)),
@@ -170,7 +170,7 @@ fn a_heartbeat_goes_before_any_number_of_reports() {
     }
     let request = sent(&mut agent, &image, &led, 10);
     assert!(matches!(request, Request::Heartbeat(_)));
-    agent.answered(&request, Some(Answer::Heard { fenced: false, may_stop: false }), 10);
+    agent.on_response(&request, Some(ControllerReply::Heartbeat { fenced: false, may_stop: false }), 10);
     let Request::Report { leaderships, .. } = sent(&mut agent, &image, &led, 10) else { panic!() };
     assert_eq!(leaderships.len(), REPORTED_MAX);
 }
@@ -179,18 +179,18 @@ fn a_heartbeat_goes_before_any_number_of_reports() {
 fn heartbeats_go_between_any_number_of_damaged_logs() {
     let (mut agent, image) = (registered(), Image::default());
     agent.replace((0..1000).map(|partition| (TOPIC, partition, Replica::new(ME, 0))));
-    let (mut beats, mut asked, mut now_ms) = (0, 0, 10);
-    while asked < 1000 {
+    let (mut beats, mut requested, mut now_ms) = (0, 0, 10);
+    while requested < 1000 {
         let request = sent(&mut agent, &image, &[], now_ms);
         now_ms += 10;
-        let refused = Refused::Failed("too few others".into());
-        let answer = match request {
-            Request::Heartbeat(_) => Answer::Heard { fenced: false, may_stop: false },
-            _ => Answer::Refused(refused),
+        let refused = RejectionReason::Failed("too few others".into());
+        let response = match request {
+            Request::Heartbeat(_) => ControllerReply::Heartbeat { fenced: false, may_stop: false },
+            _ => ControllerReply::Refused(refused),
         };
         beats += i64::from(matches!(request, Request::Heartbeat(_)));
-        asked += i32::from(matches!(request, Request::ReplaceReplica { .. }));
-        agent.answered(&request, Some(answer), now_ms);
+        requested += i32::from(matches!(request, Request::ReplaceReplica { .. }));
+        agent.on_response(&request, Some(response), now_ms);
     }
     assert!(beats >= now_ms / (HEARTBEAT_MS + 100), "{beats} in {now_ms} ms");
 }
@@ -198,12 +198,12 @@ fn heartbeats_go_between_any_number_of_damaged_logs() {
 #[test]
 fn shutdown_is_requested_until_it_is_granted() {
     let mut agent = registered();
-    heard(&mut agent, false, false, 10);
+    on_heartbeat(&mut agent, false, false, 10);
     agent.stop();
     let request = sent(&mut agent, &Image::default(), &[], 20);
     assert!(matches!(request, Request::Heartbeat(Heartbeat { wants_shutdown: true, .. })));
-    agent.answered(&request, Some(Answer::Heard { fenced: false, may_stop: false }), 20);
+    agent.on_response(&request, Some(ControllerReply::Heartbeat { fenced: false, may_stop: false }), 20);
     assert!(!agent.may_stop());
-    heard(&mut agent, true, true, 20 + RETRY_MS);
+    on_heartbeat(&mut agent, true, true, 20 + RETRY_MS);
     assert!(agent.may_stop());
 }

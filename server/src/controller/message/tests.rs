@@ -56,22 +56,28 @@ fn request() -> impl Strategy<Value = Request> {
     ]
 }
 
-fn answer() -> impl Strategy<Value = Answer> {
+fn response() -> impl Strategy<Value = ControllerReply> {
     let text = "[a-z]{0,9}";
     prop_oneof![
-        Just(Answer::Done),
-        (any::<bool>(), any::<bool>()).prop_map(|(fenced, may_stop)| Answer::Heard { fenced, may_stop }),
-        (any::<i64>(), any::<i32>()).prop_map(|(first, count)| Answer::ProducerIds { first, count }),
-        proptest::option::of(0..9).prop_map(|leader| Answer::Refused(Refused::NotController { leader })),
-        Just(Answer::Refused(Refused::DuplicateBroker)),
-        Just(Answer::Refused(Refused::NotRegistered)),
-        (text, text).prop_map(|(expected, found)| Answer::Refused(Refused::OtherCluster { expected, found })),
-        text.prop_map(|why| Answer::Refused(Refused::Failed(why))),
+        Just(ControllerReply::Done),
+        (any::<bool>(), any::<bool>()).prop_map(|(fenced, may_stop)| ControllerReply::Heartbeat { fenced, may_stop }),
+        (any::<i64>(), any::<i32>()).prop_map(|(first, count)| ControllerReply::ProducerIds { first, count }),
+        proptest::option::of(0..9)
+            .prop_map(|leader| ControllerReply::Refused(RejectionReason::NotController { leader })),
+        Just(ControllerReply::Refused(RejectionReason::DuplicateBroker)),
+        Just(ControllerReply::Refused(RejectionReason::NotRegistered)),
+        (text, text)
+            .prop_map(|(expected, found)| ControllerReply::Refused(RejectionReason::OtherCluster { expected, found })),
+        text.prop_map(|why| ControllerReply::Refused(RejectionReason::Failed(why))),
     ]
 }
 
-fn order_answer() -> impl Strategy<Value = OrderAnswer> {
-    prop_oneof![Just(OrderAnswer::Done), Just(OrderAnswer::NotLeader), "[a-z]{0,9}".prop_map(OrderAnswer::Failed),]
+fn leader_response() -> impl Strategy<Value = LeaderResponse> {
+    prop_oneof![
+        Just(LeaderResponse::Done),
+        Just(LeaderResponse::NotLeader),
+        "[a-z]{0,9}".prop_map(LeaderResponse::Failed),
+    ]
 }
 
 /// Checks the round trip, and that missing bytes, extra bytes and other versions are rejected.
@@ -91,18 +97,18 @@ fn holds<T: PartialEq + std::fmt::Debug>(
 
 proptest! {
     #[test]
-    fn messages_round_trip(request in request(), answer in answer(), order_answer in order_answer(), to in replica()) {
+    fn messages_round_trip(request in request(), response in response(), leader_response in leader_response(), to in replica()) {
         holds(&request.encode(), request, Request::decode)?;
-        holds(&answer.encode(), answer, Answer::decode)?;
-        holds(&order_answer.encode(), order_answer, OrderAnswer::decode)?;
-        let order = Order::Transfer { topic_id: Uuid::from_u128(1), partition: 7, to };
-        holds(&order.encode(), order, Order::decode)?;
+        holds(&response.encode(), response, ControllerReply::decode)?;
+        holds(&leader_response.encode(), leader_response, LeaderResponse::decode)?;
+        let order = LeaderRequest::Transfer { topic_id: Uuid::from_u128(1), partition: 7, to };
+        holds(&order.encode(), order, LeaderRequest::decode)?;
     }
 
     #[test]
     fn arbitrary_bytes_cause_no_panic(kind in 0..10_u8, body in proptest::collection::vec(any::<u8>(), 0..100)) {
         let bytes = [&[VERSION, kind], &body[..]].concat();
-        let _ = (Request::decode(&bytes), Answer::decode(&bytes), Order::decode(&bytes), OrderAnswer::decode(&bytes));
+        let _ = (Request::decode(&bytes), ControllerReply::decode(&bytes), LeaderRequest::decode(&bytes), LeaderResponse::decode(&bytes));
     }
 }
 

@@ -18,13 +18,13 @@ struct HandOver(RaftGroups);
 
 impl Peers for HandOver {
     fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
-        let Order::Transfer { partition, to, .. } = Order::decode(&message).unwrap();
+        let LeaderRequest::Transfer { partition, to, .. } = LeaderRequest::decode(&message).unwrap();
         let (leader, epoch) = &mut self.0.lock().unwrap()[partition as usize];
-        let answer = if *leader == broker_id { OrderAnswer::Done } else { OrderAnswer::NotLeader };
-        if answer == OrderAnswer::Done {
+        let response = if *leader == broker_id { LeaderResponse::Done } else { LeaderResponse::NotLeader };
+        if response == LeaderResponse::Done {
             (*leader, *epoch) = (to.broker_id, *epoch + 1);
         }
-        Box::pin(async move { Ok(answer.encode()) })
+        Box::pin(async move { Ok(response.encode()) })
     }
 }
 
@@ -97,11 +97,11 @@ impl Sim {
             let agent = self.agents.get_mut(&id).unwrap();
             let Step::Send(request) = agent.next(&view) else { continue };
             let reached = self.controllers.get(&self.active).filter(|_| self.active != 0);
-            let answer = match reached {
-                Some(controller) => Answer::decode(&controller.serve(id, &request.encode()).await).ok(),
+            let response = match reached {
+                Some(controller) => ControllerReply::decode(&controller.serve(id, &request.encode()).await).ok(),
                 None => None,
             };
-            agent.answered(&request, answer, self.now_ms);
+            agent.on_response(&request, response, self.now_ms);
         }
         if let Some(controller) = self.controllers.get(&self.active) {
             controller.tick().await;

@@ -9,16 +9,16 @@ use crate::metadata::{Endpoint, PartitionInfo, Replica, first_replicas};
 
 /// The orders that were sent, and the response of each leader.
 #[derive(Clone, Default)]
-struct Leaders(Arc<Mutex<(Sent, BTreeMap<i32, OrderAnswer>)>>);
+struct Leaders(Arc<Mutex<(Sent, BTreeMap<i32, LeaderResponse>)>>);
 
-type Sent = Vec<(i32, Order)>;
+type Sent = Vec<(i32, LeaderRequest)>;
 
 impl Peers for Leaders {
     fn call(&self, broker_id: i32, _: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let mut state = self.0.lock().unwrap();
-        state.0.push((broker_id, Order::decode(&message).unwrap()));
-        let answer = state.1.get(&broker_id).cloned();
-        Box::pin(async move { answer.map(|answer| answer.encode()).ok_or_else(|| "unreachable".into()) })
+        state.0.push((broker_id, LeaderRequest::decode(&message).unwrap()));
+        let response = state.1.get(&broker_id).cloned();
+        Box::pin(async move { response.map(|response| response.encode()).ok_or_else(|| "unreachable".into()) })
     }
 }
 
@@ -41,8 +41,11 @@ impl Cluster {
         let cluster = Self { controllers: controllers.collect(), log, leaders };
         cluster.elect(1);
         for id in 1..=3 {
-            assert_eq!(cluster.say(1, &Request::Register(registration(id, 1))).await, Answer::Done);
-            assert_eq!(cluster.beat(1, id).await, Answer::Heard { fenced: false, may_stop: false });
+            assert_eq!(
+                cluster.send_to_controller(1, &Request::Register(registration(id, 1))).await,
+                ControllerReply::Done
+            );
+            assert_eq!(cluster.beat(1, id).await, ControllerReply::Heartbeat { fenced: false, may_stop: false });
         }
         cluster
     }
@@ -56,13 +59,13 @@ impl Cluster {
         }
     }
 
-    async fn say(&self, to: i32, request: &Request) -> Answer {
-        let answer = self.controllers[&to].serve(request.broker_id(), &request.encode()).await;
-        Answer::decode(&answer).unwrap()
+    async fn send_to_controller(&self, to: i32, request: &Request) -> ControllerReply {
+        let response = self.controllers[&to].serve(request.broker_id(), &request.encode()).await;
+        ControllerReply::decode(&response).unwrap()
     }
 
-    async fn beat(&self, to: i32, broker_id: i32) -> Answer {
-        self.say(to, &Request::Heartbeat(heartbeat(broker_id))).await
+    async fn beat(&self, to: i32, broker_id: i32) -> ControllerReply {
+        self.send_to_controller(to, &Request::Heartbeat(heartbeat(broker_id))).await
     }
 
     /// Lets a broker's image follow the log.
@@ -77,11 +80,11 @@ impl Cluster {
         self.controllers[&1].image().topic(topic).unwrap().partitions[index].clone()
     }
 
-    async fn report(&self, leader: i32, leader_epoch: i32, isr: &[i32], members: Vec<Replica>) -> Answer {
+    async fn report(&self, leader: i32, leader_epoch: i32, isr: &[i32], members: Vec<Replica>) -> ControllerReply {
         let topic_id = self.controllers[&1].image().topic("t").unwrap().id;
         let led = Leadership { topic_id, partition: 0, leader_epoch, isr: isr.to_vec(), members };
         let incarnation = incarnation(leader, 1);
-        self.say(1, &Request::Report { broker_id: leader, incarnation, leaderships: vec![led] }).await
+        self.send_to_controller(1, &Request::Report { broker_id: leader, incarnation, leaderships: vec![led] }).await
     }
 }
 
@@ -120,9 +123,9 @@ async fn only_the_controller_decides_and_the_others_name_it() {
     let topics = [NewTopic { replication_factor: 3, ..new_topic("t") }];
     assert_eq!(observer.create_topics(&topics, false).await, [Err(refused.clone().into())]);
     assert_eq!(observer.delete_topics(&[TopicRef::Name("t".into())]).await, [Err(refused.clone().into())]);
-    assert_eq!(cluster.beat(2, 3).await, Answer::Refused(Refused::NotController { leader: Some(1) }));
-    let made = cluster.controllers[&1].create_topics(&topics, false).await.remove(0).unwrap();
-    assert_eq!((made.partitions, made.replication_factor), (3, 3));
+    assert_eq!(cluster.beat(2, 3).await, ControllerReply::Refused(RejectionReason::NotController { leader: Some(1) }));
+    let created = cluster.controllers[&1].create_topics(&topics, false).await.remove(0).unwrap();
+    assert_eq!((created.partitions, created.replication_factor), (3, 3));
     let leaders: std::collections::BTreeSet<i32> =
         (0..3).map(|index| cluster.partition("t", index).preferred_leader()).collect();
     assert_eq!(leaders.len(), 3, "each broker leads one");
@@ -182,7 +185,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
         controller.tick().await;
     }
     assert_eq!(fenced(controller), [3]);
-    assert_eq!(cluster.beat(1, 3).await, Answer::Heard { fenced: false, may_stop: false });
+    assert_eq!(cluster.beat(1, 3).await, ControllerReply::Heartbeat { fenced: false, may_stop: false });
     assert_eq!(fenced(controller), [0; 0]);
     cluster.follow(2);
     cluster.elect(2);
@@ -206,10 +209,10 @@ async fn any_request_renews_the_session() {
         let (topic_id, partition) = (Uuid::nil(), 0);
         for broker_id in [1, 2] {
             let (incarnation, replica) = (incarnation(broker_id, 1), Replica::new(broker_id, 0));
-            cluster.say(1, &Request::ReplaceReplica { incarnation, topic_id, partition, replica }).await;
+            cluster.send_to_controller(1, &Request::ReplaceReplica { incarnation, topic_id, partition, replica }).await;
         }
         let another = incarnation(3, 7);
-        cluster.say(1, &Request::TakeProducerIds { broker_id: 3, incarnation: another }).await;
+        cluster.send_to_controller(1, &Request::TakeProducerIds { broker_id: 3, incarnation: another }).await;
         controller.tick().await;
     }
     let available: Vec<i32> = (1..=3).filter(|id| controller.image().is_available(*id)).collect();
@@ -220,32 +223,51 @@ async fn any_request_renews_the_session() {
 async fn a_second_broker_with_the_same_id_is_refused_while_the_first_lives() {
     let cluster = Cluster::new().await;
     let elsewhere = Registration { client: Endpoint { host: "elsewhere".into(), port: 1 }, ..registration(3, 2) };
-    let say = |registration: &Registration| Request::Register(registration.clone());
-    assert_eq!(cluster.say(1, &say(&elsewhere)).await, Answer::Refused(Refused::DuplicateBroker));
+    let send_to_controller = |registration: &Registration| Request::Register(registration.clone());
+    assert_eq!(
+        cluster.send_to_controller(1, &send_to_controller(&elsewhere)).await,
+        ControllerReply::Refused(RejectionReason::DuplicateBroker)
+    );
     let other = Registration { cluster_id: "other".into(), ..registration(3, 2) };
-    let refused = Refused::OtherCluster { expected: "c".into(), found: "other".into() };
-    assert_eq!(cluster.say(1, &say(&other)).await, Answer::Refused(refused));
+    let refused = RejectionReason::OtherCluster { expected: "c".into(), found: "other".into() };
+    assert_eq!(cluster.send_to_controller(1, &send_to_controller(&other)).await, ControllerReply::Refused(refused));
     let restarted = registration(2, 2);
-    assert_eq!(cluster.say(1, &say(&restarted)).await, Answer::Done, "the same ports: the old process is gone");
-    assert_eq!(cluster.beat(1, 2).await, Answer::Refused(Refused::NotRegistered), "its heartbeats are rejected");
+    assert_eq!(
+        cluster.send_to_controller(1, &send_to_controller(&restarted)).await,
+        ControllerReply::Done,
+        "the same ports: the old process is gone"
+    );
+    assert_eq!(
+        cluster.beat(1, 2).await,
+        ControllerReply::Refused(RejectionReason::NotRegistered),
+        "its heartbeats are rejected"
+    );
     assert!(!cluster.controllers[&1].image().is_available(2), "the new one has yet to catch up");
-    let alive = cluster.say(1, &say(&registration(2, 1))).await;
-    assert_eq!(alive, Answer::Refused(Refused::DuplicateBroker), "it was not gone: two processes, one address");
+    let alive = cluster.send_to_controller(1, &send_to_controller(&registration(2, 1))).await;
+    assert_eq!(
+        alive,
+        ControllerReply::Refused(RejectionReason::DuplicateBroker),
+        "it was not gone: two processes, one address"
+    );
     tokio::time::advance(Duration::from_secs(10)).await;
-    assert_eq!(cluster.say(1, &say(&elsewhere)).await, Answer::Done, "its session is over");
+    assert_eq!(
+        cluster.send_to_controller(1, &send_to_controller(&elsewhere)).await,
+        ControllerReply::Done,
+        "its session is over"
+    );
 }
 
 #[tokio::test]
 async fn a_broker_that_comes_with_an_empty_disk_gets_new_replicas() {
     let cluster = Cluster::new().await;
     let topics = [replicated("t", &[2, 3, 1]), replicated("alone", &[2]), replicated("elsewhere", &[1, 3])];
-    let made = cluster.controllers[&1].create_topics(&topics, false).await;
-    assert!(made.iter().all(Result::is_ok));
+    let created = cluster.controllers[&1].create_topics(&topics, false).await;
+    assert!(created.iter().all(Result::is_ok));
     let restarted = registration(2, 2);
-    assert_eq!(cluster.say(1, &Request::Register(restarted.clone())).await, Answer::Done);
+    assert_eq!(cluster.send_to_controller(1, &Request::Register(restarted.clone())).await, ControllerReply::Done);
     assert_eq!(cluster.partition("t", 0).target, None, "the same disk");
     let wiped = Registration { directory_id: Uuid::from_u128(99), ..registration(2, 3) };
-    assert_eq!(cluster.say(1, &Request::Register(wiped)).await, Answer::Done);
+    assert_eq!(cluster.send_to_controller(1, &Request::Register(wiped)).await, ControllerReply::Done);
     let info = cluster.partition("t", 0);
     assert_eq!(info.wanted(), [Replica::new(2, 1), Replica::new(3, 0), Replica::new(1, 0)]);
     assert_eq!(info.lost, [Replica::new(2, 0)]);
@@ -259,11 +281,11 @@ async fn an_unregistered_broker_that_comes_back_with_an_empty_disk_gets_new_repl
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[1, 2, 3])], false).await.remove(0).unwrap();
     assert_eq!(controller.unregister_broker(3).await, Ok(()));
-    assert_eq!(cluster.say(1, &Request::Register(registration(3, 2))).await, Answer::Done);
+    assert_eq!(cluster.send_to_controller(1, &Request::Register(registration(3, 2))).await, ControllerReply::Done);
     assert_eq!(cluster.partition("t", 0).target, None, "its logs are as they were");
     assert_eq!(controller.unregister_broker(3).await, Ok(()));
     let empty = Registration { directory_id: Uuid::from_u128(99), ..registration(3, 3) };
-    assert_eq!(cluster.say(1, &Request::Register(empty)).await, Answer::Done);
+    assert_eq!(cluster.send_to_controller(1, &Request::Register(empty)).await, ControllerReply::Done);
     assert_eq!(cluster.partition("t", 0).wanted()[2], Replica::new(3, 1), "it never voted");
 }
 
@@ -272,9 +294,9 @@ async fn impersonation_and_malformed_messages_are_rejected() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     let forged = controller.serve(2, &Request::Heartbeat(heartbeat(3)).encode()).await;
-    assert!(matches!(Answer::decode(&forged), Ok(Answer::Refused(Refused::Failed(_)))));
+    assert!(matches!(ControllerReply::decode(&forged), Ok(ControllerReply::Refused(RejectionReason::Failed(_)))));
     let garbage = controller.serve(2, b"GET / HTTP/1.1").await;
-    assert!(matches!(Answer::decode(&garbage), Ok(Answer::Refused(Refused::Failed(_)))));
+    assert!(matches!(ControllerReply::decode(&garbage), Ok(ControllerReply::Refused(RejectionReason::Failed(_)))));
 }
 
 #[tokio::test]
@@ -282,7 +304,7 @@ async fn leader_reports_are_recorded_and_complete_reassignments() {
     let cluster = Cluster::new().await;
     let controller = &cluster.controllers[&1];
     controller.create_topics(&[replicated("t", &[1, 2])], false).await.remove(0).unwrap();
-    assert_eq!(cluster.report(2, 3, &[1, 2], first_replicas(&[1, 2])).await, Answer::Done);
+    assert_eq!(cluster.report(2, 3, &[1, 2], first_replicas(&[1, 2])).await, ControllerReply::Done);
     let info = cluster.partition("t", 0);
     assert_eq!((info.leader, info.leader_epoch, info.isr), (2, 3, vec![1, 2]));
     let moved = |brokers: Option<Vec<i32>>| Reassignment { topic: "t".into(), partition: 0, brokers };
@@ -310,27 +332,30 @@ async fn a_lost_log_is_replaced_while_most_others_are_in_sync() {
         partition: 0,
         replica: Replica::new(broker_id, 0),
     };
-    let too_few =
-        |answer: &Answer| matches!(answer, Answer::Refused(Refused::Failed(why)) if why.contains("the only copy"));
+    let too_few = |response: &ControllerReply| matches!(response, ControllerReply::Refused(RejectionReason::Failed(why)) if why.contains("the only copy"));
     cluster.report(2, 3, &[2, 3], first_replicas(&[1, 2, 3])).await;
-    let asked = cluster.say(1, &lost("t", 3)).await;
-    assert!(too_few(&asked), "only 2 would be left: {asked:?}");
+    let result = cluster.send_to_controller(1, &lost("t", 3)).await;
+    assert!(too_few(&result), "only 2 would be left: {result:?}");
     cluster.report(2, 3, &[1, 2, 3], first_replicas(&[1, 2, 3])).await;
-    assert_eq!(cluster.say(1, &lost("t", 3)).await, Answer::Done);
+    assert_eq!(cluster.send_to_controller(1, &lost("t", 3)).await, ControllerReply::Done);
     assert_eq!(cluster.partition("t", 0).wanted(), [Replica::new(1, 0), Replica::new(2, 0), Replica::new(3, 1)]);
-    assert_eq!(cluster.say(1, &lost("t", 3)).await, Answer::Done, "asked again");
-    let asked = cluster.say(1, &lost("t", 1)).await;
-    assert!(too_few(&asked), "the replica on broker 3 is not filled yet: {asked:?}");
-    assert_eq!(cluster.say(1, &lost("pair", 1)).await, Answer::Done, "each of two replicas has all committed records");
-    let pair = cluster.say(1, &lost("pair", 2)).await;
+    assert_eq!(cluster.send_to_controller(1, &lost("t", 3)).await, ControllerReply::Done, "asked again");
+    let result = cluster.send_to_controller(1, &lost("t", 1)).await;
+    assert!(too_few(&result), "the replica on broker 3 is not filled yet: {result:?}");
+    assert_eq!(
+        cluster.send_to_controller(1, &lost("pair", 1)).await,
+        ControllerReply::Done,
+        "each of two replicas has all committed records"
+    );
+    let pair = cluster.send_to_controller(1, &lost("pair", 2)).await;
     assert!(too_few(&pair), "the replica on broker 1 is not filled yet: {pair:?}");
 }
 
 /// A log whose commits can be slow.
 #[derive(Clone, Default)]
-struct Slow(Memory, Arc<AtomicBool>);
+struct SlowLog(Memory, Arc<AtomicBool>);
 
-impl MetadataLog for Slow {
+impl MetadataLog for SlowLog {
     fn propose(&self, records: &[MetadataRecord]) -> ProposeFuture<'_> {
         let committed = self.0.propose(records);
         if self.1.load(Ordering::Relaxed) { Box::pin(std::future::pending()) } else { committed }
@@ -347,7 +372,7 @@ impl MetadataLog for Slow {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_commit_counts_for_the_next_decision() {
-    let (log, image) = (Slow::default(), ImageHandle::new(Image::default(), 0));
+    let (log, image) = (SlowLog::default(), ImageHandle::new(Image::default(), 0));
     let boxed = || Box::new(log.clone());
     let controller = Controller::new(config(1), image, Random::seeded(1), boxed(), Box::new(log.0.clone()));
     let controller = controller.in_cluster(Box::new(Leaders::default()));
@@ -370,8 +395,8 @@ async fn a_late_commit_counts_for_the_next_decision() {
         let (from, log) = (controller.image_handle().applied(), log.0.0.lock().unwrap().clone());
         assert!(controller.apply_committed(from, &log[from as usize..], log.len() as i64));
     };
-    let (answers, ()) = tokio::join!(decide(), committed);
-    assert_eq!(answers, Ok(vec![Ok(())]));
+    let (responses, ()) = tokio::join!(decide(), committed);
+    assert_eq!(responses, Ok(vec![Ok(())]));
     let wanted = controller.image().topic("t").unwrap().partitions[0].wanted().to_vec();
     assert_eq!(wanted, [Replica::new(3, 2), Replica::new(2, 1)], "the lost log is never used again");
 }
@@ -387,10 +412,10 @@ async fn elections_order_the_leader_to_hand_over() {
     let unknown = || Err(ControllerError::NoSuchPartition("No such partition as t-1".into()));
     let unreachable = elect().await;
     assert_eq!(unreachable, [Err(ControllerError::PreferredLeaderNotAvailable), unknown()]);
-    cluster.leaders.0.lock().unwrap().1.insert(2, OrderAnswer::Done);
+    cluster.leaders.0.lock().unwrap().1.insert(2, LeaderResponse::Done);
     assert_eq!(elect().await, [Ok(()), unknown()]);
     let topic_id = controller.image().topic("t").unwrap().id;
-    let order = Order::Transfer { topic_id, partition: 0, to: Replica::new(1, 0) };
+    let order = LeaderRequest::Transfer { topic_id, partition: 0, to: Replica::new(1, 0) };
     assert_eq!(cluster.leaders.0.lock().unwrap().0, [(2, order.clone()), (2, order)]);
     let elsewhere = cluster.controllers[&2].elect_leaders(ElectionKind::Preferred, &partitions[..1]).await;
     assert_eq!(elsewhere, [Err(ProposeError::NotController { leader: Some(1) }.into())]);
@@ -421,9 +446,12 @@ async fn a_broker_stops_once_its_leaderships_are_transferred() {
     controller.create_topics(&[replicated("t", &[2, 3])], false).await.remove(0).unwrap();
     cluster.report(2, 3, &[2, 3], first_replicas(&[2, 3])).await;
     let stops = || Request::Heartbeat(Heartbeat { wants_shutdown: true, ..heartbeat(2) });
-    assert_eq!(cluster.say(1, &stops()).await, Answer::Heard { fenced: false, may_stop: false });
+    assert_eq!(
+        cluster.send_to_controller(1, &stops()).await,
+        ControllerReply::Heartbeat { fenced: false, may_stop: false }
+    );
     let topic_id = controller.image().topic("t").unwrap().id;
-    let order = (2, Order::Transfer { topic_id, partition: 0, to: Replica::new(3, 0) });
+    let order = (2, LeaderRequest::Transfer { topic_id, partition: 0, to: Replica::new(3, 0) });
     assert_eq!(cluster.leaders.0.lock().unwrap().0, [order]);
     let placed = controller.create_topics(&[NewTopic { replication_factor: 2, ..new_topic("u") }], false).await;
     assert!(placed[0].is_ok());
@@ -432,7 +460,10 @@ async fn a_broker_stops_once_its_leaderships_are_transferred() {
         "the broker gets no new replicas"
     );
     cluster.report(3, 4, &[2, 3], first_replicas(&[2, 3])).await;
-    assert_eq!(cluster.say(1, &stops()).await, Answer::Heard { fenced: true, may_stop: true });
+    assert_eq!(
+        cluster.send_to_controller(1, &stops()).await,
+        ControllerReply::Heartbeat { fenced: true, may_stop: true }
+    );
     assert!(!controller.image().is_available(2));
     assert_eq!(controller.unregister_broker(2).await, Ok(()));
     assert_eq!(controller.unregister_broker(2).await, Err(ControllerError::BrokerNotRegistered(2)));
@@ -477,10 +508,10 @@ async fn raft_replicas_per_broker_are_limited() {
     let controller = &cluster.controllers[&1];
     let of =
         |name: &str, partitions, replication_factor| NewTopic { partitions, replication_factor, ..new_topic(name) };
-    let full = |answer: &Result<(), ControllerError>| matches!(answer, Err(ControllerError::InvalidPartitions(what)) if what.contains("would hold 21 replicas"));
-    let made = controller.create_topics(&[of("full", 20, 3), of("one-more", 1, 2), of("alone", 1, 1)], false).await;
-    let made: Vec<_> = made.into_iter().map(|made| made.map(drop)).collect();
-    assert!(made[0].is_ok() && full(&made[1]) && made[2].is_ok(), "{made:?}");
+    let full = |response: &Result<(), ControllerError>| matches!(response, Err(ControllerError::InvalidPartitions(what)) if what.contains("would hold 21 replicas"));
+    let created = controller.create_topics(&[of("full", 20, 3), of("one-more", 1, 2), of("alone", 1, 1)], false).await;
+    let created: Vec<_> = created.into_iter().map(|created| created.map(drop)).collect();
+    assert!(created[0].is_ok() && full(&created[1]) && created[2].is_ok(), "{created:?}");
     let moved = |brokers: &[i32]| Reassignment { topic: "alone".into(), partition: 0, brokers: Some(brokers.to_vec()) };
     assert!(full(&controller.alter_reassignments(&[moved(&[1, 2])], true).await[0]));
     assert_eq!(

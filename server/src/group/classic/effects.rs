@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-pub use crate::coordinator::Now;
+pub use crate::coordinator::CurrentTime;
 use crate::group::{
     config::GroupConfig,
     error::GroupError,
@@ -20,7 +20,7 @@ pub struct StoreId(pub u64);
 
 /// The response to a waiting request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum DelayedResponse {
     /// A JoinGroup response.
     Join(Token, Result<JoinResponse, JoinError>),
     /// A SyncGroup response.
@@ -40,7 +40,7 @@ pub struct Store {
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The responses to send immediately.
-    pub answers: Vec<Answer>,
+    pub responses: Vec<DelayedResponse>,
     /// The records to append, in order.
     pub stores: Vec<Store>,
 }
@@ -48,7 +48,7 @@ pub struct Effects {
 /// The context of a step.
 pub struct Step<'a> {
     /// The time.
-    pub now: Now,
+    pub now: CurrentTime,
     /// The limits.
     pub config: &'a GroupConfig,
     /// Collects the step's output.
@@ -61,16 +61,16 @@ impl Step<'_> {
         self.now.mono_ms.saturating_add(u64::try_from(ms).unwrap_or(0))
     }
 
-    pub(super) fn join(&mut self, token: Token, answer: Result<JoinResponse, JoinError>) {
-        self.out.answers.push(Answer::Join(token, answer));
+    pub(super) fn join(&mut self, token: Token, response: Result<JoinResponse, JoinError>) {
+        self.out.responses.push(DelayedResponse::Join(token, response));
     }
 
     pub(super) fn refuse_join(&mut self, token: Token, error: GroupError, member_id: &str) {
         self.join(token, Err(JoinError { error, member_id: member_id.to_owned() }));
     }
 
-    pub(super) fn sync(&mut self, token: Token, answer: Result<SyncResponse, GroupError>) {
-        self.out.answers.push(Answer::Sync(token, answer));
+    pub(super) fn sync(&mut self, token: Token, response: Result<SyncResponse, GroupError>) {
+        self.out.responses.push(DelayedResponse::Sync(token, response));
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use bytes::Bytes;
 
 use super::{
-    effects::{Now, Step, StoreId, Token, UNASSIGNED},
+    effects::{CurrentTime, Step, StoreId, Token, UNASSIGNED},
     member::{Member, distinct},
     protocols::{CONSUMER, ProtocolSupport, subscribed},
     stored::PendingStore,
@@ -69,7 +69,7 @@ pub(super) enum JoinDeadline {
 
 impl Group {
     /// A group without members.
-    pub fn new(id: &str, now: Now) -> Self {
+    pub fn new(id: &str, now: CurrentTime) -> Self {
         Self {
             id: id.to_owned(),
             state: GroupState::Empty,
@@ -94,7 +94,7 @@ impl Group {
         }
     }
 
-    pub(super) fn transition(&mut self, state: GroupState, now: Now) {
+    pub(super) fn transition(&mut self, state: GroupState, now: CurrentTime) {
         self.was_empty = self.state == GroupState::Empty;
         self.state = state;
         self.state_since_ms = Some(now.wall_ms);
@@ -231,7 +231,7 @@ impl Group {
         }
         self.pending_syncs.clear();
         self.sync_ends_ms = None;
-        tracing::info!(group = self.id, generation = self.generation_id, reason, "group rebalances");
+        tracing::info!(group = self.id, generation = self.generation_id, reason, "the group is rebalancing");
         let is_initial = self.state == GroupState::Empty;
         self.transition(GroupState::PreparingRebalance, step.now);
         if is_initial {
@@ -262,15 +262,15 @@ impl Group {
 
     /// Discards undelivered assignments and fails the waiting SyncGroup requests.
     pub(super) fn withdraw(&mut self, error: GroupError, step: &mut Step<'_>) {
-        let mut told = Vec::new();
+        let mut notified = Vec::new();
         for member in self.members.values_mut() {
             member.assignment = UNASSIGNED;
             if let Some(token) = member.syncing.take() {
                 step.sync(token, Err(error));
-                told.push(member.id.clone());
+                notified.push(member.id.clone());
             }
         }
-        told.iter().for_each(|member_id| self.touch(member_id, step));
+        notified.iter().for_each(|member_id| self.touch(member_id, step));
     }
 
     pub(super) fn note_subscriptions(&mut self) {

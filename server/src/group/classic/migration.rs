@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{
-    effects::{Now, Step},
+    effects::{CurrentTime, Step},
     group::Group,
     member::Member,
 };
@@ -27,7 +27,7 @@ impl Group {
         self.generation_id
     }
 
-    /// Its members, if they are of this protocol type.
+    /// Returns the members if the group has this protocol type.
     pub fn as_members(&self, protocol_type: &str) -> Option<Vec<WholeMember>> {
         if self.protocol_type.as_deref() != Some(protocol_type) {
             return None;
@@ -39,7 +39,13 @@ impl Group {
     }
 
     /// A stable group of these members.
-    pub fn of_members(id: &str, protocol_type: &str, generation_id: i32, members: Vec<WholeMember>, now: Now) -> Self {
+    pub fn of_members(
+        id: &str,
+        protocol_type: &str,
+        generation_id: i32,
+        members: Vec<WholeMember>,
+        now: CurrentTime,
+    ) -> Self {
         let mut group = Self::new(id, now);
         group.generation_id = generation_id;
         for (value, protocols) in members {

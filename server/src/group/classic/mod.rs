@@ -27,6 +27,6 @@ mod view;
 #[cfg(test)]
 mod tests;
 
-pub use effects::{Answer, Effects, Now, Step, Store, StoreId, Token};
+pub use effects::{CurrentTime, DelayedResponse, Effects, Step, Store, StoreId, Token};
 pub use group::Group;
 pub use member::distinct;

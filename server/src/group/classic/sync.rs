@@ -40,7 +40,8 @@ impl Group {
         if request.generation_id != self.generation_id {
             return Err(GroupError::IllegalGeneration);
         }
-        let differs = |said: &Option<String>, ours: &Option<String>| said.is_some() && ours.is_some() && said != ours;
+        let differs =
+            |theirs: &Option<String>, ours: &Option<String>| theirs.is_some() && ours.is_some() && theirs != ours;
         if differs(&request.protocol_type, &self.protocol_type) || differs(&request.protocol_name, &self.protocol_name)
         {
             return Err(GroupError::InconsistentGroupProtocol);

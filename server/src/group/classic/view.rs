@@ -1,7 +1,7 @@
 //! Loads a classic group from its record, and answers queries about it.
 
 use super::{
-    effects::{Now, Step},
+    effects::{CurrentTime, Step},
     group::Group,
     member::Member,
 };
@@ -20,7 +20,7 @@ impl Group {
     ///
     /// # Errors
     /// Fails if the record is inconsistent.
-    pub fn loaded(id: &str, value: GroupMetadataValue, now: Now) -> Result<Self, RecordError> {
+    pub fn loaded(id: &str, value: GroupMetadataValue, now: CurrentTime) -> Result<Self, RecordError> {
         let mut group = Self::new(id, now);
         let GroupMetadataValue { protocol_type, generation, protocol, leader, state_since_ms, members } = value;
         group.generation_id = generation;

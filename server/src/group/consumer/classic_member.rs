@@ -62,16 +62,17 @@ impl Group {
         }
         let subscription = Subscription::read(&metadata, step.topics).ok_or(GroupError::Unknown)?;
         let former = instance_id.and_then(|instance_id| self.statics.get(instance_id)).cloned();
-        let speaks_consumer = |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.classic.is_none());
-        let replaces_last = former.filter(speaks_consumer);
+        let uses_consumer_protocol =
+            |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.classic.is_none());
+        let replaces_last = former.filter(uses_consumer_protocol);
         let replaces_last = replaces_last.is_some_and(|former| self.is_classic_without(&[former], 1, step.config));
         let id = match instance_id {
             Some(_) if !is_unknown => self.known(member_id, instance_id)?,
             _ => self.admit(member_id, instance_id, true, step)?,
         };
         let rebalance_timeout_ms = request.rebalance_timeout_ms;
-        let said = self.said_as_classic(&id, request, &subscription);
-        let change = self.update(&id, Some(said), step)?;
+        let member_metadata = self.classic_metadata(&id, request, &subscription);
+        let change = self.update(&id, Some(member_metadata), step)?;
         if change.is_other || self.seen_topics != step.topics.version() {
             self.renew_epoch(change.is_other, step);
         }
@@ -95,7 +96,7 @@ impl Group {
         })
     }
 
-    fn said_as_classic(&self, id: &str, request: JoinGroup, subscription: &Subscription) -> ConsumerMember {
+    fn classic_metadata(&self, id: &str, request: JoinGroup, subscription: &Subscription) -> ConsumerMember {
         let known = self.members.get(id);
         let known = |field: fn(&ConsumerMember) -> Option<String>| known.and_then(|known| field(known));
         ConsumerMember {
@@ -151,7 +152,9 @@ impl Group {
         let SyncGroup { member_id, group_instance_id, generation_id, protocol_type, protocol_name, .. } = request;
         let (id, classic) = self.known_classic(&member_id, group_instance_id.as_deref(), generation_id)?;
         let (name, metadata) = classic.protocols.first().ok_or(GroupError::Unknown)?;
-        let is_other = |said: &Option<String>, ours: &str| said.as_ref().is_some_and(|said| said != ours);
+        let is_other = |member_metadata: &Option<String>, ours: &str| {
+            member_metadata.as_ref().is_some_and(|member_metadata| member_metadata != ours)
+        };
         if is_other(&protocol_type, CONSUMER) || is_other(&protocol_name, name) {
             return Err(GroupError::InconsistentGroupProtocol);
         }

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use super::{effects::Step, group::Group};
-use crate::group::{classic::Now, record::MemberState};
+use crate::group::{classic::CurrentTime, record::MemberState};
 
 /// The delay before retrying after a rejected write.
 const TRY_AGAIN_MS: u64 = 1000;
@@ -59,7 +59,7 @@ impl Deadlines {
     }
 
     /// Postpones the expired deadlines for a retry.
-    pub fn try_again(&mut self, now: Now) {
+    pub fn try_again(&mut self, now: CurrentTime) {
         self.wakes_ms = Some(now.mono_ms + TRY_AGAIN_MS);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::topics::Topics;
 use crate::group::{
-    classic::Now,
+    classic::CurrentTime,
     config::{ConsumerTimes, GroupConfig},
     error::GroupError,
     record::{ConsumerGroupRecord, RecordError},
@@ -42,7 +42,7 @@ impl Changes {
 /// The context of a step.
 pub struct Step<'a> {
     /// The time.
-    pub now: Now,
+    pub now: CurrentTime,
     /// The limits.
     pub config: &'a GroupConfig,
     /// The timeouts that apply to this group.

@@ -25,7 +25,7 @@ pub(super) struct Subscription {
 impl Subscription {
     /// Parses a subscription, or returns `None` if it is malformed. Owned partitions of deleted topics are dropped.
     pub fn read(bytes: &[u8], topics: &Topics) -> Option<Self> {
-        let mut rest = Rest(bytes);
+        let mut rest = ByteReader(bytes);
         let version = rest.i16()?;
         if version < 0 {
             return None;
@@ -44,7 +44,7 @@ pub(super) fn read_assignment(bytes: &[u8], topics: &Topics) -> Option<Partition
     if bytes.is_empty() {
         return Some(Partitions::new());
     }
-    let mut rest = Rest(bytes);
+    let mut rest = ByteReader(bytes);
     let _version = rest.i16().filter(|version| *version >= 0)?;
     let assigned = rest.partitions(topics)?;
     (rest.user_data()? == 0).then_some(assigned)
@@ -69,9 +69,9 @@ pub(super) fn write_assignment(version: i16, assigned: &Partitions, topics: &Top
 }
 
 /// A reader over untrusted bytes.
-struct Rest<'a>(&'a [u8]);
+struct ByteReader<'a>(&'a [u8]);
 
-impl Rest<'_> {
+impl ByteReader<'_> {
     fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (head, rest) = self.0.split_first_chunk()?;
         self.0 = rest;

@@ -11,10 +11,10 @@ use uuid::Uuid;
 use super::{
     deadlines::Deadlines,
     effects::{Changes, Step},
-    tally::Tally,
+    tally::MemberCounts,
 };
 use crate::group::{
-    classic::Now,
+    classic::CurrentTime,
     record::{
         ConsumerGroupRecord, ConsumerMember, CurrentAssignment, GroupEpoch, MemberState, Partitions, ResolvedRegex,
         TargetEpoch,
@@ -41,7 +41,7 @@ pub struct Group {
     pub(super) has_partition_metadata: bool,
 
     /// Counts derived from the members.
-    pub(super) tally: Tally,
+    pub(super) tally: MemberCounts,
     /// The member ids of static members, by instance id.
     pub(super) statics: HashMap<String, Arc<str>>,
     /// The owner of each partition, including partitions that are being revoked.
@@ -143,7 +143,7 @@ impl Group {
     }
 
     /// Reverts a step whose records were not written.
-    pub fn revert(&mut self, changes: Changes, now: Now) {
+    pub fn revert(&mut self, changes: Changes, now: CurrentTime) {
         changes.former.into_iter().rev().for_each(|record| drop(self.apply(record)));
         self.seen_topics = 0;
         self.deadlines.try_again(now);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     effects::Step,
     group::Group,
-    message::{ConsumerHeartbeat, ConsumerHeartbeatAnswer, LEAVES, LEAVES_FOR_NOW},
+    message::{ConsumerHeartbeat, ConsumerHeartbeatResponse, LEAVES, LEAVES_FOR_NOW},
     regex::check_regex,
 };
 use crate::group::{
@@ -31,7 +31,7 @@ impl Group {
         &mut self,
         request: ConsumerHeartbeat,
         step: &mut Step<'_>,
-    ) -> Result<ConsumerHeartbeatAnswer, GroupError> {
+    ) -> Result<ConsumerHeartbeatResponse, GroupError> {
         if self.is_dead {
             return Err(GroupError::CoordinatorNotAvailable);
         }
@@ -49,8 +49,8 @@ impl Group {
             && request.owned.is_some();
         let owned = request.owned.clone();
         self.describable_topics.clone_from(&request.describable_topics);
-        let said = self.said(&id, request);
-        let change = self.update(&id, said, step)?;
+        let metadata = self.updated_metadata(&id, request);
+        let change = self.update(&id, metadata, step)?;
         if change.is_resolved || self.seen_topics != step.topics.version() {
             self.renew_epoch(change.is_resolved, step);
         }
@@ -58,7 +58,7 @@ impl Group {
         let is_reassigned = self.reconcile(&id, change.is_other, owned.as_ref(), step)?;
         self.touch(&id, step);
         let current = self.current(&id);
-        Ok(ConsumerHeartbeatAnswer {
+        Ok(ConsumerHeartbeatResponse {
             member_id: id.to_string(),
             member_epoch: current.epoch,
             heartbeat_interval_ms: step.times.heartbeat_interval_ms,
@@ -127,9 +127,9 @@ impl Group {
     }
 
     /// The member's metadata after this heartbeat, or `None` if it is unchanged.
-    fn said(&self, id: &Arc<str>, request: ConsumerHeartbeat) -> Option<ConsumerMember> {
+    fn updated_metadata(&self, id: &Arc<str>, request: ConsumerHeartbeat) -> Option<ConsumerMember> {
         let known = self.members.get(id);
-        let says_nothing = request.rack_id.is_none()
+        let is_unset = request.rack_id.is_none()
             && request.rebalance_timeout_ms.is_none()
             && request.topics.is_none()
             && request.regex.is_none()
@@ -140,7 +140,7 @@ impl Group {
                 && known.client_host == request.client_host
                 && (request.instance_id.is_none() || request.instance_id == known.instance_id)
         };
-        if says_nothing && known.is_some_and(|known| is_same(known)) {
+        if is_unset && known.is_some_and(|known| is_same(known)) {
             return None;
         }
         let known = known.map_or_else(default_member, |known| (**known).clone());
@@ -161,24 +161,24 @@ impl Group {
     pub(super) fn update(
         &mut self,
         id: &Arc<str>,
-        said: Option<ConsumerMember>,
+        metadata: Option<ConsumerMember>,
         step: &mut Step<'_>,
     ) -> Result<SubscriptionChange, GroupError> {
         let known = self.members.get(id);
         let has_regexes = !self.tally.regexes.is_empty();
-        let Some(said) = said.filter(|said| known.is_none_or(|known| **known != *said)) else {
+        let Some(metadata) = metadata.filter(|metadata| known.is_none_or(|known| **known != *metadata)) else {
             if has_regexes {
                 self.watch_regexes(step);
             }
             return Ok(SubscriptionChange::default());
         };
         let has_other_topics = match known {
-            Some(known) => known.topics != said.topics,
-            None => !said.topics.is_empty(),
+            Some(known) => known.topics != metadata.topics,
+            None => !metadata.topics.is_empty(),
         };
         let before = known.map_or_else(|| default_member().regex, |known| known.regex.clone());
-        let has_other_regex = before != said.regex;
-        let is_resolved = match (said.regex(), before.is_some_and(|before| !before.is_empty())) {
+        let has_other_regex = before != metadata.regex;
+        let is_resolved = match (metadata.regex(), before.is_some_and(|before| !before.is_empty())) {
             (Some(regex), _) if !self.tally.regexes.contains_key(regex) => {
                 check_regex(regex)?;
                 false
@@ -186,7 +186,7 @@ impl Group {
             (Some(regex), _) => self.regexes.contains_key(regex),
             (None, had_one) => had_one,
         };
-        self.put(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(said))), step);
+        self.put(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(metadata))), step);
         self.forget_regexes(step);
         if !self.tally.regexes.is_empty() {
             self.watch_regexes(step);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{
     effects::Step,
     group::Group,
-    message::{ConsumerHeartbeat, ConsumerHeartbeatAnswer, LEAVES_FOR_NOW},
+    message::{ConsumerHeartbeat, ConsumerHeartbeatResponse, LEAVES_FOR_NOW},
 };
 use crate::group::{
     error::GroupError,
@@ -18,7 +18,7 @@ impl Group {
         &mut self,
         request: ConsumerHeartbeat,
         step: &mut Step<'_>,
-    ) -> Result<ConsumerHeartbeatAnswer, GroupError> {
+    ) -> Result<ConsumerHeartbeatResponse, GroupError> {
         let id = self.known(&request.member_id, request.instance_id.as_deref())?;
         let (group, epoch) = (&self.id, request.member_epoch);
         tracing::info!(group, member = %id, epoch, "a member left the consumer group");
@@ -27,7 +27,7 @@ impl Group {
         } else {
             self.fence(&[id], step);
         }
-        Ok(ConsumerHeartbeatAnswer {
+        Ok(ConsumerHeartbeatResponse {
             member_id: request.member_id,
             member_epoch: epoch,
             heartbeat_interval_ms: 0,

@@ -70,7 +70,7 @@ pub struct ConsumerHeartbeat {
 
 /// A ConsumerGroupHeartbeat response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConsumerHeartbeatAnswer {
+pub struct ConsumerHeartbeatResponse {
     /// The id.
     pub member_id: String,
     /// The epoch to send in the next heartbeat.

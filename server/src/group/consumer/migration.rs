@@ -10,7 +10,7 @@ use super::{
     topics::Topics,
 };
 use crate::group::{
-    classic::{self, Now},
+    classic::{self, CurrentTime},
     config::GroupConfig,
     record::{
         ClassicMember, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, GroupEpoch, MemberState, MemberValue,
@@ -59,7 +59,7 @@ impl Group {
             .map(|(topic_id, partitions)| (*topic_id, partitions.iter().map(|partition| (*partition, epoch)).collect()))
             .collect();
         let id: Arc<str> = member.member_id.into();
-        let said = ConsumerMember {
+        let metadata = ConsumerMember {
             instance_id: member.group_instance_id,
             rack_id: subscription.rack_id,
             client_id: member.client_id,
@@ -77,7 +77,7 @@ impl Group {
             assigned,
             revoking: OwnedPartitions::new(),
         };
-        self.put(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(said))), step);
+        self.put(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(metadata))), step);
         self.put(ConsumerGroupRecord::Target(id.clone(), Some(Arc::new(target))), step);
         self.put(ConsumerGroupRecord::Current(id, Some(current)), step);
         Some(())
@@ -93,7 +93,7 @@ impl Group {
 
     /// Converts to a classic group in which each member has its target. Returns `None` if a subscription cannot be
     /// parsed.
-    pub fn to_classic(&self, topics: &Topics, now: Now) -> Option<classic::Group> {
+    pub fn to_classic(&self, topics: &Topics, now: CurrentTime) -> Option<classic::Group> {
         let members = self.members.iter().map(|(id, member)| {
             let classic = member.classic.as_ref()?;
             let (_, metadata) = classic.protocols.first()?;

@@ -41,7 +41,7 @@ pub use assign::Assignor;
 pub use effects::{Changes, Step};
 pub use group::Group;
 pub use message::{
-    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatAnswer, ConsumerMemberDescription, LEAVES,
+    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerHeartbeatResponse, ConsumerMemberDescription, LEAVES,
     LEAVES_FOR_NOW, NamedPartitions,
 };
 pub use topics::Topics;

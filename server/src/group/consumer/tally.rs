@@ -6,7 +6,7 @@ use crate::group::record::ConsumerMember;
 
 /// Counts of members.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Tally {
+pub(super) struct MemberCounts {
     /// The subscribers per topic name.
     pub topics: HashMap<String, usize>,
     /// The subscribers per regular expression.
@@ -19,7 +19,7 @@ pub(super) struct Tally {
     classic_protocols: HashMap<String, usize>,
 }
 
-impl Tally {
+impl MemberCounts {
     pub fn add(&mut self, member: &ConsumerMember) {
         member.topics.iter().for_each(|topic| count(&mut self.topics, topic));
         member.regex().into_iter().for_each(|regex| count(&mut self.regexes, regex));

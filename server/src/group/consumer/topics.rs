@@ -11,11 +11,11 @@ use crate::metadata::Image;
 pub struct KnownTopic {
     /// The id.
     pub id: Uuid,
-    /// How many partitions it has.
+    /// The number of partitions.
     pub partitions: i32,
 }
 
-/// All topics at one moment.
+/// A snapshot of all topics.
 #[derive(Debug, Clone, Default)]
 pub struct Topics {
     version: u64,

@@ -32,7 +32,7 @@ impl Group {
         }
     }
 
-    /// Whether it has no members.
+    /// Whether the group has no members.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -140,13 +140,13 @@ impl Group {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
-        let says_nothing = epoch < 0 && commit.member_id.is_empty() && commit.group_instance_id.is_none();
-        if commit.transaction.is_some() && says_nothing {
+        let is_unset = epoch < 0 && commit.member_id.is_empty() && commit.group_instance_id.is_none();
+        if commit.transaction.is_some() && is_unset {
             return Ok(());
         }
         let member = self.members.get(commit.member_id.as_str()).ok_or(GroupError::UnknownMemberId)?;
         let current = self.current(&commit.member_id);
-        if commit.transaction.is_none() && member.classic.is_none() && !commit.speaks_member_epochs {
+        if commit.transaction.is_none() && member.classic.is_none() && !commit.supports_member_epochs {
             return Err(GroupError::UnsupportedVersion);
         }
         let since = |topic_id: Uuid, partition: i32| {

@@ -49,7 +49,7 @@ fn offsets_expire_by_the_default_or_the_requested_retention() {
     assert_eq!(offsets.expired(1100, 1000, since), [("t".to_owned(), 0), ("t".to_owned(), 1)], "a commit is pending");
 }
 
-/// A record of the log. Of two producers, on two partitions.
+/// A log record in a model with two producers and two partitions.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Record {
     /// An offset, optionally in a producer's transaction.
@@ -69,9 +69,9 @@ fn record() -> impl Strategy<Value = Record> {
 /// The model: returns the newest committed offset that no tombstone follows, and whether an open transaction has one.
 /// Each offset equals its record's position.
 fn read(log: &[Record], key: i32) -> (i64, bool) {
-    let buried = log.iter().rposition(|record| *record == Record::Tombstone(key));
+    let last_tombstone = log.iter().rposition(|record| *record == Record::Tombstone(key));
     let (mut newest, mut open) = (-1, false);
-    for (place, record) in log.iter().enumerate().skip(buried.map_or(0, |place| place + 1)) {
+    for (place, record) in log.iter().enumerate().skip(last_tombstone.map_or(0, |place| place + 1)) {
         let Record::Offset(producer, of) = *record else { continue };
         let marker = log[place..].iter().find_map(|record| match record {
             Record::Marker(of, committed) if Some(*of) == producer => Some(*committed),

@@ -69,7 +69,7 @@ pub struct GroupEpoch {
 pub struct TargetEpoch {
     /// A group's epoch.
     pub epoch: i32,
-    /// When it was made, in milliseconds since 1970; 0: not known.
+    /// When the assignment was computed, in milliseconds since 1970, or 0 if that is unknown.
     pub assigned_ms: i64,
 }
 

@@ -154,7 +154,7 @@ proptest! {
         let _ = OffsetCommitValue::decode(&bytes);
         if let Ok(group) = GroupMetadataValue::decode(&bytes) {
             prop_assert!(group.members.len() <= bytes.len());
-            let now = crate::group::classic::Now { mono_ms: 0, wall_ms: 0 };
+            let now = crate::group::classic::CurrentTime { mono_ms: 0, wall_ms: 0 };
             let _ = crate::group::classic::Group::loaded("g", group, now);
         }
         let _ = RecordKey::decode(&key);

@@ -29,8 +29,8 @@ async fn deletions_are_permanent() {
     }
     fixture.coordinator.delete_group("a").await.unwrap();
     assert_eq!(fixture.coordinator.describe("a"), Err(GroupError::GroupIdNotFound));
-    let asked = vec![("t".to_owned(), vec![0, 1])];
-    let deleted = fixture.coordinator.delete_offsets("b", asked).await.unwrap();
+    let requested = vec![("t".to_owned(), vec![0, 1])];
+    let deleted = fixture.coordinator.delete_offsets("b", requested).await.unwrap();
     assert_eq!(deleted[0].1, [(0, Ok(())), (1, Ok(()))]);
     for fixture in [&fixture, &fixture.after_power_cut(quick()).await] {
         assert_eq!((fixture.offset("a", "t"), fixture.offset("a", "u")), (-1, -1));
@@ -98,7 +98,7 @@ async fn deleting_the_offsets_topic_fails_waiting_requests() {
         fixture.until(|| fixture.coordinator.describe("a").is_ok()).await;
         fixture.apply(&[MetadataRecord::DeleteTopic { topic_id: OFFSETS_ID }]);
     };
-    let refused = timeout(PATIENCE, async { tokio::join!(waiting, deleting).0 }).await.unwrap().unwrap_err();
+    let refused = timeout(TIMEOUT, async { tokio::join!(waiting, deleting).0 }).await.unwrap().unwrap_err();
     assert_eq!(refused.error, GroupError::NotCoordinator);
     assert_eq!(fixture.commit(simple("a", "t", 1)).await, Err(GroupError::NotCoordinator));
     assert_eq!(fixture.coordinator.list(&ListFilter::default()).unwrap(), []);

@@ -83,8 +83,8 @@ fn a_sector_that_cannot_be_read_is_damage_and_not_the_end() {
                 let found = replayed(&recovery);
                 // A record of the journal takes up to 536 bytes.
                 assert!(whole.len() - found.len() <= 4096 / 136 + 2, "{about}: {} of {}", found.len(), whole.len());
-                let told = !recovery.damage().is_empty() || recovery.torn().is_some();
-                assert!(found == whole || told, "{about}: data was lost silently");
+                let reported = !recovery.damage().is_empty() || recovery.torn().is_some();
+                assert!(found == whole || reported, "{about}: data was lost silently");
                 let journal = recovery.start(2, SALT).unwrap_or_else(|error| panic!("{about}: {error}"));
                 for index in 180..400 {
                     append_entry(&journal, index).unwrap_or_else(|error| panic!("{about}: {error}"));

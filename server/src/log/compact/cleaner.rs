@@ -181,12 +181,12 @@ impl<'a> Pass<'a> {
                     true if !self.plan.maps || self.transactions.is_needed(&header) => FilterResult::whole(),
                     true => rules.filter_marker(&header, frame),
                     false if self.transactions.is_aborted(&header) => rules.filter_aborted(&header),
-                    false => rules.judge(&header, frame),
+                    false => rules.evaluate(&header, frame),
                 };
                 let FilterResult { kept, horizon_ms } = judged;
                 changed |= kept != Remainder::Whole;
                 if kept != Remainder::Nothing {
-                    self.transactions.stays(&header);
+                    self.transactions.mark_retained(&header);
                 }
                 let (kept, frame): (BatchHeader, Bytes) = match kept {
                     Remainder::Nothing => continue,

@@ -64,7 +64,7 @@ impl OffsetMap {
         true
     }
 
-    /// The last offset of a key; `None` for one that is not in it.
+    /// Returns the last offset of a key, or `None` if the key is not in the map.
     pub fn get(&self, key: &[u8]) -> Option<i64> {
         let slot = self.slots[self.place(self.hash(key))];
         (slot.offset >= 0).then_some(slot.offset)
@@ -83,7 +83,7 @@ impl OffsetMap {
         (half(&self.halves.0), half(&self.halves.1))
     }
 
-    /// The slot of a hash, or the empty one that it would get.
+    /// Returns the slot that holds the hash, or else the empty slot for it.
     fn place(&self, hash: (u64, u64)) -> usize {
         let len = self.slots.len();
         // Scale the hash to the table size.

@@ -56,7 +56,7 @@ impl FilterResult {
 }
 
 /// A summary of the records to keep, computed before any is written.
-struct Tally {
+struct RetainedSummary {
     kept: i32,
     tombstones: bool,
     max_timestamp: i64,
@@ -68,7 +68,7 @@ pub(super) fn holds_keys(header: &BatchHeader) -> bool {
 }
 
 impl Rules<'_> {
-    pub fn judge(&self, header: &BatchHeader, batch: &[u8]) -> FilterResult {
+    pub fn evaluate(&self, header: &BatchHeader, batch: &[u8]) -> FilterResult {
         // If the batch extends past the map, the next pass handles its tombstones.
         let reaches_beyond = header.next_offset() > self.covered;
         if !holds_keys(header) || header.base_offset >= self.covered {
@@ -112,7 +112,8 @@ impl Rules<'_> {
             let kept = if header.base_timestamp <= self.now_ms { Remainder::Nothing } else { Remainder::Whole };
             return FilterResult { kept, horizon_ms: None };
         }
-        let tally = Tally { kept: header.records_count, tombstones: false, max_timestamp: header.max_timestamp };
+        let tally =
+            RetainedSummary { kept: header.records_count, tombstones: false, max_timestamp: header.max_timestamp };
         let horizon_ms = self.now_ms.saturating_add(self.delete_retention_ms);
         let payload = batch.get(HEADER_LEN..).unwrap_or_default();
         let kept = rewritten(header, payload, (&tally, horizon_ms, true), |_| true)
@@ -121,8 +122,8 @@ impl Rules<'_> {
     }
 
     /// Summarises the records to keep. Returns `None` if they are malformed.
-    fn tally(&self, header: &BatchHeader, payload: &[u8]) -> Option<Tally> {
-        let mut tally = Tally { kept: 0, tombstones: false, max_timestamp: -1 };
+    fn tally(&self, header: &BatchHeader, payload: &[u8]) -> Option<RetainedSummary> {
+        let mut tally = RetainedSummary { kept: 0, tombstones: false, max_timestamp: -1 };
         let mut records = Records::new(payload, header.records_count);
         for record in records.by_ref() {
             let record = record.ok()?;
@@ -167,7 +168,7 @@ impl Rules<'_> {
 fn rewritten(
     header: &BatchHeader,
     payload: &[u8],
-    (tally, base_timestamp, begins): (&Tally, i64, bool),
+    (tally, base_timestamp, begins): (&RetainedSummary, i64, bool),
     keeps: impl Fn(&Record<'_>) -> bool,
 ) -> Option<Bytes> {
     let mut out = Vec::with_capacity(payload.len());

@@ -66,11 +66,11 @@ impl Log {
         now_ms: i64,
     ) -> Result<usize, ReadError> {
         let stable = self.producers.first_unstable(settled.offset).unwrap_or(settled.offset).min(settled.offset);
-        let young_from = now_ms.saturating_sub(config.min_lag_ms);
+        let recent_from = now_ms.saturating_sub(config.min_lag_ms);
         let mut count = self.compacted_count();
         while self.segments.get(count + 1).is_some_and(|next| next.base_offset <= stable) {
-            let young = config.min_lag_ms > 0 && self.max_timestamp_of(count)? > young_from;
-            if young || self.is_addressed(count, settled)? {
+            let is_recent = config.min_lag_ms > 0 && self.max_timestamp_of(count)? > recent_from;
+            if is_recent || self.is_addressed(count, settled)? {
                 break;
             }
             count += 1;

@@ -42,7 +42,7 @@ fn path_of(dir: &Path, base_offset: i64, suffix: &str, state: &str) -> PathBuf {
     dir.join(file_name(base_offset, suffix) + state)
 }
 
-fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     if disk.exists(path) { at(path, disk.remove_file(path)) } else { Ok(()) }
 }
 
@@ -83,7 +83,7 @@ impl CleanedSegment {
     pub fn discard(&self) -> Result<(), LogError> {
         for state in [SWAP, CLEANED] {
             for suffix in ["log", "index"] {
-                remove_if_there(&*self.disk, &path_of(&self.dir, self.segment.base_offset, suffix, state))?;
+                remove_if_exists(&*self.disk, &path_of(&self.dir, self.segment.base_offset, suffix, state))?;
             }
         }
         self.sync_names()
@@ -92,7 +92,7 @@ impl CleanedSegment {
     /// Deletes the partial output of a failed pass.
     pub(super) fn discard_written(plan: &CompactionPlan, base_offset: i64) -> Result<(), LogError> {
         for suffix in ["log", "index"] {
-            remove_if_there(&*plan.disk, &path_of(&plan.dir, base_offset, suffix, CLEANED))?;
+            remove_if_exists(&*plan.disk, &path_of(&plan.dir, base_offset, suffix, CLEANED))?;
         }
         Ok(())
     }
@@ -115,8 +115,8 @@ impl Log {
     pub fn swap_in(&mut self, cleaned: CleanedSegment) -> Result<Option<CleanedSegment>, LogError> {
         let (first, count) = (cleaned.segment.base_offset, cleaned.replaced.len());
         let place = self.segments.partition_point(|segment| segment.base_offset < first);
-        let there = self.segments.iter().skip(place).map(|segment| (segment.base_offset, segment.size));
-        let same = there.take(count).eq(cleaned.replaced.iter().copied());
+        let existing = self.segments.iter().skip(place).map(|segment| (segment.base_offset, segment.size));
+        let same = existing.take(count).eq(cleaned.replaced.iter().copied());
         if !same || !cleaned.is_of(self) || place + count >= self.segments.len() {
             return Ok(Some(cleaned));
         }
@@ -136,7 +136,7 @@ impl Log {
     /// Removes a segment's indexes. The transaction index is obsolete, because the aborted records are gone.
     fn remove_derived(&self, base_offset: i64) -> Result<(), LogError> {
         for suffix in ["index", txn_index::SUFFIX] {
-            remove_if_there(&*self.disk, &path_of(&self.dir, base_offset, suffix, ""))?;
+            remove_if_exists(&*self.disk, &path_of(&self.dir, base_offset, suffix, ""))?;
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl Log {
             let index = path_of(&dir, first, "index", SWAP);
             if disk.exists(&index) {
                 at(&index, disk.remove_file(&index))?;
-                remove_if_there(&*disk, &path_of(&dir, first, "index", ""))?;
+                remove_if_exists(&*disk, &path_of(&dir, first, "index", ""))?;
                 self.dirty_dir = true;
             }
         }

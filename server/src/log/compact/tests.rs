@@ -42,14 +42,14 @@ fn settled(log: &Log) -> SettledMark {
 
 /// One record as it was written, or is found.
 #[derive(Debug, Clone, PartialEq)]
-struct Written {
+struct ModelRecord {
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     timestamp: i64,
     headers: usize,
 }
 
-type Content = BTreeMap<i64, Written>;
+type Content = BTreeMap<i64, ModelRecord>;
 
 /// The final value of each key for a consumer that reads from the start.
 fn state_of(content: &Content) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -93,7 +93,7 @@ fn content_of(log: &Log) -> Content {
         let mut records = Records::new(&payload, header.records_count);
         for record in records.by_ref() {
             let record = record.unwrap();
-            let written = Written {
+            let written = ModelRecord {
                 key: record.key.map(<[u8]>::to_vec),
                 value: record.value.map(<[u8]>::to_vec),
                 timestamp: header.base_timestamp + record.timestamp_delta,
@@ -154,7 +154,7 @@ struct Story {
 }
 
 #[derive(Debug, Clone)]
-struct Sent {
+struct ModelBatch {
     records: Vec<(u8, Option<u8>, i64)>,
     codec: u8,
     producer: i64,
@@ -166,7 +166,7 @@ impl Story {
         Self { disk, log, model: Content::new(), sequences: BTreeMap::new(), now_ms: 1_000_000 }
     }
 
-    fn send(&mut self, sent: &Sent) {
+    fn send(&mut self, sent: &ModelBatch) {
         let sequence = self.sequences.entry(sent.producer).or_default();
         let mut builder = BatchBuilder::new().compression(Compression::from_id(sent.codec).unwrap(), None);
         if sent.producer > 0 {
@@ -177,7 +177,7 @@ impl Story {
             let timestamp = self.now_ms + later;
             let headers = [(&b"h"[..], Some(&b"1"[..])), (b"h", None)];
             builder.append(timestamp, Some(&key), value.as_deref(), headers.into_iter());
-            self.model.insert(offset, Written { key: Some(key), value, timestamp, headers: 2 });
+            self.model.insert(offset, ModelRecord { key: Some(key), value, timestamp, headers: 2 });
         }
         *sequence += sent.records.len() as i32;
         let bytes = builder.build().unwrap();
@@ -197,12 +197,12 @@ impl Story {
         assert_eq!(self.log.log_end_offset(), last + 1);
         for target in [0, self.now_ms - 35, self.now_ms - 300, self.now_ms * 2] {
             let first = found.iter().find(|(_, written)| written.timestamp >= target).map(|(offset, _)| *offset);
-            let answer = self.log.offset_for_timestamp(target, i64::MAX).unwrap().map(|found| found.offset);
-            assert_eq!(answer, first, "time {target}");
+            let response = self.log.offset_for_timestamp(target, i64::MAX).unwrap().map(|found| found.offset);
+            assert_eq!(response, first, "time {target}");
         }
         let largest = found.values().map(|written| written.timestamp).max();
-        let answer = self.log.max_timestamp_offset(i64::MAX).unwrap().map(|found| found.timestamp);
-        assert_eq!(answer, largest);
+        let response = self.log.max_timestamp_offset(i64::MAX).unwrap().map(|found| found.timestamp);
+        assert_eq!(response, largest);
         let size: u64 = segments_in(&*self.disk, Path::new(DIR))
             .unwrap()
             .iter()
@@ -259,9 +259,9 @@ impl Story {
     }
 }
 
-fn sent() -> impl Strategy<Value = Sent> {
+fn sent() -> impl Strategy<Value = ModelBatch> {
     let record = (0_u8..30, prop::option::weighted(0.7, any::<u8>()), 0_i64..30);
-    (prop::collection::vec(record, 1..6), 0_u8..5, 0_i64..4).prop_map(|(records, codec, producer)| Sent {
+    (prop::collection::vec(record, 1..6), 0_u8..5, 0_i64..4).prop_map(|(records, codec, producer)| ModelBatch {
         records,
         codec,
         producer,
@@ -270,7 +270,7 @@ fn sent() -> impl Strategy<Value = Sent> {
 
 #[derive(Debug, Clone)]
 enum Step {
-    Send(Sent),
+    Send(ModelBatch),
     Compact { small_map: bool, delete_retention_ms: i64 },
     Wait(i64),
     Reopen(bool),
@@ -292,7 +292,7 @@ proptest! {
     #[test]
     fn a_reader_ends_up_with_the_last_value_of_each_key(steps in prop::collection::vec(step(), 1..120)) {
         let mut story = Story::new(Arc::new(MemoryDisk::new()));
-        story.send(&Sent { records: vec![(0, Some(1), 0)], codec: 0, producer: 0 });
+        story.send(&ModelBatch { records: vec![(0, Some(1), 0)], codec: 0, producer: 0 });
         for step in steps {
             match step {
                 Step::Send(sent) => story.send(&sent),
@@ -318,7 +318,7 @@ fn filled(keys: u8, batches: usize) -> Story {
     let mut story = Story::new(Arc::new(MemoryDisk::new()));
     for round in 0..batches {
         let records = (0..3).map(|i| (((round * 3 + i) as u8) % keys, Some(round as u8), i as i64)).collect();
-        story.send(&Sent { records, codec: (round % 5) as u8, producer: (round % 3) as i64 });
+        story.send(&ModelBatch { records, codec: (round % 5) as u8, producer: (round % 3) as i64 });
     }
     story
 }
@@ -335,12 +335,12 @@ fn segments_shrink_and_neighbours_become_one() {
     let more = filled(4, 120);
     for written in more.model.values() {
         let (key, value) = (written.key.as_ref().unwrap()[1], written.value.as_ref().unwrap()[0]);
-        story.send(&Sent { records: vec![(key, Some(value), 0)], codec: 0, producer: 0 });
+        story.send(&ModelBatch { records: vec![(key, Some(value), 0)], codec: 0, producer: 0 });
     }
     compact(&mut story.log, &config(0), story.now_ms, LARGE_MAP).unwrap();
     let apart = story.log.segment_count();
     for round in 0..20 {
-        story.send(&Sent { records: vec![(1, Some(round), 0)], codec: 0, producer: 0 });
+        story.send(&ModelBatch { records: vec![(1, Some(round), 0)], codec: 0, producer: 0 });
     }
     compact(&mut story.log, &config(0), story.now_ms, LARGE_MAP).unwrap();
     assert!(story.log.segment_count() < apart / 3, "{apart} segments, then {}", story.log.segment_count());
@@ -352,13 +352,13 @@ fn segments_shrink_and_neighbours_become_one() {
 fn a_tombstone_stays_for_its_time_and_not_longer() {
     let mut story = Story::new(Arc::new(MemoryDisk::new()));
     let send = |story: &mut Story, value: Option<u8>| {
-        story.send(&Sent { records: vec![(1, value, 0)], codec: 0, producer: 0 });
+        story.send(&ModelBatch { records: vec![(1, value, 0)], codec: 0, producer: 0 });
     };
     send(&mut story, Some(7));
     send(&mut story, None);
     let fill = |story: &mut Story| {
         for round in 0..40 {
-            story.send(&Sent { records: vec![(2, Some(round), 0)], codec: 3, producer: 0 });
+            story.send(&ModelBatch { records: vec![(2, Some(round), 0)], codec: 3, producer: 0 });
         }
     };
     fill(&mut story);
@@ -402,8 +402,8 @@ fn unsettled_and_recent_records_are_kept() {
     let base = log.segments[place].base_offset;
     assert_eq!(end(&config(0), SettledMark { next_index: first_index, ..all }), base);
     assert!(end(&config(0), SettledMark { next_index: first_index - 1, ..all }) < base);
-    let young = CompactionConfig { min_lag_ms: 300, ..config(0) };
-    let (end_of_old, oldest) = (end(&young, all), story.now_ms - 300);
+    let is_recent = CompactionConfig { min_lag_ms: 300, ..config(0) };
+    let (end_of_old, oldest) = (end(&is_recent, all), story.now_ms - 300);
     assert!(end_of_old > 0 && end_of_old < active);
     assert!(story.model.range(..end_of_old).all(|(_, written)| written.timestamp <= oldest));
     assert_eq!(end(&CompactionConfig { min_lag_ms: i64::MAX, ..config(0) }, all), 0);
@@ -418,7 +418,7 @@ fn damage_is_never_copied() {
         let sim = SimDisk::new();
         let mut story = Story::new(Arc::new(sim.clone()));
         for round in 0..60 {
-            story.send(&Sent { records: vec![(round % 7, Some(round), 0)], codec: 0, producer: 0 });
+            story.send(&ModelBatch { records: vec![(round % 7, Some(round), 0)], codec: 0, producer: 0 });
         }
         let second = story.log.segments[1].base_offset;
         let path = Path::new(DIR).join(format!("{second:020}.log"));

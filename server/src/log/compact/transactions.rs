@@ -34,7 +34,7 @@ impl Transactions {
     }
 
     /// Records that a batch was retained, wholly or in part.
-    pub fn stays(&mut self, header: &BatchHeader) {
+    pub fn mark_retained(&mut self, header: &BatchHeader) {
         if header.attributes.is_transactional() && !header.attributes.is_control() {
             self.with_batches.insert(header.producer_id);
         }

@@ -5,7 +5,8 @@ use std::{io::IoSlice, path::Path};
 use super::*;
 use crate::os::disk::{Disk, MemoryDisk, OpenMode};
 
-const TERMS: ProducerTerms = ProducerTerms { verified: None, epoch_bumped: false, behind_unacknowledged: false };
+const TERMS: ProducerConditions =
+    ProducerConditions { verified: None, epoch_bumped: false, behind_unacknowledged: false };
 
 fn built(builder: tidemark_record::BatchBuilder, count: i32, base_offset: i64) -> BatchHeader {
     let mut builder = builder.base_offset(base_offset);
@@ -104,7 +105,7 @@ fn follows_kafkas_rules_for_markers() {
     assert_eq!((aborted.first_offset, aborted.last_offset, aborted.last_stable_offset), (1, 3, 4));
     let known = states.describe()[0];
     assert_eq!((known.coordinator_epoch, known.current_txn_start_offset, known.last_sequence), (8, -1, 1));
-    // Under version 1 the next transaction goes on in the same epoch.
+    // Under version 1 the next transaction continues in the same epoch.
     assert_eq!(states.check_data(&within(9, 4, 2, 4)), Ok(SequenceCheck::Fresh));
     // A marker that compaction has emptied has no effect.
     let emptied = BatchHeader { records_count: 0, ..ending(9, 9, 9, 4).0 };
@@ -116,7 +117,7 @@ fn follows_kafkas_rules_for_markers() {
 #[test]
 fn a_marker_of_version_2_must_bump_the_epoch() {
     let mut states = ProducerStates::default();
-    let bumped = ProducerTerms { epoch_bumped: true, ..TERMS };
+    let bumped = ProducerConditions { epoch_bumped: true, ..TERMS };
     let check = |states: &ProducerStates, epoch| {
         let (header, marker) = ending(9, epoch, 1, 5);
         states.check(&header, Some(marker), &bumped).is_ok()
@@ -133,20 +134,20 @@ fn a_marker_of_version_2_must_bump_the_epoch() {
 fn a_verification_is_valid_until_the_next_marker() {
     let mut states = ProducerStates::default();
     let check = |states: &ProducerStates, verified| {
-        states.check(&within(9, 1, 0, 9), None, &ProducerTerms { verified, ..TERMS })
+        states.check(&within(9, 1, 0, 9), None, &ProducerConditions { verified, ..TERMS })
     };
-    let asked = states.verify(9, 1).unwrap();
-    assert!(asked.is_some());
-    assert_eq!(check(&states, asked), Ok(SequenceCheck::Fresh));
+    let verification = states.verify(9, 1).unwrap();
+    assert!(verification.is_some());
+    assert_eq!(check(&states, verification), Ok(SequenceCheck::Fresh));
     // The transaction ended before this batch arrived. Accepting it would leave a transaction open forever.
     states.end(&ending(9, 1, 1, 0));
-    assert!(matches!(check(&states, asked), Err(SequenceError::NotInTransaction { .. })));
+    assert!(matches!(check(&states, verification), Err(SequenceError::NotInTransaction { .. })));
     let again = states.verify(9, 1).unwrap();
     assert_eq!(check(&states, again), Ok(SequenceCheck::Fresh));
     states.update(&within(9, 1, 0, 1), None, true);
     assert_eq!(states.verify(9, 1), Ok(None), "an open transaction needs no verification");
     assert!(states.verify(9, 2).unwrap().is_some(), "open in another epoch");
-    let duplicate = check(&states, asked);
+    let duplicate = check(&states, verification);
     assert!(matches!(duplicate, Ok(SequenceCheck::Duplicate { base_offset: 1, .. })), "{duplicate:?}");
 }
 
@@ -154,7 +155,7 @@ fn a_verification_is_valid_until_the_next_marker() {
 #[test]
 fn a_transaction_of_version_2_begins_at_sequence_0() {
     let mut states = ProducerStates::default();
-    let of_version_2 = ProducerTerms { epoch_bumped: true, ..TERMS };
+    let of_version_2 = ProducerConditions { epoch_bumped: true, ..TERMS };
     let check = |states: &ProducerStates, header: &BatchHeader| states.check(header, None, &of_version_2);
     let refused = Err(SequenceError::OutOfOrder { producer_id: 9, sequence: 3, last: -1 });
     assert_eq!(check(&states, &within(9, 1, 3, 0)), refused);
@@ -170,11 +171,11 @@ fn a_transaction_of_version_2_begins_at_sequence_0() {
 #[test]
 fn a_stale_epoch_is_reported_before_the_transaction_state() {
     let mut states = ProducerStates::default();
-    let asked = states.verify(9, 1).unwrap();
+    let verification = states.verify(9, 1).unwrap();
     states.end(&ending(9, 2, 1, 0));
     let old = SequenceError::InvalidEpoch { producer_id: 9, epoch: 1, current: 2 };
-    for verified in [asked, Some(VerifiedAt::WHILE_OPEN)] {
-        let terms = ProducerTerms { verified, ..TERMS };
+    for verified in [verification, Some(VerifiedAt::WHILE_OPEN)] {
+        let terms = ProducerConditions { verified, ..TERMS };
         assert_eq!(states.check(&within(9, 1, 0, 1), None, &terms), Err(old.clone()));
     }
     assert_eq!(states.verify(9, 1), Err(old), "no verification is needed");

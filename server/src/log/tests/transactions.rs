@@ -18,7 +18,7 @@ enum Kind {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct ModelBatch {
     index: u64,
     base: i64,
     next: i64,
@@ -31,9 +31,9 @@ type Transaction = (i64, i64, Option<(i64, TransactionResult)>);
 /// The expected state of the log.
 #[derive(Default)]
 struct Model {
-    frames: Vec<Known>,
+    frames: Vec<ModelBatch>,
     /// Deleted frames, which the log may still know through its snapshots and indexes.
-    forgotten: Vec<Known>,
+    forgotten: Vec<ModelBatch>,
     sequences: [i32; PRODUCERS as usize],
     committed: i64,
     start: i64,
@@ -44,7 +44,7 @@ impl Model {
         Self::within(&self.frames)
     }
 
-    fn within(frames: &[Known]) -> Vec<Transaction> {
+    fn within(frames: &[ModelBatch]) -> Vec<Transaction> {
         let mut all: Vec<Transaction> = Vec::new();
         for frame in frames {
             match frame.kind {
@@ -104,12 +104,13 @@ impl Model {
     fn aborted_ones_agree(&self, log: &Log, transactions: &[Transaction]) -> Result<(), String> {
         let end = log.log_end_offset();
         for (from, to) in [(self.start, end), (self.start, (self.start + end) / 2), ((self.start + end) / 2, end)] {
-            let (found, wanted) = (told(&log.aborted_between(from, to).unwrap()), aborted_of(transactions, from, to));
+            let (found, wanted) =
+                (reported(&log.aborted_between(from, to).unwrap()), aborted_of(transactions, from, to));
             unless(found == wanted, || format!("from {from} to {to}: {found:?}, not {wanted:?}"))?;
         }
         let upper = log.last_stable_offset(self.committed);
         let slices = log.read(self.start, 200, true, upper).unwrap();
-        let told = told(&log.aborted_in(self.start, &slices).unwrap());
+        let reported = reported(&log.aborted_in(self.start, &slices).unwrap());
         let read = read_batches(log, self.start, upper);
         let reach = read.iter().scan(0, |bytes, (base, batch)| {
             *bytes += batch.len();
@@ -117,18 +118,18 @@ impl Model {
         });
         let Some(reach) = reach.last() else { return Ok(()) };
         let (needed, known) = (aborted_of(transactions, self.start, reach), aborted_of(transactions, self.start, end));
-        let fits = needed.iter().all(|one| told.contains(one)) && told.iter().all(|one| known.contains(one));
-        unless(fits, || format!("a reader is told {told:?}, not {needed:?}"))
+        let fits = needed.iter().all(|one| reported.contains(one)) && reported.iter().all(|one| known.contains(one));
+        unless(fits, || format!("a reader is told {reported:?}, not {needed:?}"))
     }
 
     fn note(&mut self, appended: &AppendedFrame, kind: Kind) {
         let (index, base, next) = (appended.index, appended.base_offset, appended.last_offset + 1);
-        self.frames.push(Known { index, base, next, kind });
+        self.frames.push(ModelBatch { index, base, next, kind });
     }
 
     fn append(&mut self, log: &mut Log, bytes: &[u8], kind: Kind) {
         let header = batch::verify(bytes).unwrap();
-        let fresh = log.check_producer(bytes, &header, &ProducerTerms::default());
+        let fresh = log.check_producer(bytes, &header, &ProducerConditions::default());
         assert_eq!(fresh, Ok(SequenceCheck::Fresh));
         let appended = append(log, bytes, 0);
         self.note(&appended, kind);
@@ -302,14 +303,14 @@ fn story(steps: Vec<Step>) {
 }
 
 fn all_aborted(log: &Log, from: i64) -> Vec<(i64, i64, i64)> {
-    told(&log.aborted_between(from, i64::MAX).unwrap())
+    reported(&log.aborted_between(from, i64::MAX).unwrap())
 }
 
-fn told(found: &[AbortedTransaction]) -> Vec<(i64, i64, i64)> {
+fn reported(found: &[AbortedTransaction]) -> Vec<(i64, i64, i64)> {
     found.iter().map(|found| (found.producer_id, found.first_offset, found.last_offset)).collect()
 }
 
-/// Producer, first offset and marker of those that were aborted.
+/// Returns the producer, first offset and marker offset of each aborted transaction.
 fn aborted_of(transactions: &[Transaction], from: i64, to: i64) -> Vec<(i64, i64, i64)> {
     let aborted = transactions.iter().filter_map(|(id, first, end)| match end {
         Some((marker, TransactionResult::Abort)) => Some((*id, *first, *marker)),

@@ -95,18 +95,18 @@ fn topic_records(topic: &Topic, records: &mut Vec<MetadataRecord>) {
     records.extend(mirror.map(|mirror| MetadataRecord::TopicMirror { topic_id, mirror }));
     for (partition, info) in (0..).zip(&topic.partitions) {
         let replicas = info.replicas.clone();
-        let mut made = PartitionInfo::new(replicas.clone());
+        let mut created = PartitionInfo::new(replicas.clone());
         records.push(MetadataRecord::CreatePartition { topic_id, partition, replicas: replicas.clone() });
-        if made.last_incarnation != info.last_incarnation {
+        if created.last_incarnation != info.last_incarnation {
             let last_incarnation = info.last_incarnation;
             records.push(MetadataRecord::PartitionReplicas { topic_id, partition, replicas, last_incarnation });
         }
         for target in targets(info) {
-            made.set_target(target.as_deref());
+            created.set_target(target.as_deref());
             records.push(MetadataRecord::PartitionTarget { topic_id, partition, target });
         }
         let state = |info: &PartitionInfo| (info.leader, info.leader_epoch, info.isr.clone());
-        if state(info) != state(&made) {
+        if state(info) != state(&created) {
             let (leader, leader_epoch, isr) = state(info);
             records.push(MetadataRecord::PartitionState { topic_id, partition, leader, leader_epoch, isr });
         }

@@ -77,16 +77,16 @@ fn topics_collide_by_their_metric_names() {
 #[test]
 fn an_older_epoch_never_takes_the_place_of_a_newer_one() {
     let mut image = image(&topic_of(&[1, 2, 3]));
-    let look = |image: &Image| {
+    let summary = |image: &Image| {
         let info = &image.topic("t").unwrap().partitions[0];
         (info.leader, info.leader_epoch, info.isr.clone())
     };
-    assert_eq!(look(&image), (-1, -1, vec![1, 2, 3]));
+    assert_eq!(summary(&image), (-1, -1, vec![1, 2, 3]));
     image.apply(&state(2, 5, &[2, 3]));
     image.apply(&state(1, 4, &[1]));
-    assert_eq!(look(&image), (2, 5, vec![2, 3]));
+    assert_eq!(summary(&image), (2, 5, vec![2, 3]));
     image.apply(&state(2, 5, &[1, 2, 3]));
-    assert_eq!(look(&image), (2, 5, vec![1, 2, 3]));
+    assert_eq!(summary(&image), (2, 5, vec![1, 2, 3]));
 }
 
 #[test]

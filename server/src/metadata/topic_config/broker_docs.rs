@@ -11,11 +11,11 @@ pub fn broker_doc(name: &str) -> Option<String> {
         let note = if key.acts { "" } else { unused(name) };
         return Some(format!("Default of {} for groups: {}.{note}", key.name, key.doc));
     }
-    if let Some((_, said)) = ACTING.iter().find(|(known, _)| *known == name) {
-        return Some(format!("{said}."));
+    if let Some((_, description)) = ACTING.iter().find(|(known, _)| *known == name) {
+        return Some(format!("{description}."));
     }
-    if let Some((_, said)) = UNUSED.iter().find(|(known, _)| *known == name) {
-        return Some(format!("{said}.{}", unused(name)));
+    if let Some((_, description)) = UNUSED.iter().find(|(known, _)| *known == name) {
+        return Some(format!("{description}.{}", unused(name)));
     }
     let (kind, limit) = name.strip_prefix("group.")?.split_once('.')?;
     let (end, setting) = limit.split_once('.')?;

@@ -5,7 +5,7 @@
 use super::{
     BrokerDefaults,
     ConfigKind::{Boolean, Int, List, String},
-    TopicKey, Valid,
+    Constraint, TopicKey,
 };
 
 /// A numeric setting that a group inherits from the broker. The bounds are the broker's default bounds.
@@ -13,7 +13,7 @@ const fn number(
     name: &'static str,
     broker_key: &'static str,
     default: &'static str,
-    valid: Valid,
+    valid: Constraint,
     doc: &'static str,
 ) -> TopicKey {
     TopicKey { name, kind: Int, default, broker_key: Some(broker_key), valid, acts: false, doc }
@@ -26,17 +26,17 @@ const fn acting(key: TopicKey) -> TopicKey {
 const ASSIGNMENT_INTERVAL: &str = "shortest time between two assignments";
 const HEARTBEAT_INTERVAL: &str = "the interval between a member's heartbeats";
 const SESSION_TIMEOUT: &str = "how long a member may send no heartbeat before it is removed";
-const ASSIGNMENT_INTERVALS: Valid = Valid::Range(0, 15_000);
-const HEARTBEAT_INTERVALS: Valid = Valid::Range(5_000, 15_000);
-const SESSION_TIMEOUTS: Valid = Valid::Range(45_000, 60_000);
+const ASSIGNMENT_INTERVALS: Constraint = Constraint::Range(0, 15_000);
+const HEARTBEAT_INTERVALS: Constraint = Constraint::Range(5_000, 15_000);
+const SESSION_TIMEOUTS: Constraint = Constraint::Range(45_000, 60_000);
 
 impl TopicKey {
     /// The valid values on this broker, whose `group.consumer.min.*` and `group.consumer.max.*` limit `consumer.*`.
-    pub fn valid_at(&self, broker: &BrokerDefaults) -> Valid {
+    pub fn valid_at(&self, broker: &BrokerDefaults) -> Constraint {
         let of_group = self.broker_key.and_then(|key| key.strip_prefix("group.")?.split_once('.'));
-        let (Valid::Range(min, max), Some((kind, name))) = (self.valid, of_group) else { return self.valid };
-        let said = |end: &str| broker.fixed.get(&format!("group.{kind}.{end}.{name}"))?.trim().parse().ok();
-        Valid::Range(said("min").unwrap_or(min), said("max").unwrap_or(max))
+        let (Constraint::Range(min, max), Some((kind, name))) = (self.valid, of_group) else { return self.valid };
+        let configured = |end: &str| broker.fixed.get(&format!("group.{kind}.{end}.{name}"))?.trim().parse().ok();
+        Constraint::Range(configured("min").unwrap_or(min), configured("max").unwrap_or(max))
     }
 }
 
@@ -52,37 +52,37 @@ pub static GROUP_KEYS: &[TopicKey] = &[
         kind: String,
         default: "latest",
         broker_key: None,
-        valid: Valid::Any,
+        valid: Constraint::Any,
         acts: false,
         doc: "where a share group begins: earliest, latest, or by_duration: and how long ago",
     },
-    number("share.delivery.count.limit", "group.share.delivery.count.limit", "5", Valid::Range(2, 10), "how often a record is delivered at most"),
+    number("share.delivery.count.limit", "group.share.delivery.count.limit", "5", Constraint::Range(2, 10), "how often a record is delivered at most"),
     number("share.heartbeat.interval.ms", "group.share.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL),
     TopicKey {
         name: "share.isolation.level",
         kind: String,
         default: "read_uncommitted",
         broker_key: None,
-        valid: Valid::OneOf(&["read_committed", "read_uncommitted"]),
+        valid: Constraint::OneOf(&["read_committed", "read_uncommitted"]),
         acts: false,
         doc: "whether a share group sees records of open and aborted transactions",
     },
-    number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Valid::Range(100, 4_000), "how many records of a partition may be locked at once"),
-    number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Valid::Range(15_000, 60_000), "how long an acquired record stays locked"),
+    number("share.partition.max.record.locks", "group.share.partition.max.record.locks", "2000", Constraint::Range(100, 4_000), "how many records of a partition may be locked at once"),
+    number("share.record.lock.duration.ms", "group.share.record.lock.duration.ms", "30000", Constraint::Range(15_000, 60_000), "how long an acquired record stays locked"),
     TopicKey {
         name: "share.renew.acknowledge.enable",
         kind: Boolean,
         default: "true",
         broker_key: None,
-        valid: Valid::Any,
+        valid: Constraint::Any,
         acts: false,
         doc: "whether a record's lock may be renewed",
     },
     number("share.session.timeout.ms", "group.share.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
     number("streams.assignment.interval.ms", "group.streams.assignment.interval.ms", "1000", ASSIGNMENT_INTERVALS, ASSIGNMENT_INTERVAL),
     number("streams.heartbeat.interval.ms", "group.streams.heartbeat.interval.ms", "5000", HEARTBEAT_INTERVALS, HEARTBEAT_INTERVAL),
-    number("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms", "3000", Valid::Min(0), "how long a new group waits for more members"),
-    number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Valid::Range(0, 2), "copies of each task's state"),
+    number("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms", "3000", Constraint::Min(0), "how long a new group waits for more members"),
+    number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state"),
     number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT),
 ];
 
@@ -93,7 +93,7 @@ pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
         kind: Int,
         default: "300000",
         broker_key: None,
-        valid: Valid::Range(100, 3_600_000),
+        valid: Constraint::Range(100, 3_600_000),
         acts: false,
         doc: "how often clients are to push their metrics",
     },
@@ -102,7 +102,7 @@ pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
         kind: List,
         default: "",
         broker_key: None,
-        valid: Valid::Any,
+        valid: Constraint::Any,
         acts: false,
         doc: "which clients, as selector=pattern; an empty list matches all",
     },
@@ -111,7 +111,7 @@ pub static CLIENT_METRICS_KEYS: &[TopicKey] = &[
         kind: List,
         default: "",
         broker_key: None,
-        valid: Valid::Any,
+        valid: Constraint::Any,
         acts: false,
         doc: "which metrics, by name prefix; an empty list selects none",
     },
@@ -124,11 +124,12 @@ mod tests {
     #[test]
     fn broker_settings_bound_group_settings() {
         let key = |name: &str| GROUP_KEYS.iter().find(|key| key.name == name).unwrap();
-        let said = [("group.consumer.min.session.timeout.ms", "100"), ("group.share.max.delivery.count.limit", "50")];
-        let fixed = said.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let configured =
+            [("group.consumer.min.session.timeout.ms", "100"), ("group.share.max.delivery.count.limit", "50")];
+        let fixed = configured.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let broker = BrokerDefaults { fixed, ..BrokerDefaults::default() };
-        assert_eq!(key("consumer.session.timeout.ms").valid_at(&broker), Valid::Range(100, 60_000));
-        assert_eq!(key("share.delivery.count.limit").valid_at(&broker), Valid::Range(2, 50));
+        assert_eq!(key("consumer.session.timeout.ms").valid_at(&broker), Constraint::Range(100, 60_000));
+        assert_eq!(key("share.delivery.count.limit").valid_at(&broker), Constraint::Range(2, 50));
         assert_eq!(key("share.session.timeout.ms").valid_at(&broker), SESSION_TIMEOUTS);
         assert_eq!(key("share.isolation.level").valid_at(&broker), key("share.isolation.level").valid);
     }

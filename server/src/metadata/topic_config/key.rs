@@ -28,7 +28,7 @@ pub enum ConfigKind {
 
 /// A restriction on the values of a type.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Valid {
+pub enum Constraint {
     /// Any value.
     Any,
     /// At least this number.
@@ -50,16 +50,16 @@ pub enum Valid {
 /// A setting of a topic, a group, or a subscription to clients' metrics.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TopicKey {
-    /// Its name.
+    /// The name of the setting.
     pub name: &'static str,
-    /// Its type.
+    /// The type of the value.
     pub kind: ConfigKind,
     /// Kafka's default.
     pub default: &'static str,
     /// The broker setting that provides the default, if any.
     pub broker_key: Option<&'static str>,
     /// The valid values.
-    pub valid: Valid,
+    pub valid: Constraint,
     /// Whether the setting has an effect in Tidemark.
     pub acts: bool,
     /// A one-line description.
@@ -75,7 +75,7 @@ pub fn topic_key(name: &str) -> Option<&'static TopicKey> {
 ///
 /// # Errors
 /// A message in Kafka's form, for INVALID_CONFIG.
-pub fn check_value(name: &str, kind: ConfigKind, valid: Valid, value: &str) -> Result<(), String> {
+pub fn check_value(name: &str, kind: ConfigKind, valid: Constraint, value: &str) -> Result<(), String> {
     let refuse = |why: &str| Err(format!("Invalid value {value} for configuration {name}: {why}"));
     let value = value.trim();
     let number: Option<i64> = match kind {
@@ -99,10 +99,12 @@ pub fn check_value(name: &str, kind: ConfigKind, valid: Valid, value: &str) -> R
     };
     let list = || value.split(',').map(str::trim).filter(|item| !item.is_empty());
     match (valid, number) {
-        (Valid::Min(min), Some(number)) if number < min => refuse(&format!("Value must be at least {min}")),
-        (Valid::Range(min, _), Some(number)) if number < min => refuse(&format!("Value must be at least {min}")),
-        (Valid::Range(_, max), Some(number)) if number > max => refuse(&format!("Value must be no more than {max}")),
-        (Valid::Share, _) => match value.parse::<f64>() {
+        (Constraint::Min(min), Some(number)) if number < min => refuse(&format!("Value must be at least {min}")),
+        (Constraint::Range(min, _), Some(number)) if number < min => refuse(&format!("Value must be at least {min}")),
+        (Constraint::Range(_, max), Some(number)) if number > max => {
+            refuse(&format!("Value must be no more than {max}"))
+        }
+        (Constraint::Share, _) => match value.parse::<f64>() {
             Ok(share) if (0.0..=1.0).contains(&share) => Ok(()),
             Ok(share) => {
                 let why = if share > 1.0 { "Value must be no more than 1" } else { "Value must be at least 0" };
@@ -110,12 +112,14 @@ pub fn check_value(name: &str, kind: ConfigKind, valid: Valid, value: &str) -> R
             }
             Err(_) => Ok(()),
         },
-        (Valid::OneOf(names), _) if !names.contains(&value) => {
+        (Constraint::OneOf(names), _) if !names.contains(&value) => {
             refuse(&format!("String must be one of: {}", names.join(", ")))
         }
-        (Valid::PerHost, _) if !list().all(is_host_with_number) => refuse("Expected host:number, separated by commas"),
-        (Valid::ListOf(names), _) if !value.is_empty() => check_list(value, names).or_else(|why| refuse(&why)),
-        (Valid::Replicas, _) if value != "*" && !list().all(is_replica) => {
+        (Constraint::PerHost, _) if !list().all(is_host_with_number) => {
+            refuse("Expected host:number, separated by commas")
+        }
+        (Constraint::ListOf(names), _) if !value.is_empty() => check_list(value, names).or_else(|why| refuse(&why)),
+        (Constraint::Replicas, _) if value != "*" && !list().all(is_replica) => {
             refuse("Expected partition:broker, separated by commas, or *")
         }
         _ => Ok(()),
@@ -152,35 +156,35 @@ pub fn check_broker_value((name, kind, ..): &BrokerKey, value: &str) -> Result<(
 }
 
 /// The valid values of a broker setting. A default for topics has the same restriction as the topic setting.
-pub fn broker_valid(name: &str) -> Valid {
+pub fn broker_valid(name: &str) -> Constraint {
     match name {
-        "max.connections.per.ip.overrides" => Valid::PerHost,
-        "max.connection.creation.rate" | "group.consumer.assignment.interval.ms" => Valid::Min(0),
-        _ => TOPIC_KEYS.iter().find(|key| key.broker_key == Some(name)).map_or(Valid::Any, |key| key.valid),
+        "max.connections.per.ip.overrides" => Constraint::PerHost,
+        "max.connection.creation.rate" | "group.consumer.assignment.interval.ms" => Constraint::Min(0),
+        _ => TOPIC_KEYS.iter().find(|key| key.broker_key == Some(name)).map_or(Constraint::Any, |key| key.valid),
     }
 }
 
 /// Describes the values that [`check_value`] accepts, for an error message.
-pub fn allowed_values(kind: ConfigKind, valid: Valid) -> String {
+pub fn allowed_values(kind: ConfigKind, valid: Constraint) -> String {
     let (min, max) = match kind {
         ConfigKind::Short => (i16::MIN.into(), i16::MAX.into()),
         ConfigKind::Int => (i32::MIN.into(), i32::MAX.into()),
         _ => (i64::MIN, i64::MAX),
     };
     match (valid, kind) {
-        (Valid::OneOf(names), _) => format!("one of {}", names.join(", ")),
-        (Valid::ListOf(names), _) => format!("a list of {}, separated by commas", names.join(" and ")),
-        (Valid::PerHost, _) => "a list of HOST:NUMBER, separated by commas".to_owned(),
-        (Valid::Replicas, _) => "* or a list of PARTITION:BROKER, separated by commas".to_owned(),
-        (Valid::Share, _) => "a number from 0 to 1".to_owned(),
-        (Valid::Min(min), _) => format!("a whole number from {min} to {max}"),
-        (Valid::Range(min, max), _) => format!("a whole number from {min} to {max}"),
-        (Valid::Any, ConfigKind::Boolean) => "true or false".to_owned(),
-        (Valid::Any, ConfigKind::Double) => "a number".to_owned(),
-        (Valid::Any, ConfigKind::Short | ConfigKind::Int | ConfigKind::Long) => {
+        (Constraint::OneOf(names), _) => format!("one of {}", names.join(", ")),
+        (Constraint::ListOf(names), _) => format!("a list of {}, separated by commas", names.join(" and ")),
+        (Constraint::PerHost, _) => "a list of HOST:NUMBER, separated by commas".to_owned(),
+        (Constraint::Replicas, _) => "* or a list of PARTITION:BROKER, separated by commas".to_owned(),
+        (Constraint::Share, _) => "a number from 0 to 1".to_owned(),
+        (Constraint::Min(min), _) => format!("a whole number from {min} to {max}"),
+        (Constraint::Range(min, max), _) => format!("a whole number from {min} to {max}"),
+        (Constraint::Any, ConfigKind::Boolean) => "true or false".to_owned(),
+        (Constraint::Any, ConfigKind::Double) => "a number".to_owned(),
+        (Constraint::Any, ConfigKind::Short | ConfigKind::Int | ConfigKind::Long) => {
             format!("a whole number from {min} to {max}")
         }
-        (Valid::Any, _) => "text".to_owned(),
+        (Constraint::Any, _) => "text".to_owned(),
     }
 }
 

@@ -11,7 +11,8 @@ pub use broker_docs::broker_doc;
 pub use broker_keys::{BROKER_KEYS, BrokerKey};
 pub use group_keys::{CLIENT_METRICS_KEYS, GROUP_KEYS};
 pub use key::{
-    ConfigKind, TopicKey, Valid, allowed_values, broker_valid, check_broker_value, check_value, parsed_text, topic_key,
+    ConfigKind, Constraint, TopicKey, allowed_values, broker_valid, check_broker_value, check_value, parsed_text,
+    topic_key,
 };
 pub use keys::{BATCH_BYTES_MAX, TOPIC_KEYS};
 pub use settings::{

@@ -40,7 +40,7 @@ pub enum ValueSource {
 pub struct Value {
     /// The text.
     pub text: String,
-    /// Its source.
+    /// The source of the value.
     pub source: ValueSource,
 }
 
@@ -213,7 +213,7 @@ impl TopicSettings {
 mod tests {
     use super::{
         super::{
-            key::{Valid, check_value},
+            key::{Constraint, check_value},
             keys::TOPIC_KEYS,
         },
         *,
@@ -226,7 +226,9 @@ mod tests {
             assert_eq!(check_value(key.name, key.kind, key.valid, key.default), Ok(()), "{}", key.name);
         }
         assert!(
-            check_value("a", super::super::ConfigKind::Int, Valid::Min(3), "2").unwrap_err().contains("at least 3")
+            check_value("a", super::super::ConfigKind::Int, Constraint::Min(3), "2")
+                .unwrap_err()
+                .contains("at least 3")
         );
     }
 
@@ -236,11 +238,11 @@ mod tests {
         let plain = TopicSettings::resolve(&BTreeMap::new(), None, &broker);
         for key in TOPIC_KEYS.iter().filter(|key| key.acts) {
             let other = match key.valid {
-                Valid::OneOf(names) | Valid::ListOf(names) => {
+                Constraint::OneOf(names) | Constraint::ListOf(names) => {
                     names.iter().find(|name| **name != key.default).unwrap().to_string()
                 }
                 _ if key.default == "false" => "true".into(),
-                Valid::Share => "0.25".into(),
+                Constraint::Share => "0.25".into(),
                 _ => "5".into(),
             };
             let own = BTreeMap::from([(key.name.to_owned(), other.clone())]);

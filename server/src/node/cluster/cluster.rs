@@ -10,14 +10,14 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::{
-    gather::{Origin, discover_cluster, foreign_cluster, introduce},
+    discovery::{Origin, discover_cluster, foreign_cluster, introduce},
+    failover::elect_successors,
     join::{JoinClient, JoinRequest},
     links::Links,
     member::Member,
     metadata::Metadata,
     peer_service::{Modules, PeerService},
     reconcile::reconcile,
-    succession::succeed,
 };
 use crate::{
     api::BrokerServices,
@@ -31,7 +31,7 @@ use crate::{
     partition::Partitions,
     raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage, StorageError},
     tasks::{self, TaskKind},
-    transport::{Identity, Seams, Transport, TransportConfig},
+    transport::{Dependencies, Identity, Transport, TransportConfig},
     txn::TxnCoordinator,
 };
 
@@ -76,10 +76,10 @@ impl Cluster {
         let cluster_id = if properties.quorum.is_empty() { String::new() } else { properties.cluster_name() };
         let incarnation = properties.directory_uuid()?;
         let identity = Identity { cluster_id, broker_id, incarnation };
-        let seams = Seams { random: random.clone(), ..Seams::default() };
+        let dependencies = Dependencies { random: random.clone(), ..Dependencies::default() };
         let limits =
             TransportConfig { tls: config.tls.clone(), ..TransportConfig::on_machine_of(memory::total_bytes()) };
-        let transport = Transport::new(identity, limits, seams, registry);
+        let transport = Transport::new(identity, limits, dependencies, registry);
         let peer_service = PeerService::new(storage.clone(), config.clone());
         let _serving = transport.serve(listener, peer_service.clone(), stop);
         introduce(&transport, config);
@@ -122,7 +122,7 @@ impl Cluster {
         let modules =
             Modules { groups: groups.clone(), controller: controller.clone(), partitions: partitions.clone(), links };
         self.peer_service.open(modules);
-        until_stopped(TaskKind::Succession, stop.clone(), succeed(self.links.transport.clone(), groups));
+        until_stopped(TaskKind::Succession, stop.clone(), elect_successors(self.links.transport.clone(), groups));
         partitions.start_metadata_group(self.node).await?;
         // Add the brokers that are not in the list of voters.
         for known in controller.image().brokers().filter(|known| !self.config.names(known.id)) {
@@ -182,8 +182,8 @@ impl Cluster {
     }
 
     /// Starts to serve requests that other brokers forward.
-    pub fn take_forwarded(&self, broker: &Arc<BrokerServices>) {
-        self.peer_service.take_forwarded(broker.clone());
+    pub fn serve_forwarded(&self, broker: &Arc<BrokerServices>) {
+        self.peer_service.serve_forwarded(broker.clone());
     }
 
     /// Starts to accept tunnels from other brokers.

@@ -7,7 +7,7 @@
 //! A single broker becomes a cluster in the same way: it is the only voter at first, and the others join with empty
 //! directories. Once a cluster exists, the list of voters only names the brokers to contact.
 //!
-//! This module does no I/O. `gather` sends the requests, and `raft::MetaProperties` stores the result.
+//! This module does no I/O. `discovery` sends the requests, and `raft::MetaProperties` stores the result.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ pub(super) enum Verdict {
 }
 
 /// Decides from the responses so far. `voters` lists all voters and may include this broker.
-pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
+pub(super) fn decide(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
     for (id, hello) in responses.iter().filter(|(_, hello)| hello.quorum.is_empty()) {
         if hello.voters != own.voters {
             return Verdict::Refuse(format!(
@@ -75,7 +75,7 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTree
         }
     }
     if !own.cluster_id.is_empty() {
-        return judge_lone(node_id, own, voters, responses);
+        return decide_standalone(node_id, own, voters, responses);
     }
     let mut known = responses.iter().filter(|(_, hello)| !hello.cluster_id.is_empty());
     if let Some((_, Hello { cluster_id, .. })) = known.next() {
@@ -105,7 +105,7 @@ pub(super) fn judge(node_id: i32, own: &Hello, voters: &[i32], responses: &BTree
 }
 
 /// Decides for a directory that holds the data of a single broker.
-fn judge_lone(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
+fn decide_standalone(node_id: i32, own: &Hello, voters: &[i32], responses: &BTreeMap<i32, Hello>) -> Verdict {
     let Hello { cluster_id, directory_id, .. } = own;
     let refused = |why: String| Verdict::Refuse(format!("the directory holds the data of cluster {cluster_id}, {why}"));
     if let Some((id, other)) = responses.iter().find(|(_, other)| !other.cluster_id.is_empty()) {
@@ -155,15 +155,15 @@ mod tests {
     #[test]
     fn the_lowest_voter_forms_the_cluster_once_all_have_answered() {
         let responses = |ids: &[i32]| ids.iter().map(|id| (*id, fresh(*id))).collect();
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[2])), Verdict::Wait(vec![3]));
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[2, 3])), Verdict::Form(formed(1).quorum));
-        assert_eq!(judge(2, &fresh(2), &VOTERS, &responses(&[1, 3])), Verdict::Wait(vec![]));
+        assert_eq!(decide(1, &fresh(1), &VOTERS, &responses(&[2])), Verdict::Wait(vec![3]));
+        assert_eq!(decide(1, &fresh(1), &VOTERS, &responses(&[2, 3])), Verdict::Form(formed(1).quorum));
+        assert_eq!(decide(2, &fresh(2), &VOTERS, &responses(&[1, 3])), Verdict::Wait(vec![]));
         assert_eq!(
-            judge(9, &fresh(9), &VOTERS, &responses(&[1, 2, 3])),
+            decide(9, &fresh(9), &VOTERS, &responses(&[1, 2, 3])),
             Verdict::Wait(vec![]),
             "a broker that is not a voter forms no cluster"
         );
-        assert!(matches!(judge(1, &fresh(1), &[1], &responses(&[])), Verdict::Form(quorum) if quorum.len() == 1));
+        assert!(matches!(decide(1, &fresh(1), &[1], &responses(&[])), Verdict::Form(quorum) if quorum.len() == 1));
     }
 
     #[test]
@@ -172,21 +172,21 @@ mod tests {
         let quorum = formed(1).quorum;
         let cluster_id = "c".to_owned();
         assert_eq!(
-            judge(2, &fresh(2), &VOTERS, &responses),
+            decide(2, &fresh(2), &VOTERS, &responses),
             Verdict::Formed { cluster_id: cluster_id.clone(), quorum: quorum.clone() }
         );
         let wiped = Hello { directory_id: "new".into(), ..fresh(2) };
         assert_eq!(
-            judge(2, &wiped, &VOTERS, &responses),
+            decide(2, &wiped, &VOTERS, &responses),
             Verdict::Join { cluster_id: cluster_id.clone(), quorum: quorum.clone() }
         );
         // This also applies to the founder.
         let responses = BTreeMap::from([(2, formed(2)), (3, fresh(3))]);
         let wiped = Hello { directory_id: "new".into(), ..fresh(1) };
-        assert_eq!(judge(1, &wiped, &VOTERS, &responses), Verdict::Join { cluster_id, quorum });
+        assert_eq!(decide(1, &wiped, &VOTERS, &responses), Verdict::Join { cluster_id, quorum });
     }
 
-    fn lone(id: i32, cluster_id: &str) -> Hello {
+    fn standalone(id: i32, cluster_id: &str) -> Hello {
         Hello { cluster_id: cluster_id.into(), ..fresh(id) }
     }
 
@@ -194,16 +194,16 @@ mod tests {
     fn a_single_brokers_data_become_a_clusters_once_all_voters_are_known_to_be_empty() {
         let responses = |hellos: &[(i32, Hello)]| hellos.iter().cloned().collect::<BTreeMap<_, _>>();
         let alone = vec![(1, "d1".to_owned())];
-        assert_eq!(judge(1, &lone(1, "c"), &[1], &responses(&[])), Verdict::Grow(alone.clone()));
-        let second = lone(2, "c");
-        assert_eq!(judge(2, &second, &VOTERS, &responses(&[(1, fresh(1))])), Verdict::Wait(vec![3]));
+        assert_eq!(decide(1, &standalone(1, "c"), &[1], &responses(&[])), Verdict::Grow(alone.clone()));
+        let second = standalone(2, "c");
+        assert_eq!(decide(2, &second, &VOTERS, &responses(&[(1, fresh(1))])), Verdict::Wait(vec![3]));
         let all = responses(&[(1, fresh(1)), (3, fresh(3))]);
-        assert_eq!(judge(2, &second, &VOTERS, &all), Verdict::Grow(vec![(2, "d2".to_owned())]));
+        assert_eq!(decide(2, &second, &VOTERS, &all), Verdict::Grow(vec![(2, "d2".to_owned())]));
         // The lowest voter waits instead of forming a second cluster, and then joins.
-        assert_eq!(judge(1, &fresh(1), &VOTERS, &responses(&[(2, second), (3, fresh(3))])), Verdict::Wait(vec![]));
-        let grown = Hello { quorum: alone.clone(), ..lone(1, "c") };
+        assert_eq!(decide(1, &fresh(1), &VOTERS, &responses(&[(2, second), (3, fresh(3))])), Verdict::Wait(vec![]));
+        let grown = Hello { quorum: alone.clone(), ..standalone(1, "c") };
         let joins = Verdict::Join { cluster_id: "c".into(), quorum: alone };
-        assert_eq!(judge(3, &fresh(3), &[1], &responses(&[(1, grown)])), joins);
+        assert_eq!(decide(3, &fresh(3), &[1], &responses(&[(1, grown)])), joins);
     }
 
     #[test]
@@ -213,30 +213,31 @@ mod tests {
             Verdict::Refuse(why) => why,
             other => panic!("{other:?}"),
         };
-        let other = refused(judge(1, &lone(1, "mine"), &VOTERS, &responses(2, lone(2, "theirs"))));
+        let other = refused(decide(1, &standalone(1, "mine"), &VOTERS, &responses(2, standalone(2, "theirs"))));
         assert!(other.contains("cluster mine") && other.contains("broker 2 belongs to cluster theirs"), "{other}");
-        let joins = refused(judge(4, &lone(4, "mine"), &VOTERS, &responses(1, formed(1))));
+        let joins = refused(decide(4, &standalone(4, "mine"), &VOTERS, &responses(1, formed(1))));
         assert!(joins.contains("cluster mine") && joins.contains("cluster c"), "{joins}");
         assert!(
-            refused(judge(4, &lone(4, "mine"), &VOTERS, &responses(1, fresh(1)))).contains("does not name broker 4")
+            refused(decide(4, &standalone(4, "mine"), &VOTERS, &responses(1, fresh(1))))
+                .contains("does not name broker 4")
         );
-        assert!(refused(judge(1, &lone(1, "c"), &VOTERS, &responses(2, formed(2)))).contains("older copy"));
+        assert!(refused(decide(1, &standalone(1, "c"), &VOTERS, &responses(2, formed(2)))).contains("older copy"));
     }
 
     #[test]
     fn an_existing_cluster_is_joined_regardless_of_its_voter_list() {
         let other_list = Hello { voters: "other".into(), ..formed(2) };
-        let verdict = judge(9, &fresh(9), &VOTERS, &BTreeMap::from([(2, other_list)]));
+        let verdict = decide(9, &fresh(9), &VOTERS, &BTreeMap::from([(2, other_list)]));
         assert!(matches!(verdict, Verdict::Join { .. }), "{verdict:?}");
     }
 
     #[test]
     fn mismatches_are_rejected_with_their_reason() {
         let other_list = Hello { voters: "other".into(), ..fresh(2) };
-        let refused = judge(1, &fresh(1), &VOTERS, &BTreeMap::from([(2, other_list)]));
+        let refused = decide(1, &fresh(1), &VOTERS, &BTreeMap::from([(2, other_list)]));
         assert!(matches!(refused, Verdict::Refuse(why) if why.contains("broker 2")));
         let other_cluster = Hello { cluster_id: "x".into(), ..formed(3) };
-        let refused = judge(1, &fresh(1), &VOTERS, &BTreeMap::from([(2, formed(2)), (3, other_cluster)]));
+        let refused = decide(1, &fresh(1), &VOTERS, &BTreeMap::from([(2, formed(2)), (3, other_cluster)]));
         assert!(matches!(refused, Verdict::Refuse(why) if why.contains("broker 3")));
     }
 

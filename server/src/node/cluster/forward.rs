@@ -9,32 +9,32 @@ use futures_util::FutureExt;
 
 use super::{kind::Kind, links::Links, peer_service::ResponseFuture};
 use crate::{
-    api::{BrokerServices, Forward, ForwardError, ForwardFuture, answer_forwarded},
+    api::{BrokerServices, Forward, ForwardError, ForwardFuture, handle_forwarded},
     transport::{Caller, Lane},
 };
 
 const ANSWERED: u8 = 0;
 const NOT_CONTROLLER: u8 = 1;
 const REFUSED: u8 = 2;
-const NOBODY: i32 = -1;
+const NO_LEADER: i32 = -1;
 
 impl Forward for Links {
     fn forward(&self, to: i32, frame: Bytes) -> ForwardFuture {
         let called = self.call(to, Lane::Bulk, Kind::Forward, frame);
         Box::pin(async move {
-            let answer = called.await.map_err(|error| ForwardError::Unreachable(error.to_string()))?;
-            decode(&answer)
+            let response = called.await.map_err(|error| ForwardError::Unreachable(error.to_string()))?;
+            decode(&response)
         })
     }
 }
 
 /// Handles a forwarded request.
-pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> ResponseFuture {
+pub(super) fn response(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) -> ResponseFuture {
     async move {
-        let (how, rest) = match answer_forwarded(&broker, from.broker_id, frame).await {
+        let (how, rest) = match handle_forwarded(&broker, from.broker_id, frame).await {
             Ok(body) => (ANSWERED, body),
             Err(ForwardError::NotController { leader }) => {
-                (NOT_CONTROLLER, Bytes::copy_from_slice(&leader.unwrap_or(NOBODY).to_be_bytes()))
+                (NOT_CONTROLLER, Bytes::copy_from_slice(&leader.unwrap_or(NO_LEADER).to_be_bytes()))
             }
             Err(error) => (REFUSED, Bytes::from(error.to_string())),
         };
@@ -43,10 +43,10 @@ pub(super) fn answer(broker: Arc<BrokerServices>, from: Caller, frame: Bytes) ->
     .boxed()
 }
 
-fn decode(answer: &Bytes) -> Result<Bytes, ForwardError> {
+fn decode(response: &Bytes) -> Result<Bytes, ForwardError> {
     let malformed = || ForwardError::Refused("the response is malformed".to_owned());
-    let rest = answer.get(1..).map(|_| answer.slice(1..)).ok_or_else(malformed)?;
-    match answer.first() {
+    let rest = response.get(1..).map(|_| response.slice(1..)).ok_or_else(malformed)?;
+    match response.first() {
         Some(&ANSWERED) => Ok(rest),
         Some(&NOT_CONTROLLER) => {
             let leader = rest.first_chunk().map(|id| i32::from_be_bytes(*id)).ok_or_else(malformed)?;

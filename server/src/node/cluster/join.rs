@@ -78,7 +78,7 @@ impl JoinClient<'_> {
     /// Retries until this member is admitted. All brokers get the request, because any may be the next leader.
     pub async fn join(&mut self) {
         let mut last_logged = Instant::now();
-        while !self.asked().await {
+        while !self.request_admission().await {
             if last_logged.elapsed() > LOG_INTERVAL {
                 last_logged = Instant::now();
                 let node = self.joining.node;
@@ -93,8 +93,8 @@ impl JoinClient<'_> {
     pub async fn stay_known(&mut self) -> StartError {
         loop {
             tokio::time::sleep(REANNOUNCE_INTERVAL).await;
-            self.asked().await;
-            if let Err(replaced) = self.judged() {
+            self.request_admission().await;
+            if let Err(replaced) = self.check_replaced() {
                 return replaced;
             }
         }
@@ -106,11 +106,11 @@ impl JoinClient<'_> {
     /// Another directory has replaced this one.
     pub async fn come_back(&mut self) -> Result<(), StartError> {
         // Brokers that do not respond now are contacted again later.
-        let _ = tokio::time::timeout(COME_BACK_WITHIN, self.asked()).await;
-        self.judged()
+        let _ = tokio::time::timeout(COME_BACK_WITHIN, self.request_admission()).await;
+        self.check_replaced()
     }
 
-    fn judged(&self) -> Result<(), StartError> {
+    fn check_replaced(&self) -> Result<(), StartError> {
         let broker = self.joining.node.broker();
         let why = format!(
             "another data directory has replaced this one for broker {broker}: start with that one, or with an empty one"
@@ -119,16 +119,16 @@ impl JoinClient<'_> {
     }
 
     /// Sends the request to all known brokers and returns whether one admitted this member.
-    async fn asked(&mut self) -> bool {
+    async fn request_admission(&mut self) -> bool {
         let mut let_in = false;
         let listed = self.config.voters.iter().map(|voter| voter.id);
         let all: BTreeSet<i32> = listed.chain(self.others.iter().copied()).collect();
         for other in all.into_iter().filter(|other| *other != self.joining.node.broker()) {
             match self.links.call(other, Lane::Bulk, Kind::Join, self.joining.encode()).await {
-                Ok(answer) if *answer == *IN => let_in = true,
-                Ok(answer) if *answer == *REPLACED => self.replaced = true,
-                Ok(answer) => {
-                    if let Some((leader, Endpoint { host, port })) = read_not_leader(&answer)
+                Ok(response) if *response == *IN => let_in = true,
+                Ok(response) if *response == *REPLACED => self.replaced = true,
+                Ok(response) => {
+                    if let Some((leader, Endpoint { host, port })) = read_not_leader(&response)
                         && !self.config.names(leader)
                     {
                         self.links.transport.set_peer(leader, &host, port);
@@ -148,8 +148,8 @@ fn not_leader(leader: Option<(i32, &Endpoint)>) -> Bytes {
     [NOT_LEADER, leader.map(place).unwrap_or_default().as_bytes()].concat().into()
 }
 
-fn read_not_leader(answer: &[u8]) -> Option<(i32, Endpoint)> {
-    let place = std::str::from_utf8(answer.strip_prefix(NOT_LEADER)?).ok()?;
+fn read_not_leader(response: &[u8]) -> Option<(i32, Endpoint)> {
+    let place = std::str::from_utf8(response.strip_prefix(NOT_LEADER)?).ok()?;
     let (id, address) = place.split_once('@')?;
     let (host, port) = address.rsplit_once(':')?;
     let fits = !host.is_empty() && host.len() <= HOST_BYTES_MAX;
@@ -181,7 +181,7 @@ pub(super) async fn admit(modules: &Modules, from: Caller, body: &[u8]) -> Resul
             let place = leader.and_then(|leader| Some((leader.id, leader.raft.as_ref()?)));
             Ok(vec![not_leader(place)])
         }
-        Err(error) => Err(Refusal::Answer(error.to_string())),
+        Err(error) => Err(Refusal::Response(error.to_string())),
     }
 }
 
@@ -206,8 +206,9 @@ mod tests {
     fn a_non_leader_names_the_leader() {
         let leader = Endpoint { host: "core-2.example".into(), port: 9093 };
         assert_eq!(read_not_leader(&not_leader(Some((2, &leader)))), Some((2, leader)));
-        for answer in [&not_leader(None)[..], IN, b"not leader 2@:1", b"not leader 2@h:70000", b"not leader h:1", b""] {
-            assert_eq!(read_not_leader(answer), None);
+        for response in [&not_leader(None)[..], IN, b"not leader 2@:1", b"not leader 2@h:70000", b"not leader h:1", b""]
+        {
+            assert_eq!(read_not_leader(response), None);
         }
     }
 }

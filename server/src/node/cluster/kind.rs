@@ -11,7 +11,7 @@ pub(in crate::node) enum Kind {
     /// A request from a broker to the controller.
     Controller = 3,
     /// An order from the controller to a partition leader.
-    Order = 4,
+    LeaderRequest = 4,
     /// A forwarded client request.
     Forward = 5,
     /// A request to join the metadata's Raft group.
@@ -20,7 +20,7 @@ pub(in crate::node) enum Kind {
 
 impl Kind {
     pub fn from_byte(byte: u8) -> Option<Self> {
-        [Self::Hello, Self::Raft, Self::Controller, Self::Order, Self::Forward, Self::Join]
+        [Self::Hello, Self::Raft, Self::Controller, Self::LeaderRequest, Self::Forward, Self::Join]
             .into_iter()
             .find(|kind| *kind as u8 == byte)
     }

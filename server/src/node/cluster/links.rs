@@ -13,7 +13,7 @@ use super::{kind::Kind, peer_service::PeerService};
 use crate::{
     controller::{MessageKind, PeerCallFuture, Peers},
     metadata::{Broker, Endpoint},
-    raft::{Carrier, CarrierError, Lane as GroupLane, NodeId},
+    raft::{Lane as GroupLane, NodeId, RaftTransport, RaftTransportError},
     transport::{CallError, Caller, Lane, Service, Transport},
 };
 
@@ -49,7 +49,7 @@ impl Links {
         let Some(peer_service) = self.peer_service.upgrade() else {
             return std::future::ready(Err(CallError::Stopped)).boxed();
         };
-        let own = Caller { broker_id: to, incarnation: Uuid::nil(), stranger: false };
+        let own = Caller { broker_id: to, incarnation: Uuid::nil(), is_unjoined: false };
         let served = peer_service.call(own, kind as u8, body);
         async move {
             let served = tokio::time::timeout(MESSAGE_WITHIN, served).await.map_err(|_| CallError::Timeout)?;
@@ -60,8 +60,13 @@ impl Links {
     }
 }
 
-impl Carrier for Links {
-    fn call(&self, to: NodeId, lane: GroupLane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for Links {
+    fn call(
+        &self,
+        to: NodeId,
+        lane: GroupLane,
+        body: Vec<Bytes>,
+    ) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         let (lane, within) = match lane {
             GroupLane::Append => (Lane::Append, APPEND_WITHIN),
             GroupLane::Bulk => (Lane::Bulk, BULK_WITHIN),
@@ -71,11 +76,11 @@ impl Carrier for Links {
     }
 }
 
-fn carrier_error(error: &CallError) -> CarrierError {
+fn carrier_error(error: &CallError) -> RaftTransportError {
     match error {
-        CallError::Timeout | CallError::Stalled(_) => CarrierError::Timeout,
-        CallError::Cut { .. } | CallError::Refused(_) => CarrierError::Lost(error.to_string()),
-        _ => CarrierError::Unreachable(error.to_string()),
+        CallError::Timeout | CallError::Stalled(_) => RaftTransportError::Timeout,
+        CallError::Cut { .. } | CallError::Refused(_) => RaftTransportError::Lost(error.to_string()),
+        _ => RaftTransportError::Unreachable(error.to_string()),
     }
 }
 
@@ -83,7 +88,7 @@ impl Peers for Links {
     fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> PeerCallFuture {
         let kind = match kind {
             MessageKind::Request => Kind::Controller,
-            MessageKind::Order => Kind::Order,
+            MessageKind::LeaderRequest => Kind::LeaderRequest,
         };
         let called = Self::call(self, broker_id, Lane::Bulk, kind, message.into());
         Box::pin(async move { called.await.map(Vec::from).map_err(|error| error.to_string()) })
@@ -104,7 +109,7 @@ mod tests {
             network::{InProcessConnector, in_process},
             random::Random,
         },
-        transport::{Dialer, Identity, Refusal, Seams, TransportConfig, Wire},
+        transport::{Dependencies, Dialer, Identity, Refusal, TransportConfig, Wire},
     };
 
     #[derive(Debug)]
@@ -119,9 +124,9 @@ mod tests {
 
     /// Handles one call per second.
     #[derive(Default)]
-    struct Slow(Arc<tokio::sync::Mutex<()>>);
+    struct SlowService(Arc<tokio::sync::Mutex<()>>);
 
-    impl Service for Slow {
+    impl Service for SlowService {
         fn call(&self, _: Caller, _: u8, _: Bytes) -> BoxFuture<'static, Result<Vec<Bytes>, Refusal>> {
             let turns = self.0.clone();
             async move {
@@ -139,15 +144,17 @@ mod tests {
         let (listener, connector) = in_process();
         let broker = |broker_id| {
             let identity = Identity { cluster_id: "a".to_owned(), broker_id, incarnation: Uuid::nil() };
-            let seams = Seams { random: Random::seeded(1), dialer: Arc::new(InProcess(connector.clone())) };
-            Transport::new(identity, TransportConfig::default(), seams, &Registry::new())
+            let dependencies =
+                Dependencies { random: Random::seeded(1), dialer: Arc::new(InProcess(connector.clone())) };
+            Transport::new(identity, TransportConfig::default(), dependencies, &Registry::new())
         };
-        let (transport, other, (_going_on, stop)) = (broker(1), broker(2), watch::channel(false));
-        let _serving = other.serve(listener, Arc::new(Slow::default()), stop);
+        let (transport, other, (_running, stop)) = (broker(1), broker(2), watch::channel(false));
+        let _serving = other.serve(listener, Arc::new(SlowService::default()), stop);
         transport.set_peer(2, "two", 2);
         let links = Links { transport, peer_service: Weak::new(), broker_id: 1 };
-        let append = |_| Carrier::call(&links, NodeId::new(2, 0), GroupLane::Append, vec![Bytes::from_static(b"x")]);
-        let answers = try_join_all((0..20).map(append)).await;
-        assert_eq!(answers.map(|answers| answers.len()), Ok(20));
+        let append =
+            |_| RaftTransport::call(&links, NodeId::new(2, 0), GroupLane::Append, vec![Bytes::from_static(b"x")]);
+        let responses = try_join_all((0..20).map(append)).await;
+        assert_eq!(responses.map(|responses| responses.len()), Ok(20));
     }
 }

@@ -10,13 +10,15 @@ use tokio::{
 
 use super::{kind::Kind, links::Links};
 use crate::{
-    controller::{Agent, Answer, Controller, Damaged, Leadership, Refused, Registration, Request, Step, View},
+    controller::{
+        Agent, Controller, ControllerReply, Damaged, Leadership, Registration, RejectionReason, Request, Step, View,
+    },
     partition::Partitions,
     transport::Lane,
 };
 
 /// The in-sync replicas change without an event, so they are polled.
-const LOOK_EVERY_MS: i64 = 1000;
+const CHECK_INTERVAL_MS: i64 = 1000;
 /// The interval between two warnings about a missing controller.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The advice in that warning.
@@ -43,15 +45,15 @@ impl Member {
         let mut agent = Agent::new(self.registration.clone());
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let mut goodbye: Option<Instant> = None;
-        let mut looked_ms = i64::MIN;
-        let mut heard = Instant::now();
+        let mut shutdown_deadline: Option<Instant> = None;
+        let mut checked_ms = i64::MIN;
+        let mut last_contact = Instant::now();
         loop {
-            if *self.stop.borrow() && goodbye.is_none() {
-                goodbye = Some(Instant::now() + SHUTDOWN_TIMEOUT);
+            if *self.stop.borrow() && shutdown_deadline.is_none() {
+                shutdown_deadline = Some(Instant::now() + SHUTDOWN_TIMEOUT);
                 agent.stop();
             }
-            if goodbye.is_some_and(|deadline| agent.may_stop() || Instant::now() >= deadline) {
+            if shutdown_deadline.is_some_and(|deadline| agent.may_stop() || Instant::now() >= deadline) {
                 if !agent.may_stop() {
                     // This is normal if the other brokers have already stopped.
                     tracing::info!("no other broker took over this broker's partitions; stopping anyway");
@@ -64,31 +66,34 @@ impl Member {
             let view = View { now_ms: now_ms(), image: &image, metadata_offset, led: &led };
             match agent.next(&view) {
                 Step::Send(request) => {
-                    let answer = match goodbye {
+                    let response = match shutdown_deadline {
                         Some(deadline) => timeout_at(deadline, self.ask(&request)).await.ok().flatten(),
                         None => self.ask(&request).await,
                     };
-                    let decides = !matches!(answer, None | Some(Answer::Refused(Refused::NotController { .. })));
-                    if decides || heard.elapsed() > LOG_INTERVAL {
+                    let decides = !matches!(
+                        response,
+                        None | Some(ControllerReply::Refused(RejectionReason::NotController { .. }))
+                    );
+                    if decides || last_contact.elapsed() > LOG_INTERVAL {
                         if !decides {
                             tracing::warn!(
                                 next_step = NO_MAJORITY,
                                 "no controller answers, so the metadata cannot change"
                             );
                         }
-                        heard = Instant::now();
+                        last_contact = Instant::now();
                     }
-                    agent.answered(&request, answer, now_ms());
+                    agent.on_response(&request, response, now_ms());
                     if let Some(why) = agent.refused() {
                         tracing::error!(?why, "the controller rejected this broker's registration");
                     }
                 }
                 Step::WaitUntil(until_ms) => {
-                    if now_ms().saturating_sub(looked_ms) > LOOK_EVERY_MS {
-                        looked_ms = now_ms();
+                    if now_ms().saturating_sub(checked_ms) > CHECK_INTERVAL_MS {
+                        checked_ms = now_ms();
                         agent.replace(self.damaged().await);
                     } else {
-                        self.wait(until_ms.saturating_sub(now_ms()).min(LOOK_EVERY_MS)).await;
+                        self.wait(until_ms.saturating_sub(now_ms()).min(CHECK_INTERVAL_MS)).await;
                     }
                 }
             }
@@ -119,11 +124,11 @@ impl Member {
         .collect()
     }
 
-    async fn ask(&self, request: &Request) -> Option<Answer> {
+    async fn ask(&self, request: &Request) -> Option<ControllerReply> {
         let controller = self.controller.active_controller()?;
-        let answer = self.links.call(controller, Lane::Bulk, Kind::Controller, request.encode().into()).await;
-        match answer {
-            Ok(answer) => Answer::decode(&answer).ok(),
+        let response = self.links.call(controller, Lane::Bulk, Kind::Controller, request.encode().into()).await;
+        match response {
+            Ok(response) => ControllerReply::decode(&response).ok(),
             Err(error) => {
                 tracing::debug!(controller, %error, "the controller does not answer");
                 None

@@ -14,7 +14,7 @@ use crate::{
 /// The interval at which the active controller checks for expired broker sessions.
 const TICK_EVERY: Duration = Duration::from_millis(500);
 /// The log is also polled, only as a safeguard against a lost wake-up.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// The pause after a failed read.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
@@ -58,7 +58,7 @@ impl Metadata {
             }
             let waiter = FetchWaiter::new(1);
             self.log().watch(&waiter, seen);
-            waiter.wait(Instant::now() + LOOK_EVERY).await;
+            waiter.wait(Instant::now() + POLL_INTERVAL).await;
         }
     }
 
@@ -71,13 +71,13 @@ impl Metadata {
                 }
             };
             if role != self.controller.role() {
-                tracing::info!(?role, "controller");
+                tracing::info!(?role, "the controller role of this broker has changed");
                 self.controller.set_role(role);
             }
             if matches!(role, ControllerRole::Active { .. }) {
                 self.controller.tick().await;
                 // DescribeQuorum needs this. For other logs, the leadership reports refresh the members.
-                self.log().look_at_members();
+                self.log().update_caught_up_times();
                 let _ = tokio::time::timeout(TICK_EVERY, self.partitions.metadata_role_changed()).await;
             } else {
                 self.partitions.metadata_role_changed().await;

@@ -5,12 +5,12 @@
 //! `RaftGroups` (starts and stops groups), `Reconcile` (changes the members of groups that this broker leads) and
 //! `Succession` (starts elections when a leader's broker is down).
 
-mod alone;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod cluster;
+mod discovery;
+mod failover;
 mod formation;
 mod forward;
-mod gather;
 mod join;
 mod kind;
 mod links;
@@ -18,8 +18,8 @@ mod member;
 mod metadata;
 mod peer_service;
 mod reconcile;
-mod succession;
+mod standalone;
 
-pub(super) use alone::{be_alone, end_groups, lead_metadata};
 pub(super) use cluster::{Cluster, Follower, until_stopped};
-pub(super) use gather::check_certified_id;
+pub(super) use discovery::check_certified_id;
+pub(super) use standalone::{be_alone, end_groups, lead_metadata};

@@ -8,11 +8,11 @@ use std::{
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 
-use super::{forward, gather::hello, join, kind::Kind, links::Links};
+use super::{discovery::hello, forward, join, kind::Kind, links::Links};
 use crate::{
     api::BrokerServices,
     config::ClusterConfig,
-    controller::{Controller, Order, OrderAnswer},
+    controller::{Controller, LeaderRequest, LeaderResponse},
     node::LocalConnector,
     os::network::Stream,
     partition::Partitions,
@@ -48,7 +48,7 @@ impl PeerService {
     }
 
     /// Starts to serve forwarded client requests.
-    pub fn take_forwarded(&self, broker: Arc<BrokerServices>) {
+    pub fn serve_forwarded(&self, broker: Arc<BrokerServices>) {
         let _first_wins = self.broker.set(broker);
     }
 
@@ -77,14 +77,14 @@ impl Service for PeerService {
             let hello = hello(&self.storage, &self.config).encode();
             return std::future::ready(Ok(vec![hello.into()])).boxed();
         }
-        if from.stranger {
-            return refused(Refusal::Answer("the caller belongs to no cluster yet".to_owned()));
+        if from.is_unjoined {
+            return refused(Refusal::Response("the caller belongs to no cluster yet".to_owned()));
         }
         let Some(modules) = self.modules.get() else {
-            return refused(Refusal::Answer("this broker is starting".to_owned()));
+            return refused(Refusal::Response("this broker is starting".to_owned()));
         };
         match kind {
-            Kind::Hello => refused(Refusal::Answer(String::new())),
+            Kind::Hello => refused(Refusal::Response(String::new())),
             Kind::Raft => raft(modules, from, body),
             Kind::Controller => {
                 let controller = modules.controller.clone();
@@ -92,12 +92,12 @@ impl Service for PeerService {
                 let served =
                     tasks::spawn(TaskKind::Decision, async move { controller.serve(from.broker_id, &body).await });
                 async move {
-                    let answer = served.await.map_err(|error| Refusal::Answer(error.to_string()))?;
-                    Ok(vec![answer.into()])
+                    let response = served.await.map_err(|error| Refusal::Response(error.to_string()))?;
+                    Ok(vec![response.into()])
                 }
                 .boxed()
             }
-            Kind::Order => {
+            Kind::LeaderRequest => {
                 let partitions = modules.partitions.clone();
                 async move { Ok(vec![order(&partitions, &body).await?.encode().into()]) }.boxed()
             }
@@ -106,8 +106,8 @@ impl Service for PeerService {
                 async move { join::admit(&modules, from, &body).await }.boxed()
             }
             Kind::Forward => match self.broker.get() {
-                Some(broker) => forward::answer(broker.clone(), from, body),
-                None => refused(Refusal::Answer("this broker is starting".to_owned())),
+                Some(broker) => forward::response(broker.clone(), from, body),
+                None => refused(Refusal::Response("this broker is starting".to_owned())),
             },
         }
     }
@@ -127,17 +127,17 @@ fn raft(modules: &Modules, from: Caller, body: Bytes) -> ResponseFuture {
             | ServeError::UnknownFrame { .. }
             | ServeError::NoSuchMember
             | ServeError::Unconfirmed
-            | ServeError::Stopped(_) => Refusal::Answer(error.to_string()),
+            | ServeError::Stopped(_) => Refusal::Response(error.to_string()),
         })
     }
     .boxed()
 }
 
-async fn order(partitions: &Partitions, body: &[u8]) -> Result<OrderAnswer, Refusal> {
-    let Order::Transfer { topic_id, partition, to } =
-        Order::decode(body).map_err(|error| Refusal::Close(error.to_string()))?;
+async fn order(partitions: &Partitions, body: &[u8]) -> Result<LeaderResponse, Refusal> {
+    let LeaderRequest::Transfer { topic_id, partition, to } =
+        LeaderRequest::decode(body).map_err(|error| Refusal::Close(error.to_string()))?;
     let Some(partition) = partitions.get(topic_id, partition).filter(|partition| partition.role().leads()) else {
-        return Ok(OrderAnswer::NotLeader);
+        return Ok(LeaderResponse::NotLeader);
     };
-    Ok(partition.transfer(to.into()).await.map_or_else(OrderAnswer::Failed, |()| OrderAnswer::Done))
+    Ok(partition.transfer(to.into()).await.map_or_else(LeaderResponse::Failed, |()| LeaderResponse::Done))
 }

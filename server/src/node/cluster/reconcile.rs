@@ -24,7 +24,7 @@ const CHANGES_MAX: usize = 4;
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// Short failures are normal during an election or another change, so a warning is logged only after this time.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A partition.
 type Key = (Uuid, i32);
@@ -39,26 +39,26 @@ impl FailureTimes {
     }
 
     /// Records a failure and returns whether it deserves a warning.
-    fn is_lasting(&self, key: Key) -> bool {
+    fn is_persistent(&self, key: Key) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(Instant::now).elapsed()
-            > PATIENCE
+            > TIMEOUT
     }
 }
 
 /// Never returns.
 pub(in crate::node) async fn reconcile(partitions: Arc<Partitions>, image: ImageHandle) {
-    let look = || wanted(&image.load(), &partitions);
+    let current = || wanted(&image.load(), &partitions);
     let failing = FailureTimes::default();
     let carry_out = |key, change: Change| {
         let (partitions, image, failing) = (partitions.clone(), image.clone(), &failing);
         async move { change.carry_out(&partitions, key, &image, failing).await }
     };
-    take_turns(look, carry_out, image.follow()).await;
+    run_changes(current, carry_out, image.follow()).await;
 }
 
 /// Runs the wanted changes, a few at a time. A failed change is retried after all others, because some may never
 /// succeed, for example on a full disk.
-async fn take_turns<C, F: Future<Output = bool>>(
+async fn run_changes<C, F: Future<Output = bool>>(
     wanted: impl Fn() -> Vec<(Key, C)>,
     carry_out: impl Fn(Key, C) -> F,
     mut changed: watch::Receiver<i64>,
@@ -151,13 +151,13 @@ impl Change {
             (_, None) => Ok(()),
             (Self::Members(members), Some(partition)) => tokio::select! {
                 changed = partition.change_members(members) => changed,
-                () = others_wanted(image, topic_id, index, members) => Ok(()),
+                () = target_changed(image, topic_id, index, members) => Ok(()),
             },
             (Self::Alone(info), Some(partition)) => partition.become_sole_voter(info).await.map(drop),
         };
         match &changed {
             Ok(()) => failing.ended(&key),
-            Err(error) if failing.is_lasting(key) => {
+            Err(error) if failing.is_persistent(key) => {
                 tracing::warn!(%topic_id, partition = index, wanted = ?self, %error, "the membership change failed and will be retried");
             }
             Err(error) => {
@@ -169,7 +169,7 @@ impl Change {
 }
 
 /// Resolves when the target in the metadata changes, after which an awaited member may never appear.
-async fn others_wanted(image: &ImageHandle, topic_id: Uuid, index: i32, members: &[NodeId]) {
+async fn target_changed(image: &ImageHandle, topic_id: Uuid, index: i32, members: &[NodeId]) {
     let mut changed = image.follow();
     let is_wanted = |image: &Image| {
         let info = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
@@ -193,11 +193,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_change_that_fails_for_long_is_worth_a_warning() {
         let (failing, key) = (FailureTimes::default(), (Uuid::nil(), 0));
-        assert!(!failing.is_lasting(key));
-        tokio::time::advance(PATIENCE + RETRY_EVERY).await;
-        assert!(failing.is_lasting(key) && !failing.is_lasting((Uuid::nil(), 1)));
+        assert!(!failing.is_persistent(key));
+        tokio::time::advance(TIMEOUT + RETRY_EVERY).await;
+        assert!(failing.is_persistent(key) && !failing.is_persistent((Uuid::nil(), 1)));
         failing.ended(&key);
-        assert!(!failing.is_lasting(key));
+        assert!(!failing.is_persistent(key));
     }
 
     #[tokio::test(start_paused = true)]
@@ -208,7 +208,7 @@ mod tests {
             tried.lock().unwrap().push(partition);
             tokio::time::sleep(Duration::from_secs(30)).map(|()| false)
         };
-        let turns = take_turns(|| keys().collect(), carry_out, changed.subscribe());
+        let turns = run_changes(|| keys().collect(), carry_out, changed.subscribe());
         assert!(tokio::time::timeout(Duration::from_secs(150), turns).await.is_err(), "it runs for ever");
         let tried = tried.into_inner().unwrap();
         let in_turn: Vec<i32> = (0..10).cycle().take(tried.len()).collect();

@@ -21,21 +21,21 @@ pub enum RecoverError {
     OtherCluster {
         /// A directory.
         one: PathBuf,
-        /// Its cluster.
+        /// The cluster id of the first directory.
         cluster_id: String,
-        /// Another one.
+        /// The second directory.
         other: PathBuf,
-        /// Its cluster.
+        /// The cluster id of the second directory.
         other_id: String,
     },
-    /// Two directories of one broker.
+    /// Two directories belong to the same broker.
     #[error("{one} and {other} both belong to broker {broker_id}; leave out the older one")]
     SameBroker {
         /// The broker.
         broker_id: i32,
         /// A directory.
         one: PathBuf,
-        /// Another one.
+        /// The second directory.
         other: PathBuf,
     },
     /// An earlier recovery excluded the directory.

@@ -6,7 +6,7 @@ use crate::raft::{NodeId, ReplicaKey, ReplicaSummary};
 
 /// One of a group's logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct SurvivingLog {
     /// The broker whose directory holds the log.
     pub broker_id: i32,
     /// The state of the log.
@@ -15,7 +15,7 @@ pub struct Found {
 
 /// The outcome of the recovery for a Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum RecoveryAction {
     /// The group can elect a leader or needs none, so it is unchanged.
     Well,
     /// The log of this broker becomes its only voter.
@@ -34,20 +34,20 @@ pub enum Fate {
 pub struct RaftGroupReport {
     /// The partition.
     pub key: ReplicaKey,
-    /// Its topic's name.
+    /// The topic name.
     pub topic: String,
-    /// Brokers that hold it, as far as is known.
+    /// The brokers that are known to hold a replica.
     pub brokers: Vec<i32>,
-    /// Its logs, by broker.
-    pub found: Vec<Found>,
+    /// The surviving logs, ordered by broker.
+    pub found: Vec<SurvivingLog>,
     /// The outcome of the recovery for a Raft group.
-    pub fate: Fate,
+    pub action: RecoveryAction,
 }
 
 impl RaftGroupReport {
     /// Returns the log that becomes the only voter.
-    pub fn survivor(&self) -> Option<&Found> {
-        let Fate::Survives { broker_id, .. } = self.fate else { return None };
+    pub fn survivor(&self) -> Option<&SurvivingLog> {
+        let RecoveryAction::Survives { broker_id, .. } = self.action else { return None };
         self.found.iter().find(|found| found.broker_id == broker_id)
     }
 
@@ -55,12 +55,12 @@ impl RaftGroupReport {
     pub fn lost(&self) -> Option<(i64, i64)> {
         let end = longest(&self.found).map_or(0, |longest| longest.remains.log_end_offset);
         let known = self.found.iter().map(|found| found.remains.high_watermark).max()?;
-        (self.fate != Fate::Well && known > end).then_some((end, known))
+        (self.action != RecoveryAction::Well && known > end).then_some((end, known))
     }
 }
 
 /// Returns the log with the newest last frame. Ties go to a voter that keeps its id, and then to an undamaged log.
-pub(super) fn longest(found: &[Found]) -> Option<&Found> {
+pub(super) fn longest(found: &[SurvivingLog]) -> Option<&SurvivingLog> {
     let usable = found.iter().filter(|found| found.remains.failure.is_none() && found.remains.last.is_some());
     usable.max_by_key(|found| {
         let ReplicaSummary { node, last, voters, damages, given_up, .. } = &found.remains;
@@ -71,13 +71,17 @@ pub(super) fn longest(found: &[Found]) -> Option<&Found> {
 
 /// Decides the outcome for a group. `stays` tells whether a log's broker keeps using it, and `known_epoch` is the epoch
 /// in the metadata.
-pub(super) fn judge(found: &[Found], stays: impl Fn(&Found) -> bool, known_epoch: i32) -> Fate {
-    let Some(longest) = longest(found) else { return Fate::Gone };
+pub(super) fn decide(
+    found: &[SurvivingLog],
+    stays: impl Fn(&SurvivingLog) -> bool,
+    known_epoch: i32,
+) -> RecoveryAction {
+    let Some(longest) = longest(found) else { return RecoveryAction::Gone };
     if longest.remains.node.is_none() && stays(longest) {
-        return Fate::Well;
+        return RecoveryAction::Well;
     }
     let votes = |voter: &NodeId| {
-        let is_it = |Found { remains, .. }: &Found| {
+        let is_it = |SurvivingLog { remains, .. }: &SurvivingLog| {
             remains.node == Some(*voter) && remains.failure.is_none() && !remains.given_up
         };
         found.iter().any(|found| is_it(found) && stays(found))
@@ -85,16 +89,16 @@ pub(super) fn judge(found: &[Found], stays: impl Fn(&Found) -> bool, known_epoch
     let voters = &longest.remains.voters;
     let has_majority = |list: &Vec<NodeId>| list.iter().filter(|voter| votes(voter)).count() * 2 > list.len();
     if !voters.is_empty() && voters.iter().all(has_majority) {
-        return Fate::Well;
+        return RecoveryAction::Well;
     }
-    Fate::Survives { broker_id: longest.broker_id, epoch: epoch_above(found, known_epoch) }
+    RecoveryAction::Survives { broker_id: longest.broker_id, epoch: epoch_above(found, known_epoch) }
 }
 
 /// Returns an epoch above all known ones, with a margin for elections that lost members may have started.
-pub(super) fn epoch_above(found: &[Found], known_epoch: i32) -> i32 {
+pub(super) fn epoch_above(found: &[SurvivingLog], known_epoch: i32) -> i32 {
     let seen = found.iter().map(|found| found.remains.epoch).fold(known_epoch.max(0), i32::max);
-    seen.saturating_add(EPOCHS_APART)
+    seen.saturating_add(EPOCH_GAP)
 }
 
 /// More than the number of elections that an isolated member can have started.
-const EPOCHS_APART: i32 = 100;
+const EPOCH_GAP: i32 = 100;

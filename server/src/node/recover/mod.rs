@@ -16,5 +16,5 @@ mod recovery;
 mod tests;
 
 pub use error::RecoverError;
-pub use group::{Fate, Found, RaftGroupReport};
+pub use group::{RaftGroupReport, RecoveryAction, SurvivingLog};
 pub use recovery::Recovery;

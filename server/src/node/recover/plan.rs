@@ -1,6 +1,6 @@
 //! Builds the metadata records that name the survivor and the new replicas of each recovered Raft group.
 
-use super::group::{Fate, RaftGroupReport};
+use super::group::{RaftGroupReport, RecoveryAction};
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, Replica};
 
 /// Returns the records for all groups that survive in one log. Other brokers get new replicas in place of their old
@@ -19,7 +19,7 @@ pub(super) fn survivor(image: &Image, group: &RaftGroupReport) -> Option<Replica
 }
 
 fn of_group(image: &Image, group: &RaftGroupReport) -> Option<Vec<MetadataRecord>> {
-    let Fate::Survives { broker_id, epoch } = group.fate else { return None };
+    let RecoveryAction::Survives { broker_id, epoch } = group.action else { return None };
     let survivor = survivor(image, group)?;
     let (topic_id, partition) = group.key;
     let info = image.topic_by_id(topic_id)?.partition(partition)?;

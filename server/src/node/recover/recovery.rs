@@ -7,7 +7,7 @@ use tidemark_record::BatchBuilder;
 
 use super::{
     error::RecoverError,
-    group::{Fate, Found, RaftGroupReport, epoch_above, judge, longest},
+    group::{RaftGroupReport, RecoveryAction, SurvivingLog, decide, epoch_above, longest},
     plan,
 };
 use crate::{
@@ -22,7 +22,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// One directory.
 #[derive(Debug)]
-struct Opened {
+struct OpenDirectory {
     broker_id: i32,
     storage: Arc<Storage>,
     remains: BTreeMap<ReplicaKey, ReplicaSummary>,
@@ -31,7 +31,7 @@ struct Opened {
 /// The directories of a cluster, locked so that no broker can start on them.
 #[derive(Debug)]
 pub struct Recovery {
-    opened: Vec<Opened>,
+    opened: Vec<OpenDirectory>,
     /// The number of recoveries of the cluster. The last one may be incomplete.
     recovery: u32,
     image: Image,
@@ -77,7 +77,7 @@ impl Recovery {
             let config = StorageConfig { recovers: true, ..config(dir, properties.node_id) };
             let storage = Storage::open(disk.clone(), &config, random)?;
             let remains = storage.remains().into_iter().collect();
-            opened.push(Opened { broker_id: properties.node_id, storage, remains });
+            opened.push(OpenDirectory { broker_id: properties.node_id, storage, remains });
         }
         opened.sort_by_key(|opened| opened.broker_id);
         let metadata = metadata_group(&opened);
@@ -121,11 +121,11 @@ impl Recovery {
     }
 
     fn forces(&self) -> bool {
-        let survives = |group: &RaftGroupReport| matches!(group.fate, Fate::Survives { .. });
+        let survives = |group: &RaftGroupReport| matches!(group.action, RecoveryAction::Survives { .. });
         survives(&self.metadata) || self.partitions.iter().any(survives)
     }
 
-    fn is_unfinished(&self, opened: &Opened) -> bool {
+    fn is_unfinished(&self, opened: &OpenDirectory) -> bool {
         let properties = opened.storage.properties();
         properties.recovering.is_some() || properties.recovery < self.recovery
     }
@@ -137,24 +137,24 @@ impl Recovery {
     pub fn carry_out(self) -> Result<(), RecoverError> {
         let forces = self.forces();
         let recovery = self.recovery + u32::from(forces);
-        let Some(keeper) = self.keeper() else { return Err(RecoverError::NoMetadata) };
-        let survivor = (keeper.broker_id, keeper.storage.properties().directory_id.clone());
-        let node = self.metadata_node(keeper);
+        let Some(metadata_survivor) = self.metadata_survivor() else { return Err(RecoverError::NoMetadata) };
+        let survivor = (metadata_survivor.broker_id, metadata_survivor.storage.properties().directory_id.clone());
+        let node = self.metadata_node(metadata_survivor);
         let pending = self.opened.iter().filter(|opened| forces || self.is_unfinished(opened));
-        let pending: Vec<&Opened> = pending.collect();
+        let pending: Vec<&OpenDirectory> = pending.collect();
         for opened in &pending {
             opened.storage.begin_recovery(recovery)?;
         }
         if forces {
             // The metadata log comes first, because it records the plan for the other logs.
-            keeper.storage.make_sole(&[self.sole_metadata(node)?])?;
+            metadata_survivor.storage.make_sole(&[self.sole_metadata(node)?])?;
             for opened in &self.opened {
                 opened.storage.make_sole(&self.soles_on(opened.broker_id))?;
             }
         }
         for opened in pending {
             let mut incarnation = node.incarnation();
-            if opened.broker_id != keeper.broker_id {
+            if opened.broker_id != metadata_survivor.broker_id {
                 // This broker later joins again and copies the log.
                 let mut replicas = opened.storage.replicas().into_iter();
                 if let Some((_, replica)) = replicas.find(|(key, _)| *key == METADATA_LOG) {
@@ -179,21 +179,21 @@ impl Recovery {
     }
 
     /// Returns the directory whose metadata log survives.
-    fn keeper(&self) -> Option<&Opened> {
+    fn metadata_survivor(&self) -> Option<&OpenDirectory> {
         let longest = longest(&self.metadata.found)?;
         self.opened.iter().find(|opened| opened.broker_id == longest.broker_id)
     }
 
     /// Returns the id of the surviving metadata replica. It is new only if the replica gave up its id or had none.
-    fn metadata_node(&self, keeper: &Opened) -> NodeId {
-        let remains = keeper.remains.get(&METADATA_LOG).filter(|remains| !remains.given_up);
-        let other = || NodeId::new(keeper.broker_id, random_incarnation(&self.random));
+    fn metadata_node(&self, metadata_survivor: &OpenDirectory) -> NodeId {
+        let remains = metadata_survivor.remains.get(&METADATA_LOG).filter(|remains| !remains.given_up);
+        let other = || NodeId::new(metadata_survivor.broker_id, random_incarnation(&self.random));
         remains.and_then(|remains| remains.node).unwrap_or_else(other)
     }
 
     fn sole_metadata(&self, node: NodeId) -> Result<SoleVoter, RecoverError> {
-        let epoch = match self.metadata.fate {
-            Fate::Survives { epoch, .. } => epoch,
+        let epoch = match self.metadata.action {
+            RecoveryAction::Survives { epoch, .. } => epoch,
             _ => epoch_above(&self.metadata.found, 0),
         };
         let records = plan::records(&self.image, &self.partitions);
@@ -208,7 +208,7 @@ impl Recovery {
 
     fn soles_on(&self, broker: i32) -> Vec<SoleVoter> {
         let sole = |group: &RaftGroupReport| {
-            let Fate::Survives { epoch, .. } = group.fate else { return None };
+            let RecoveryAction::Survives { epoch, .. } = group.action else { return None };
             let node = plan::survivor(&self.image, group).filter(|node| node.broker_id == broker)?;
             Some(SoleVoter { key: group.key, node: node.into(), epoch, batch: None })
         };
@@ -237,44 +237,44 @@ fn belong_together(found: &[(PathBuf, MetaProperties)]) -> Result<u32, RecoverEr
     Ok(recovery.max(begun.unwrap_or(0)))
 }
 
-fn found(opened: &[Opened], key: ReplicaKey) -> Vec<Found> {
-    let found = |opened: &Opened| {
+fn found(opened: &[OpenDirectory], key: ReplicaKey) -> Vec<SurvivingLog> {
+    let found = |opened: &OpenDirectory| {
         let remains = opened.remains.get(&key)?.clone();
-        Some(Found { broker_id: opened.broker_id, remains })
+        Some(SurvivingLog { broker_id: opened.broker_id, remains })
     };
     opened.iter().filter_map(found).collect()
 }
 
-fn metadata_group(opened: &[Opened]) -> RaftGroupReport {
+fn metadata_group(opened: &[OpenDirectory]) -> RaftGroupReport {
     let found = found(opened, METADATA_LOG);
     let voters = longest(&found).map(|longest| longest.remains.voters.concat()).unwrap_or_default();
     let mut brokers: Vec<i32> = voters.into_iter().map(NodeId::broker).collect();
     brokers.sort_unstable();
     brokers.dedup();
     // Brokers cannot continue with a log that is in no Raft group.
-    let fate = judge(&found, |found| found.remains.node.is_some(), 0);
-    RaftGroupReport { key: METADATA_LOG, topic: METADATA_TOPIC.to_owned(), brokers, found, fate }
+    let action = decide(&found, |found| found.remains.node.is_some(), 0);
+    RaftGroupReport { key: METADATA_LOG, topic: METADATA_TOPIC.to_owned(), brokers, found, action }
 }
 
-fn partitions_of(topic: &Topic, opened: &[Opened]) -> Vec<RaftGroupReport> {
+fn partitions_of(topic: &Topic, opened: &[OpenDirectory]) -> Vec<RaftGroupReport> {
     let group = |(partition, info): (i32, &PartitionInfo)| {
         let key = (topic.id, partition);
         let found = found(opened, key);
-        let stays = |found: &Found| {
+        let stays = |found: &SurvivingLog| {
             let own = info.replica_on(found.broker_id);
             match found.remains.node {
                 Some(node) => own == Some(node.into()),
                 None => own.is_some_and(|own| info.replicas == [own]),
             }
         };
-        let fate = judge(&found, stays, info.leader_epoch);
-        RaftGroupReport { key, topic: topic.name.clone(), brokers: info.broker_ids(), found, fate }
+        let action = decide(&found, stays, info.leader_epoch);
+        RaftGroupReport { key, topic: topic.name.clone(), brokers: info.broker_ids(), found, action }
     };
     (0..).zip(&topic.partitions).map(group).collect()
 }
 
 /// Returns the image of all records in a broker's metadata log. The recovery commits them all.
-fn image_of(opened: &[Opened], broker_id: i32) -> Result<Image, RecoverError> {
+fn image_of(opened: &[OpenDirectory], broker_id: i32) -> Result<Image, RecoverError> {
     let storage = opened.iter().find(|opened| opened.broker_id == broker_id).map(|opened| &opened.storage);
     let replicas = storage.map(|storage| storage.replicas()).unwrap_or_default();
     let replica = replicas.into_iter().find(|(key, _)| *key == METADATA_LOG);

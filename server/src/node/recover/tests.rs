@@ -13,7 +13,7 @@ use tidemark_record::{BatchBuilder, batch};
 use uuid::Uuid;
 
 use super::{
-    group::{epoch_above, judge},
+    group::{decide, epoch_above},
     *,
 };
 use crate::{
@@ -26,8 +26,8 @@ use crate::{
     },
     partition::METADATA_LOG,
     raft::{
-        Carrier, CarrierError, Condition, Lane, MetaProperties, NodeId, ProposalOutcome, RaftGroupTiming, RaftGroups,
-        Replica, ReplicaKey, ReplicaKind, ReplicaSummary, Storage, StorageConfig, StorageError,
+        AppendCondition, Lane, MetaProperties, NodeId, ProposalOutcome, RaftGroupTiming, RaftGroups, RaftTransport,
+        RaftTransportError, Replica, ReplicaKey, ReplicaKind, ReplicaSummary, Storage, StorageConfig, StorageError,
     },
 };
 
@@ -38,7 +38,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 fn config(dir: PathBuf, node_id: i32) -> StorageConfig {
     let journal = JournalConfig { initial_file_bytes: 16 << 10, file_bytes_max: 64 << 10, inline_sync: true };
-    StorageConfig { journal, reserve_bytes: 0, lone: false, ..StorageConfig::new(dir, node_id) }
+    StorageConfig { journal, reserve_bytes: 0, standalone: false, ..StorageConfig::new(dir, node_id) }
 }
 
 fn dir(broker: i32) -> PathBuf {
@@ -49,15 +49,15 @@ fn dir(broker: i32) -> PathBuf {
 #[derive(Clone, Default)]
 struct Wire(Arc<Mutex<BTreeMap<i32, RaftGroups>>>, i32);
 
-impl Carrier for Wire {
-    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for Wire {
+    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         let Some(groups) = self.0.lock().unwrap().get(&to.broker()).cloned() else {
-            return std::future::ready(Err(CarrierError::Unreachable("gone".into()))).boxed();
+            return std::future::ready(Err(RaftTransportError::Unreachable("gone".into()))).boxed();
         };
         let serving = groups.serve(NodeId::new(self.1, 0), Bytes::from(body.concat()));
         async move {
-            let answer = serving.await.map_err(|error| CarrierError::Lost(error.to_string()))?;
-            Ok(Bytes::from(answer.concat()))
+            let response = serving.await.map_err(|error| RaftTransportError::Lost(error.to_string()))?;
+            Ok(Bytes::from(response.concat()))
         }
         .boxed()
     }
@@ -80,7 +80,7 @@ fn leading<'a>(replicas: impl IntoIterator<Item = &'a Arc<Replica>>) -> Option<A
 
 async fn write(replica: &Arc<Replica>, batch: Bytes) {
     let header = batch::verify(&batch).unwrap();
-    match replica.propose(batch, &header, Condition::default(), 0).unwrap() {
+    match replica.propose(batch, &header, AppendCondition::default(), 0).unwrap() {
         ProposalOutcome::Appended(_) => {}
         ProposalOutcome::Pending(proposal) => drop(proposal.committed().await.unwrap()),
     }
@@ -222,7 +222,7 @@ async fn one_log_becomes_the_sole_voter_despite_a_crash_at_any_step() {
     cut_off_at_every_step(&[1], &[2, 3], 3).await;
 }
 
-fn log(broker_id: i32, last: (i32, u64), end: i64, voters: &[i32]) -> Found {
+fn log(broker_id: i32, last: (i32, u64), end: i64, voters: &[i32]) -> SurvivingLog {
     let node = |id: &i32| NodeId::new(*id, 0);
     let remains = ReplicaSummary {
         node: Some(node(&broker_id)),
@@ -233,29 +233,32 @@ fn log(broker_id: i32, last: (i32, u64), end: i64, voters: &[i32]) -> Found {
         voters: vec![voters.iter().map(node).collect()],
         ..ReplicaSummary::default()
     };
-    Found { broker_id, remains }
+    SurvivingLog { broker_id, remains }
 }
 
 #[test]
 fn the_newest_last_frame_wins_and_a_majority_is_left_alone() {
     let five = [1, 2, 3, 4, 5];
     let found = [log(1, (3, 90), 80, &five), log(4, (4, 70), 60, &five)];
-    let fate = judge(&found, |_| true, 2);
-    assert_eq!(fate, Fate::Survives { broker_id: 4, epoch: epoch_above(&found, 2) });
-    let Fate::Survives { epoch, .. } = fate else { unreachable!() };
+    let action = decide(&found, |_| true, 2);
+    assert_eq!(action, RecoveryAction::Survives { broker_id: 4, epoch: epoch_above(&found, 2) });
+    let RecoveryAction::Survives { epoch, .. } = action else { unreachable!() };
     assert!(epoch > 4 && epoch_above(&found, 1000) > 1000);
     let more = [found.as_slice(), &[log(5, (4, 71), 61, &five)]].concat();
-    assert_eq!(judge(&more, |_| true, 2), Fate::Well);
-    assert!(matches!(judge(&more, |found| found.broker_id != 1, 2), Fate::Survives { broker_id: 5, .. }));
-    assert_eq!(judge(&[], |_| true, 2), Fate::Gone);
+    assert_eq!(decide(&more, |_| true, 2), RecoveryAction::Well);
+    assert!(matches!(decide(&more, |found| found.broker_id != 1, 2), RecoveryAction::Survives { broker_id: 5, .. }));
+    assert_eq!(decide(&[], |_| true, 2), RecoveryAction::Gone);
     let given_up = more.iter().cloned().map(|mut found| {
         found.remains.given_up = true;
         found
     });
-    assert!(matches!(judge(&given_up.collect::<Vec<_>>(), |_| true, 2), Fate::Survives { broker_id: 5, .. }));
+    assert!(matches!(
+        decide(&given_up.collect::<Vec<_>>(), |_| true, 2),
+        RecoveryAction::Survives { broker_id: 5, .. }
+    ));
     let mut unreadable = found.to_vec();
     unreadable[1].remains.failure = Some("damaged".into());
-    assert!(matches!(judge(&unreadable, |_| true, 2), Fate::Survives { broker_id: 1, .. }));
+    assert!(matches!(decide(&unreadable, |_| true, 2), RecoveryAction::Survives { broker_id: 1, .. }));
 }
 
 #[test]
@@ -264,14 +267,14 @@ fn while_the_voters_change_each_list_needs_a_majority() {
     for found in &mut joint {
         found.remains.voters.push([3, 4, 5].map(|id| NodeId::new(id, 0)).to_vec());
     }
-    assert!(matches!(judge(&joint, |_| true, 0), Fate::Survives { broker_id: 1, .. }));
+    assert!(matches!(decide(&joint, |_| true, 0), RecoveryAction::Survives { broker_id: 1, .. }));
 }
 
 #[test]
 fn committed_entries_missing_from_all_logs_are_reported() {
     let mut found = vec![log(1, (3, 90), 80, &[1, 2, 3]), log(2, (3, 95), 85, &[1, 2, 3])];
     found[1].remains.failure = Some("damaged".into());
-    let fate = judge(&found, |_| true, 0);
-    let group = RaftGroupReport { key: ORDERS, topic: "orders".into(), brokers: vec![1, 2, 3], found, fate };
+    let action = decide(&found, |_| true, 0);
+    let group = RaftGroupReport { key: ORDERS, topic: "orders".into(), brokers: vec![1, 2, 3], found, action };
     assert_eq!((group.survivor().unwrap().broker_id, group.lost()), (1, Some((80, 85))));
 }

@@ -6,8 +6,8 @@ const NAME_BYTES_MAX: usize = 255;
 /// Appends a suffix, shortening the name if the result would be too long. The suffix alone must therefore make the
 /// result unique.
 pub fn with_ending(name: &str, ending: &str) -> String {
-    let room = NAME_BYTES_MAX.saturating_sub(ending.len());
-    format!("{}{ending}", &name[..name.floor_char_boundary(room)])
+    let stem_max = NAME_BYTES_MAX.saturating_sub(ending.len());
+    format!("{}{ending}", &name[..name.floor_char_boundary(stem_max)])
 }
 
 #[cfg(test)]

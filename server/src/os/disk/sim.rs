@@ -76,7 +76,7 @@ pub enum Fault {
     /// whole block repairs it. A partial write fails, because the kernel has to read the rest.
     Block(PathBuf, u64),
     /// Opening a path with this suffix, or removing such a directory, fails with this errno (24 is EMFILE) until
-    /// [`SimDisk::mend`].
+    /// [`SimDisk::clear_faults`].
     Open(&'static str, i32),
 }
 
@@ -113,7 +113,7 @@ impl SimDisk {
     }
 
     /// Forgets every planned failure.
-    pub fn mend(&self) {
+    pub fn clear_faults(&self) {
         self.state().failing.clear();
     }
 
@@ -226,7 +226,7 @@ impl State {
     }
 
     /// Applies a write to lost blocks, which it either repairs or fails on.
-    fn mend_blocks(&mut self, path: &Path, file: usize, written: &Range<u64>) -> io::Result<()> {
+    fn remap_blocks(&mut self, path: &Path, file: usize, written: &Range<u64>) -> io::Result<()> {
         let len = self.files[file].len() as u64;
         let lost = |fault: &Fault| match fault {
             Fault::Block(of, at) if of == path => Some(at / BLOCK * BLOCK..(at / BLOCK * BLOCK + BLOCK).min(len)),
@@ -446,7 +446,7 @@ impl File for SimFile {
         if let Some(error) = planned {
             return Err(io::Error::from_raw_os_error(error));
         }
-        state.mend_blocks(&self.path, self.file, &(offset..offset + bytes.len() as u64))?;
+        state.remap_blocks(&self.path, self.file, &(offset..offset + bytes.len() as u64))?;
         if let Some(free) = state.free_bytes {
             let grown = (offset + bytes.len() as u64).saturating_sub(state.files[self.file].len() as u64);
             let Some(left) = free.checked_sub(grown) else {

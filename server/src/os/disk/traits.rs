@@ -48,7 +48,7 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// Fails on an I/O error.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile>;
-    /// Makes a directory and those above it.
+    /// Creates a directory and those above it.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -68,7 +68,7 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// Fails on an I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
-    /// Removes a directory and all in it.
+    /// Removes a directory and its contents.
     ///
     /// # Errors
     /// Fails on an I/O error.

@@ -1,5 +1,5 @@
-//! A leader that has just been elected and does not know yet how much of its log is committed: two members of a group, of which
-//! a leader can be made mute.
+//! Tests a new leader that does not know its high watermark yet. The Raft group has two members, and the test can block
+//! the leader's requests.
 
 use std::{
     collections::HashMap,
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::metadata::TopicSettings;
 
-/// How long a test waits for what must happen.
+/// The timeout for an expected event.
 const SOON: Duration = Duration::from_secs(60);
 
 struct Member {
@@ -26,27 +26,27 @@ struct Member {
     partition: Arc<Partition>,
 }
 
-/// What carries calls between the members.
+/// The transport between the members.
 struct Net {
     members: Mutex<HashMap<i32, (RaftGroups, Arc<Partition>)>>,
-    /// Who leads is not heard.
+    /// Whether the leader's requests are blocked.
     mute: watch::Sender<bool>,
 }
 
 struct Wire(i32, Arc<Net>);
 
-impl Carrier for Wire {
-    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for Wire {
+    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         let (own, net) = (self.0, self.1.clone());
         async move {
-            let gone = || CarrierError::Unreachable("gone".to_owned());
+            let gone = || RaftTransportError::Unreachable("gone".to_owned());
             let member = |id| net.members.lock().unwrap().get(&id).cloned().ok_or_else(gone);
             if member(own)?.1.role().leads() {
                 let _ = net.mute.subscribe().wait_for(|mute| !mute).await;
             }
             let serving = member(to.broker())?.0.serve(NodeId::new(own, 0), body.concat().into());
-            let answer = serving.await.map_err(|error| CarrierError::Lost(error.to_string()))?;
-            Ok(answer.concat().into())
+            let response = serving.await.map_err(|error| RaftTransportError::Lost(error.to_string()))?;
+            Ok(response.concat().into())
         }
         .boxed()
     }
@@ -105,10 +105,10 @@ async fn the_end_is_not_reported_before_a_new_leader_knows_what_is_committed() {
     let leader = &partitions[at];
     leader.append(&batch(NOW, 10), &AppendOptions::client(AckLevel::All)).unwrap().done().await.unwrap();
     assert_eq!(leader.offset_for(OffsetSpec::Latest, false, -1).unwrap().offset, 1);
-    // one more, which only this member has
+    // Only this member gets the second batch.
     net.mute.send_replace(true);
     leader.append(&batch(NOW + 5, 10), &AppendOptions::client(AckLevel::Leader)).unwrap().done().await.unwrap();
-    // what the other lacks is no reason to begin anew, for whoever takes that one for the leader
+    // A consumer that fetches from the lagging member must not be made to reset its offset.
     let beyond = FetchParams { follower_may_serve: true, ..params(2) };
     let refused = partitions[1 - at].fetch(&beyond);
     assert!(matches!(refused, Err(FetchError::OffsetNotAvailable { log_end_offset: 1 })), "{refused:?}");
@@ -119,7 +119,7 @@ async fn the_end_is_not_reported_before_a_new_leader_knows_what_is_committed() {
     let disk = old.disk.process_killed();
     old.groups.stop(&old.partition.replica).await.unwrap();
 
-    // the other lacks the second batch, so this one is elected, and hears of nobody
+    // The other member lacks the second batch, so this one is elected. It gets no acknowledgements.
     let Member { partition, .. } = start(&net, id, disk).await;
     until("it leads again", || matches!(partition.role(), Role::Leader { epoch } if epoch > before)).await;
     let ask = |spec| partition.offset_for(spec, false, -1);

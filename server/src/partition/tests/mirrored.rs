@@ -52,7 +52,7 @@ async fn batches_keep_their_offsets_and_gaps_where_the_log_ends_as_expected() {
     assert_eq!(all(partition.append_mirrored(0, &two).unwrap()).await, [5, 9]);
     assert!(partition.append_mirrored(0, &two).is_err(), "no batch is duplicated");
     assert_eq!((base_offsets(&partition, 0), partition.log_end_offset()), (vec![5, 9], 10));
-    // a source whose beginning is long gone
+    // A source whose beginning is long gone.
     let far = 5_000_000_000;
     assert_eq!(all(partition.append_mirrored(10, &built(&at(far, 3))).unwrap()).await, [far]);
     let after = fixture.after_power_cut(6).partition();
@@ -94,8 +94,8 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
     let (_fixture, partition) = Fixture::topic(&[("max.message.bytes", "1000"), ("cleanup.policy", "compact")]);
     let good = built(&at(0, 2));
     let with = |change: fn(&mut BatchHeader)| changed(&built(&at(2, 2)), change);
-    let mut rotten = built(&at(2, 2)).to_vec();
-    *rotten.last_mut().unwrap() ^= 1;
+    let mut corrupted = built(&at(2, 2)).to_vec();
+    *corrupted.last_mut().unwrap() ^= 1;
     let mut legacy = built(&at(2, 2)).to_vec();
     legacy[16] = 1;
     let packed = builder::recompressed(&built(&at(2, 2)), Compression::Zstd, None, 1000).unwrap();
@@ -120,7 +120,7 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
             ),
             "invalid offset range",
         ),
-        ("a wrong checksum", rotten.into(), "crc"),
+        ("a wrong checksum", corrupted.into(), "crc"),
         ("an old format", legacy.into(), "magic"),
         ("half a batch", built(&at(2, 2)).slice(..70), "bytes"),
         ("an offset that is taken", built(&at(1, 1)), "does not follow offset 2"),

@@ -1,4 +1,4 @@
-//! A table: one broken rule per case, each in a batch that is right in every other way.
+//! Each case breaks one rule in an otherwise valid batch.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ fn packed(codec: Compression) -> Bytes {
     builder().compression(codec, None).build().unwrap()
 }
 
-/// The batch with another header, its length and checksum made right again.
+/// Edits the header of a batch, and corrects its length and checksum.
 fn edited(batch: &Bytes, edit: impl FnOnce(&mut BatchHeader)) -> Bytes {
     let mut header = BatchHeader::parse(batch).unwrap();
     edit(&mut header);
@@ -67,7 +67,7 @@ fn flipped(batch: &Bytes, place: usize, bit: u8) -> Bytes {
     bytes.into()
 }
 
-/// The error's number and the records it names.
+/// Returns the error code and the indexes of the invalid records.
 #[allow(clippy::needless_pass_by_value, reason = "the cases are built in the call")]
 fn refusal(batch: Bytes, settings: &PartitionSettings, options: &AppendOptions) -> (i16, Vec<i32>) {
     let named = |errors: RecordErrors| errors.errors.into_iter().map(|(index, _)| index).collect();
@@ -158,14 +158,14 @@ fn each_rule_for_uncompressed_records_has_its_error() {
     for (what, batch, code) in cases {
         assert_eq!(refusal(batch.clone(), &topic(&[]), &options()).0, *code, "{what}");
     }
-    // compressed ones are judged by their header alone where no rule needs the records
+    // Only the header of a compressed batch is checked, unless a rule needs the records.
     let lying = |codec| edited(&packed(codec), |header| (header.records_count, header.last_offset_delta) = (9, 8));
     assert_eq!(refusal(lying(Compression::Lz4), &topic(&[]), &options()).0, 0);
     assert_eq!(refusal(lying(Compression::Lz4), &topic(&[("compression.type", "zstd")]), &options()).0, 87);
     assert_eq!(refusal(lying(Compression::Lz4), &topic(&[("cleanup.policy", "compact")]), &options()).0, 87);
 }
 
-/// A reader that goes on behind an offset that was given twice would never see the second record.
+/// If two records had one offset, a consumer that resumes after that offset could miss the second.
 #[test]
 fn wrong_offset_deltas_are_renumbered() {
     for deltas in [[0, 1, 3], [1, 2, 3], [0, 0, 0], [5, -7, 1000]] {
@@ -187,10 +187,10 @@ fn wrong_offset_deltas_are_renumbered() {
 
 #[test]
 fn corruption_in_compressed_records_is_found_if_validation_is_enabled() {
-    let asked = topic(&[("tidemark.validate.compressed", "true")]);
+    let requested = topic(&[("tidemark.validate.compressed", "true")]);
     for codec in Compression::ALL.into_iter().skip(1) {
         let good = packed(codec);
-        let validated = ok(good.clone(), &asked);
+        let validated = ok(good.clone(), &requested);
         assert_eq!(
             (validated.batch.clone(), validated.batch.as_ptr()),
             (good.clone(), good.as_ptr()),
@@ -203,7 +203,7 @@ fn corruption_in_compressed_records_is_found_if_validation_is_enabled() {
         for (what, batch) in
             [("one more", counting(4)), ("one fewer", counting(2)), ("nonsense", nonsense), ("cut short", cut)]
         {
-            assert_eq!(refusal(batch.clone(), &asked, &options()).0, 87, "{what} {}", codec.name());
+            assert_eq!(refusal(batch.clone(), &requested, &options()).0, 87, "{what} {}", codec.name());
             assert_eq!(refusal(batch, &topic(&[]), &options()).0, 0, "{what} {}", codec.name());
         }
     }
@@ -215,7 +215,7 @@ fn sizes_are_bounded_as_sent_and_as_stored() {
     let limit = |bytes: usize| topic(&[("max.message.bytes", &bytes.to_string())]);
     assert_eq!(refusal(plain(), &limit(size), &options()).0, 0);
     assert_eq!(refusal(plain(), &limit(size - 1), &options()).0, 10);
-    // compressed within the limit, inflated beyond it, to be stored inflated
+    // The batch fits while it is compressed, but the topic stores it uncompressed.
     let mut zeros = BatchBuilder::new().compression(Compression::Zstd, None);
     zeros.append_plain(NOW_MS, Some(b"k"), Some(&[0; 10_000]));
     let zeros = zeros.build().unwrap();
@@ -248,7 +248,7 @@ fn zstd_needs_a_version_that_knows_it() {
     let old = AppendOptions { zstd_allowed: false, ..options() };
     assert_eq!(refusal(packed(Compression::Zstd), &topic(&[]), &old).0, 76);
     assert_eq!(refusal(packed(Compression::Lz4), &topic(&[]), &old).0, 0);
-    // the codec's bits of a batch that is too short to have them
+    // This batch is too short to contain the codec bits.
     assert_eq!(refusal(plain().slice(..20), &topic(&[]), &old).0, 87);
 }
 
@@ -285,7 +285,7 @@ fn timestamps_stay_within_bounds() {
     };
     let bounded = topic(&[("message.timestamp.before.max.ms", "1000"), ("message.timestamp.after.max.ms", "500")]);
     for codec in Compression::ALL {
-        // the default: one hour ahead, no bound behind
+        // By default, a timestamp may be one hour in the future or any time in the past.
         assert_eq!(refusal(at(codec, NOW_MS + hour), &topic(&[]), &options()).0, 0);
         assert_eq!(refusal(at(codec, NOW_MS + hour + 1), &topic(&[]), &options()), (32, vec![1]));
         assert_eq!(refusal(at(codec, 0), &topic(&[]), &options()).0, 0);
@@ -297,7 +297,7 @@ fn timestamps_stay_within_bounds() {
         // "no timestamp" is always allowed, other negative ones are old
         assert_eq!(refusal(at(codec, -1), &bounded, &options()).0, 0);
         assert_eq!(refusal(at(codec, -2), &bounded, &options()).0, 32);
-        // no bounds where the broker's clock counts
+        // LogAppendTime has no bounds.
         let stamped = topic(&[("message.timestamp.type", "LogAppendTime")]);
         assert_eq!(refusal(at(codec, NOW_MS + hour + 1), &stamped, &options()).0, 0);
     }
@@ -316,7 +316,7 @@ fn extreme_timestamps_and_overflows_are_refused() {
         let packed = edited(&packed(Compression::Gzip), |header| {
             (header.base_timestamp, header.max_timestamp) = (base, base.saturating_add(delta));
         });
-        // a maximum below the base is not believed, and the records have no such delta
+        // A maximum below the base timestamp is ignored, and the records have no such delta.
         let code = if delta < 0 { 0 } else { 32 };
         assert_eq!(refusal(packed, &topic(&[]), &options()).0, code, "{base} + {delta} packed");
     }
@@ -332,10 +332,10 @@ fn the_brokers_clock_is_written_where_the_topic_wants_it() {
         assert_eq!((header.max_timestamp, header.attributes.timestamp_type()), (NOW_MS, TimestampType::LogAppend));
         assert_eq!((validated.header, validated.log_append_time_ms), (header, NOW_MS));
         assert_eq!(validated.batch[HEADER_LEN..], sent[HEADER_LEN..]);
-        // a producer may not say so itself
+        // A producer may not set LogAppendTime itself.
         let claimed = edited(&sent, |header| header.attributes.0 |= 8);
         assert_eq!(refusal(claimed.clone(), &stamped, &options()), (32, vec![0]));
-        // where the producer's clock counts, the bit is cleared (as Kafka 4.3 does)
+        // Under CreateTime the bit is cleared, as in Kafka 4.3.
         let cleared = ok(claimed, &topic(&[]));
         assert_eq!(cleared.batch, sent);
         assert_eq!(cleared.header, batch::verify(&sent).unwrap());
@@ -389,7 +389,7 @@ fn the_topic_sets_the_compression_level() {
     }
 }
 
-/// What is packed is not looked into, but a header that cannot be true is refused.
+/// Compressed records are not inspected, but an impossible header is rejected.
 #[test]
 fn headers_of_compressed_batches_are_validated() {
     let packed = packed(Compression::Gzip);

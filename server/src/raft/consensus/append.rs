@@ -22,7 +22,7 @@ use crate::{
     journal::Completion,
     log::{AppendError, AppendedFrame, InternalKind, Log, SequenceCheck, SequenceError},
     raft::{
-        condition::Condition,
+        condition::AppendCondition,
         error::ReplicaError,
         replica::{BatchPosition, Durability, LockedState, Replica},
     },
@@ -39,7 +39,7 @@ struct AppendedEntry {
     id: LogId,
     frame: Frame,
     appended: AppendedFrame,
-    told: Option<AppendResponder>,
+    responder: Option<AppendResponder>,
 }
 
 impl Replica {
@@ -126,7 +126,7 @@ impl Replica {
         let appended = append_frames(held.state.log_mut().map_err(io::Error::other)?, &frames);
         let appended = appended.map_err(|error| self.not_taken(held, first, error))?;
         let taken = frames.into_iter().zip(appended);
-        Ok(taken.map(|((id, frame), appended)| AppendedEntry { id, frame, appended, told: None }).collect())
+        Ok(taken.map(|((id, frame), appended)| AppendedEntry { id, frame, appended, responder: None }).collect())
     }
 
     /// Builds an internal frame and appends it.
@@ -147,20 +147,20 @@ impl Replica {
     fn store_batch(&self, held: &mut LockedState, id: LogId, order: BatchCommand) -> io::Result<Vec<AppendedEntry>> {
         let LockedState { state, member } = &mut *held;
         let log = state.log_mut().map_err(io::Error::other)?;
-        if let Err(refused) = judge(log, member.as_deref_mut(), &order) {
-            tell(order.appended, refused);
+        if let Err(refused) = evaluate(log, member.as_deref_mut(), &order) {
+            respond(order.appended, refused);
             return self.store_internal(held, id, InternalKind::Void, &[]);
         }
-        let BatchCommand { batch, header, condition, now_ms, appended: told, unappended } = order;
+        let BatchCommand { batch, header, condition, now_ms, appended: responder, unappended } = order;
         let epoch = epoch_of(&id);
         let appended = match condition {
-            Condition::EndsAt(end) => log.append_at(&batch, &header, epoch, end, now_ms),
-            Condition::Follows(_) | Condition::Decided(_) => log.append(&batch, &header, epoch, now_ms),
+            AppendCondition::EndsAt(end) => log.append_at(&batch, &header, epoch, end, now_ms),
+            AppendCondition::Follows(_) | AppendCondition::Decided(_) => log.append(&batch, &header, epoch, now_ms),
         };
         drop(unappended);
         let appended = appended.map_err(|error| self.not_taken(held, &id, error))?;
         let header = BatchHeader { base_offset: appended.base_offset, ..header };
-        Ok(vec![AppendedEntry { id, frame: Frame::new(&header, batch), appended, told }])
+        Ok(vec![AppendedEntry { id, frame: Frame::new(&header, batch), appended, responder }])
     }
 
     /// Handles a failed append of the entries from `first` on.
@@ -194,15 +194,15 @@ impl Replica {
 
     /// Updates the member's state for an appended entry and notifies the proposer.
     fn note(&self, held: &mut LockedState, taken: AppendedEntry) -> io::Result<()> {
-        let AppendedEntry { id, frame, appended, told } = taken;
+        let AppendedEntry { id, frame, appended, responder } = taken;
         if let Some(member) = &mut held.member {
             // A client's batch is replicated next, so keep it in memory.
-            let kept = if told.is_some() { self.shared.kept.keep(&appended.prefix, &frame.bytes) } else { None };
+            let kept = if responder.is_some() { self.shared.kept.keep(&appended.prefix, &frame.bytes) } else { None };
             member.note_appended(id, frame, kept);
         }
         let log_start_offset = held.state.log().map_err(io::Error::other)?.log_start_offset();
         let (base_offset, last_offset) = (appended.base_offset, appended.last_offset);
-        tell(told, Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: None }));
+        respond(responder, Ok(BatchPosition { base_offset, last_offset, log_start_offset, duplicate_of: None }));
         Ok(())
     }
 
@@ -253,18 +253,18 @@ fn append_frames(log: &mut Log, frames: &[(LogId, Frame)]) -> Result<Vec<Appende
 
 /// Checks a batch's condition at its final position. `Err` means that the batch is not appended, and holds the response
 /// for the proposer.
-fn judge(
+fn evaluate(
     log: &Log,
     member: Option<&mut RaftMember>,
     order: &BatchCommand,
 ) -> Result<(), Result<BatchPosition, ReplicaError>> {
     let end = log.log_end_offset();
     let terms = match order.condition {
-        Condition::EndsAt(expected) => {
+        AppendCondition::EndsAt(expected) => {
             let fits = end == expected && order.header.base_offset >= expected;
             return if fits { Ok(()) } else { Err(Err(ReplicaError::WrongEnd { end, expected })) };
         }
-        Condition::Follows(terms) | Condition::Decided(terms) => terms,
+        AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => terms,
     };
     #[cfg(test)]
     if crate::os::planted::Bug::DuplicateAppended.is_planted() {
@@ -288,10 +288,10 @@ fn judge(
     }
 }
 
-fn tell(told: Option<AppendResponder>, what: Result<BatchPosition, ReplicaError>) {
-    if let Some(told) = told {
+fn respond(responder: Option<AppendResponder>, what: Result<BatchPosition, ReplicaError>) {
+    if let Some(responder) = responder {
         // The proposer may have stopped waiting.
-        let _ = told.send(what);
+        let _ = responder.send(what);
     }
 }
 

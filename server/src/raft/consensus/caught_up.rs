@@ -65,23 +65,23 @@ impl CatchUpTimes {
 pub(super) struct InSyncCount {
     /// The leader epoch in the upper 32 bits and the count in the lower 32 bits.
     packed: AtomicU64,
-    looked_ms: AtomicU64,
+    checked_ms: AtomicU64,
 }
 
 impl InSyncCount {
     /// Stores a new count.
     pub fn note(&self, (epoch, now_ms): (i32, u64), count: usize) {
         self.packed.store(u64::from(epoch.unsigned_abs()) << 32 | count as u64, Ordering::Release);
-        self.looked_ms.store(now_ms, Ordering::Release);
+        self.checked_ms.store(now_ms, Ordering::Release);
     }
 
     /// Returns the count if it is recent enough to decide whether `needed` voters are in sync. The periodic status
     /// report refreshes it every two seconds, but a count that is too low must be refreshed sooner.
     pub fn for_need(&self, (epoch, now_ms): (i32, u64), needed: usize) -> Option<usize> {
-        let (packed, looked_ms) = (self.packed.load(Ordering::Acquire), self.looked_ms.load(Ordering::Acquire));
+        let (packed, checked_ms) = (self.packed.load(Ordering::Acquire), self.checked_ms.load(Ordering::Acquire));
         let count = (packed & u64::from(u32::MAX)) as usize;
         let good_for_ms = if count >= needed { ENOUGH_GOOD_MS } else { TOO_FEW_GOOD_MS };
-        let good = packed >> 32 == u64::from(epoch.unsigned_abs()) && now_ms.saturating_sub(looked_ms) <= good_for_ms;
+        let good = packed >> 32 == u64::from(epoch.unsigned_abs()) && now_ms.saturating_sub(checked_ms) <= good_for_ms;
         good.then_some(count)
     }
 }

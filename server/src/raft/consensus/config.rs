@@ -6,8 +6,8 @@ use openraft::{Config, ConfigError, SnapshotPolicy, impls::leader_id_std};
 
 use super::{
     entry::{Entry, Payload, RaftCommand},
-    machine::Machine,
     proposal::ProposalResponder,
+    state_machine::MemberStateMachine,
 };
 use crate::raft::node_id::NodeId;
 
@@ -39,7 +39,7 @@ impl openraft::RaftTypeConfig for RaftTypes {
 }
 
 /// The openraft instance of one member.
-pub(super) type Raft = openraft::Raft<RaftTypes, Machine>;
+pub(super) type Raft = openraft::Raft<RaftTypes, MemberStateMachine>;
 pub(super) type LogId = openraft::type_config::alias::LogIdOf<RaftTypes>;
 pub(super) type Vote = openraft::type_config::alias::VoteOf<RaftTypes>;
 pub(super) type RaftMembership = openraft::Membership<NodeId, openraft::EmptyNode>;
@@ -115,7 +115,7 @@ pub(super) fn config(timing: RaftGroupTiming) -> Result<Arc<Config>, ConfigError
 fn planted(config: Config) -> Config {
     use crate::os::planted::Bug;
     let enable_leader_restore = Some(Bug::LeaderRestored.is_planted());
-    let allow_log_reversion = Some(!Bug::LostEntriesNotMended.is_planted());
+    let allow_log_reversion = Some(!Bug::LostEntriesNotRepaired.is_planted());
     Config { enable_leader_restore, allow_log_reversion, ..config }
 }
 

@@ -39,13 +39,13 @@ use tokio::{
 };
 
 use super::{
-    carrier::Lane,
     config::LogId,
     groups::{RaftGroup, RaftGroups},
     member::log_id,
     message::{self, Head, Kind, LogEndReport},
-    sole::voters,
+    sole_voter::voters,
     status::metrics,
+    transport::Lane,
 };
 use crate::{
     log::Log,
@@ -67,7 +67,7 @@ const ABSENT_VOTER_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Confirmation {
     whole: AtomicBool,
-    doubt: Mutex<ConfirmationState>,
+    state: Mutex<ConfirmationState>,
     /// Signalled when a request arrives from a leader that has not been queried yet.
     called: Notify,
     callers: Mutex<BTreeSet<NodeId>>,
@@ -86,8 +86,8 @@ enum ConfirmationState {
 
 impl Confirmation {
     pub fn new(whole: bool) -> Self {
-        let (doubt, callers) = (Mutex::new(ConfirmationState::Cut), Mutex::default());
-        Self { whole: AtomicBool::new(whole), doubt, called: Notify::new(), callers }
+        let (state, callers) = (Mutex::new(ConfirmationState::Cut), Mutex::default());
+        Self { whole: AtomicBool::new(whole), state, called: Notify::new(), callers }
     }
 
     /// Whether the log is known to be complete.
@@ -98,7 +98,7 @@ impl Confirmation {
     /// Whether appends from this leader may be acknowledged. If not, the leader is queried in the next round.
     pub fn takes(&self, leader: NodeId, term: u64) -> bool {
         if self.is_whole()
-            || matches!(*lock(&self.doubt), ConfirmationState::LeaderKnown { term: known, .. } if term >= known)
+            || matches!(*lock(&self.state), ConfirmationState::LeaderKnown { term: known, .. } if term >= known)
         {
             return true;
         }
@@ -110,7 +110,7 @@ impl Confirmation {
     /// Whether this member may vote for a candidate, possibly itself, whose log ends with `last`.
     pub fn votes_for(&self, last: Option<&LogId>) -> bool {
         self.is_whole()
-            || matches!(*lock(&self.doubt), ConfirmationState::Compared { last: longest } if last >= longest.as_ref())
+            || matches!(*lock(&self.state), ConfirmationState::Compared { last: longest } if last >= longest.as_ref())
     }
 }
 
@@ -142,14 +142,14 @@ struct LocalMember {
 }
 
 /// Evaluates the reports of the other members. With `all`, every voter must have responded.
-fn judge(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, LogEndReport>, all: bool) -> Verdict {
+fn evaluate(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, LogEndReport>, all: bool) -> Verdict {
     let leads = |account: &&LogEndReport| account.leads && account.term >= own.account.term;
     if let Some(leader) = accounts.values().filter(leads).max_by_key(|account| account.term) {
         return Verdict::LeaderKnown { term: leader.term, last: leader.last };
     }
-    let heard = |node: &&NodeId| **node == own.node || accounts.contains_key(node);
+    let has_reported = |node: &&NodeId| **node == own.node || accounts.contains_key(node);
     let enough = |voters: &Vec<NodeId>| {
-        let count = voters.iter().filter(heard).count();
+        let count = voters.iter().filter(has_reported).count();
         if all { count == voters.len() } else { count > voters.len() / 2 }
     };
     if !voters.is_empty() && voters.iter().all(enough) {
@@ -157,7 +157,7 @@ fn judge(own: LocalMember, voters: &[Vec<NodeId>], accounts: &BTreeMap<NodeId, L
         return Verdict::Compared { last };
     }
     let everyone: BTreeSet<&NodeId> = voters.iter().flatten().collect();
-    Verdict::Wait { missing: everyone.into_iter().filter(|node| !heard(node)).count() }
+    Verdict::Wait { missing: everyone.into_iter().filter(|node| !has_reported(node)).count() }
 }
 
 /// Whether a log has an entry.
@@ -201,8 +201,8 @@ impl RaftGroups {
     pub(super) async fn accounts(&self, key: ReplicaKey, members: BTreeSet<NodeId>) -> BTreeMap<NodeId, LogEndReport> {
         let ask = |to: NodeId| {
             let body = message::ask(Head { key, kind: Kind::LogEndReport, to });
-            let answer = timeout(self.timing().lease(), self.carrier().call(to, Lane::Append, body));
-            async move { Some((to, message::read_account(answer.await.ok()?.ok()?).ok()?)) }
+            let response = timeout(self.timing().lease(), self.transport().call(to, Lane::Append, body));
+            async move { Some((to, message::read_account(response.await.ok()?.ok()?).ok()?)) }
         };
         join_all(members.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
@@ -235,13 +235,13 @@ impl ConfirmationTask {
                  its log"
         );
         while let (Some(groups), true) = (self.group.groups(), self.is_current()) {
-            let before = *lock(&self.group.trust.doubt);
+            let before = *lock(&self.group.trust.state);
             match self.round(&groups, since.elapsed() < ABSENT_VOTER_WAIT).await {
                 None => return,
                 Some(Verdict::Wait { .. }) => {}
                 Some(_) => since = Instant::now(),
             }
-            if *lock(&self.group.trust.doubt) != before {
+            if *lock(&self.group.trust.state) != before {
                 pause = PAUSE_MIN;
             }
             // Query again after the pause, or earlier if a leader makes contact.
@@ -257,22 +257,22 @@ impl ConfirmationTask {
     }
 
     /// Runs one round of queries. Returns `None` once the member is confirmed or has become unusable.
-    async fn round(&self, groups: &RaftGroups, patient: bool) -> Option<Verdict> {
+    async fn round(&self, groups: &RaftGroups, waits_for_all: bool) -> Option<Verdict> {
         let voters = voters(&self.replica);
-        let mut asked: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
-        asked.append(&mut lock(&self.group.trust.callers));
-        asked.remove(&self.group.node);
-        let accounts = groups.accounts(self.key, asked).await;
+        let mut requested: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
+        requested.append(&mut lock(&self.group.trust.callers));
+        requested.remove(&self.group.node);
+        let accounts = groups.accounts(self.key, requested).await;
         let own = LocalMember { node: self.group.node, account: self.replica.account(&self.group)? };
         if own.account.leads {
             // The voters compared this log with their own when they elected it.
             self.confirm(own.node).await;
             return None;
         }
-        let mut verdict = judge(own, &voters, &accounts, true);
-        if let (Verdict::Wait { missing }, false) = (&verdict, patient) {
+        let mut verdict = evaluate(own, &voters, &accounts, true);
+        if let (Verdict::Wait { missing }, false) = (&verdict, waits_for_all) {
             let missing = *missing;
-            verdict = judge(own, &voters, &accounts, false);
+            verdict = evaluate(own, &voters, &accounts, false);
             if matches!(verdict, Verdict::Compared { .. }) {
                 tracing::warn!(
                     replica = self.replica.id.0,
@@ -292,7 +292,7 @@ impl ConfirmationTask {
                 }
             }
             Verdict::Compared { last } => {
-                *lock(&self.group.trust.doubt) = ConfirmationState::Compared { last };
+                *lock(&self.group.trust.state) = ConfirmationState::Compared { last };
                 self.group.raft.runtime_config().elect(own.account.last >= last);
             }
             Verdict::Wait { .. } => {}
@@ -302,16 +302,16 @@ impl ConfirmationTask {
 
     /// Records a leader. Only the entries that it had at the first query are required.
     fn follow(&self, term: u64, last: Option<LogId>) {
-        let mut doubt = lock(&self.group.trust.doubt);
-        if !matches!(*doubt, ConfirmationState::LeaderKnown { term: known, .. } if known == term) {
-            *doubt = ConfirmationState::LeaderKnown { term, last };
+        let mut state = lock(&self.group.trust.state);
+        if !matches!(*state, ConfirmationState::LeaderKnown { term: known, .. } if known == term) {
+            *state = ConfirmationState::LeaderKnown { term, last };
             self.group.raft.runtime_config().elect(false);
         }
     }
 
     /// Whether the log durably holds the leader's last reported entry.
     async fn is_filled(&self) -> bool {
-        let ConfirmationState::LeaderKnown { last, .. } = *lock(&self.group.trust.doubt) else { return false };
+        let ConfirmationState::LeaderKnown { last, .. } = *lock(&self.group.trust.state) else { return false };
         if !self.replica.holds(last) {
             return false;
         }
@@ -348,16 +348,16 @@ mod tests {
         let own = LocalMember { node: VOTERS[0], account: account(false, 3, (2, 9)) };
         let voters = [VOTERS.to_vec()];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (3, 4)))]);
-        assert_eq!(judge(own, &voters, &two, true), Verdict::Wait { missing: 1 });
-        assert_eq!(judge(own, &voters, &two, false), compared((3, 4)));
+        assert_eq!(evaluate(own, &voters, &two, true), Verdict::Wait { missing: 1 });
+        assert_eq!(evaluate(own, &voters, &two, false), compared((3, 4)));
         let three = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4))), (VOTERS[2], account(false, 9, (2, 5)))]);
-        assert_eq!(judge(own, &voters, &three, true), compared((2, 9)), "the local log is the longest");
+        assert_eq!(evaluate(own, &voters, &three, true), compared((2, 9)), "the local log is the longest");
         assert_eq!(
-            judge(own, &voters, &BTreeMap::new(), false),
+            evaluate(own, &voters, &BTreeMap::new(), false),
             Verdict::Wait { missing: 2 },
             "the responses are not a majority"
         );
-        assert_eq!(judge(own, &[], &two, false), Verdict::Wait { missing: 0 }, "it knows no voter");
+        assert_eq!(evaluate(own, &[], &two, false), Verdict::Wait { missing: 0 }, "it knows no voter");
     }
 
     #[test]
@@ -366,9 +366,9 @@ mod tests {
         let other = NodeId::new(4, 0);
         let voters = [VOTERS.to_vec(), vec![VOTERS[0], other]];
         let two = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4)))]);
-        assert_eq!(judge(own, &voters, &two, false), Verdict::Wait { missing: 2 });
+        assert_eq!(evaluate(own, &voters, &two, false), Verdict::Wait { missing: 2 });
         let three = BTreeMap::from([(VOTERS[1], account(false, 3, (2, 4))), (other, account(false, 3, (2, 4)))]);
-        assert_eq!(judge(own, &voters, &three, false), compared((2, 9)));
+        assert_eq!(evaluate(own, &voters, &three, false), compared((2, 9)));
     }
 
     #[test]
@@ -377,8 +377,8 @@ mod tests {
         let voters = [VOTERS.to_vec()];
         let led = |term| BTreeMap::from([(VOTERS[1], account(true, term, (2, 7)))]);
         let last = Some(LogId::new_term_index(2, 7));
-        assert_eq!(judge(own, &voters, &led(3), true), Verdict::LeaderKnown { term: 3, last });
-        assert_eq!(judge(own, &voters, &led(2), true), Verdict::Wait { missing: 1 });
+        assert_eq!(evaluate(own, &voters, &led(3), true), Verdict::LeaderKnown { term: 3, last });
+        assert_eq!(evaluate(own, &voters, &led(2), true), Verdict::Wait { missing: 1 });
     }
 
     #[test]
@@ -386,9 +386,9 @@ mod tests {
         let (trust, last) = (Confirmation::new(false), |index| Some(LogId::new_term_index(2, index)));
         assert!(!trust.takes(VOTERS[1], 9) && !trust.votes_for(last(9).as_ref()));
         assert!(lock(&trust.callers).contains(&VOTERS[1]), "a member that calls is queried");
-        *lock(&trust.doubt) = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
+        *lock(&trust.state) = ConfirmationState::LeaderKnown { term: 4, last: last(9) };
         assert!(trust.takes(VOTERS[1], 4) && !trust.takes(VOTERS[1], 3) && !trust.votes_for(last(99).as_ref()));
-        *lock(&trust.doubt) = ConfirmationState::Compared { last: last(9) };
+        *lock(&trust.state) = ConfirmationState::Compared { last: last(9) };
         assert!(trust.votes_for(last(9).as_ref()) && !trust.votes_for(last(8).as_ref()) && !trust.votes_for(None));
         assert!(!trust.takes(VOTERS[1], 9), "a leader that it voted for is asked too");
         assert!(Confirmation::new(true).takes(VOTERS[1], 0) && Confirmation::new(true).votes_for(None));

@@ -66,7 +66,7 @@ fn is_alone(member: &RaftMember) -> bool {
 }
 
 /// Returns a journal callback and the receiver of its result.
-pub(super) fn told() -> (Completion, SyncReceiver) {
+pub(super) fn sync_callback() -> (Completion, SyncReceiver) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
     (Box::new(move |result| drop(sender.send(result))), receiver)
@@ -75,8 +75,8 @@ pub(super) fn told() -> (Completion, SyncReceiver) {
 impl Replica {
     /// Waits until everything written to the journal is durable.
     pub(super) async fn journal_synced(&self) -> io::Result<()> {
-        let (told, synced) = told();
-        self.shared.journal.when_synced(told).map_err(io::Error::other)?;
+        let (on_synced, synced) = sync_callback();
+        self.shared.journal.when_synced(on_synced).map_err(io::Error::other)?;
         written(synced).await.map_err(io::Error::other)
     }
 
@@ -87,7 +87,7 @@ impl Replica {
         if self.durability() == Durability::Volatile {
             return Err(ReplicaError::Storage("a log in memory cannot be replicated".to_owned()));
         }
-        let (completion, durable) = told();
+        let (completion, durable) = sync_callback();
         // A sync that is already running must not count the new frame as synced.
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut held = self.write();
@@ -109,7 +109,13 @@ impl Replica {
         self.set_role(Role::Solo { epoch });
     }
 
-    fn join_locked(&self, held: &mut LockedState, node: NodeId, epoch: i32, told: Completion) -> Result<(), String> {
+    fn join_locked(
+        &self,
+        held: &mut LockedState,
+        node: NodeId,
+        epoch: i32,
+        on_synced: Completion,
+    ) -> Result<(), String> {
         let log = held.state.log_mut().map_err(|error| error.to_string())?;
         let (index, shared) = (log.next_index(), &self.shared);
         let committed = index.checked_sub(1).map(|last| (last, log.last_leader_epoch(), log.log_end_offset()));
@@ -135,7 +141,7 @@ impl Replica {
         // The replica is a member from this record on, and its membership frame is already written.
         let term = u64::try_from(epoch).unwrap_or(0) + 1;
         let join = Record::Join { replica: self.id, node: Some(node.as_u64()), term, committed };
-        shared.write_record(&join, Some(told)).map_err(|error| error.to_string())?;
+        shared.write_record(&join, Some(on_synced)).map_err(|error| error.to_string())?;
         let mut joined = RecoveredMember::joined(node, term, committed);
         joined.note_frame(index, epoch, &frame);
         held.member = Some(Box::new(RaftMember::open(&joined, log).map_err(|error| error.to_string())?));
@@ -144,7 +150,7 @@ impl Replica {
 
     /// Leaves a Raft group that has no other member, and returns the new solo epoch.
     fn leave(&self) -> Result<(SyncReceiver, i32), ReplicaError> {
-        let (completion, durable) = told();
+        let (completion, durable) = sync_callback();
         let mut held = self.write();
         let LockedState { state, member } = &mut *held;
         let log = state.log_mut()?;

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     log::{ALONE, IndexedFrame, InternalKind},
-    raft::{condition::Condition, error::ReplicaError, node_id::NodeId, replica::BatchPosition},
+    raft::{condition::AppendCondition, error::ReplicaError, node_id::NodeId, replica::BatchPosition},
 };
 
 /// The code of the command that advances the log start offset.
@@ -41,7 +41,7 @@ pub struct BatchCommand {
     /// The parsed header of `batch`.
     pub header: BatchHeader,
     /// The precondition of the append.
-    pub condition: Condition,
+    pub condition: AppendCondition,
     /// Wall time of the proposal.
     pub now_ms: i64,
     /// Receives the result of the leader's local append.
@@ -53,7 +53,7 @@ pub struct BatchCommand {
 impl RaftCommand {
     /// Whether the command must not run in a later epoch, because it was based on the log of the current one.
     pub fn is_of_its_epoch(&self) -> bool {
-        matches!(self, Self::Batch(batch) if matches!(batch.condition, Condition::Decided(_)))
+        matches!(self, Self::Batch(batch) if matches!(batch.condition, AppendCondition::Decided(_)))
     }
 }
 

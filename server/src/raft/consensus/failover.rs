@@ -35,7 +35,7 @@ struct Candidate {
 impl RaftGroups {
     /// Elects new leaders for the Raft groups led by a broker whose connections have broken. Resolves when they have
     /// leaders or this broker has used up its attempts.
-    pub async fn succeed(&self, broker: i32) {
+    pub async fn elect_successors(&self, broker: i32) {
         let mut candidates: Vec<Candidate> = self.candidates(broker);
         candidates.sort_unstable_by_key(|candidate| candidate.wait);
         let mut begin = Instant::now() + self.timing().lease();
@@ -54,12 +54,12 @@ impl RaftGroups {
     }
 
     fn candidates(&self, broker: i32) -> Vec<Candidate> {
-        let led = self.all_running().into_iter().filter(|(_, (_, replica))| follows(replica.role(), broker));
+        let affected = self.all_running().into_iter().filter(|(_, (_, replica))| follows(replica.role(), broker));
         let candidate = |(key, (group, replica)): (ReplicaKey, (Arc<RaftGroup>, Arc<Replica>))| {
             let (wait, epoch) = (wait(&key, &group, broker)?, replica.role().epoch());
             Some(Candidate { group, replica, wait, epoch })
         };
-        led.filter_map(candidate).collect()
+        affected.filter_map(candidate).collect()
     }
 }
 

@@ -9,18 +9,18 @@ use std::{
 use openraft::Config;
 
 use super::{
-    carrier::Carrier,
     catch_up_limits::CatchUpLimits,
     caught_up::{CatchUpTimes, InSyncCount},
     config::{self, Raft, RaftGroupTiming},
     confirm::{self, Confirmation},
     lease_queue::LeaseQueue,
-    machine::Machine,
     peer::Network,
     pending::PendingProposals,
     purge,
+    state_machine::MemberStateMachine,
     store::LogStore,
     transfer::IncomingSnapshot,
+    transport::RaftTransport,
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role, storage::directory::ReplicaKey};
 
@@ -46,7 +46,7 @@ pub enum RaftGroupError {
     #[error("timed out waiting for {0}")]
     Timeout(&'static str),
     /// The log or the journal failed.
-    #[error("storage: {0}")]
+    #[error("the storage failed: {0}")]
     Storage(String),
 }
 
@@ -93,7 +93,7 @@ impl std::fmt::Debug for RaftGroup {
 pub struct RaftGroups(Arc<Shared>);
 
 struct Shared {
-    carrier: Arc<dyn Carrier>,
+    transport: Arc<dyn RaftTransport>,
     config: Arc<Config>,
     timing: RaftGroupTiming,
     copies: Arc<CatchUpLimits>,
@@ -112,14 +112,14 @@ impl std::fmt::Debug for RaftGroups {
 }
 
 impl RaftGroups {
-    /// Creates an empty set of Raft groups that communicate through `carrier`.
+    /// Creates an empty set of Raft groups that communicate through `transport`.
     ///
     /// # Errors
     /// Fails if the timeouts are inconsistent.
-    pub fn new(carrier: Arc<dyn Carrier>, timing: RaftGroupTiming) -> Result<Self, RaftGroupError> {
+    pub fn new(transport: Arc<dyn RaftTransport>, timing: RaftGroupTiming) -> Result<Self, RaftGroupError> {
         let config = config::config(timing).map_err(|error| RaftGroupError::Refused(error.to_string()))?;
         let (copies, running, missed) = (Arc::default(), RwLock::default(), Mutex::default());
-        Ok(Self(Arc::new(Shared { carrier, config, timing, copies, running, missed })))
+        Ok(Self(Arc::new(Shared { transport, config, timing, copies, running, missed })))
     }
 
     /// Starts Raft for a replica that was recovered or created as a member. The replica starts as a follower.
@@ -136,9 +136,9 @@ impl RaftGroups {
     async fn build(&self, replica: &Arc<Replica>) -> Result<(ReplicaKey, Arc<RaftGroup>), RaftGroupError> {
         let node = replica.read().member.as_ref().map(|member| member.node).ok_or(RaftGroupError::NoMember)?;
         let key = replica_key(replica)?;
-        let (carrier, copies) = (Arc::clone(&self.0.carrier), Arc::clone(&self.0.copies));
-        let network = Network { carrier, key, own: node, copies };
-        let (store, machine) = (LogStore(Arc::clone(replica)), Machine(Arc::clone(replica)));
+        let (transport, copies) = (Arc::clone(&self.0.transport), Arc::clone(&self.0.copies));
+        let network = Network { transport, key, own: node, copies };
+        let (store, machine) = (LogStore(Arc::clone(replica)), MemberStateMachine(Arc::clone(replica)));
         let raft = Raft::build(node, Arc::clone(&self.0.config), network, store, machine).await;
         let raft = raft.map_err(|error| RaftGroupError::Storage(error.to_string()))?;
         let group = Arc::new(RaftGroup {
@@ -205,8 +205,8 @@ impl RaftGroups {
         Ok(())
     }
 
-    pub(super) fn carrier(&self) -> &dyn Carrier {
-        &*self.0.carrier
+    pub(super) fn transport(&self) -> &dyn RaftTransport {
+        &*self.0.transport
     }
 
     pub(super) fn timing(&self) -> RaftGroupTiming {
@@ -240,6 +240,6 @@ impl RaftGroups {
 
 fn replica_key(replica: &Replica) -> Result<ReplicaKey, RaftGroupError> {
     let identity =
-        replica.look(crate::log::Log::identity).map_err(|error| RaftGroupError::Storage(error.to_string()))?;
+        replica.with_log(crate::log::Log::identity).map_err(|error| RaftGroupError::Storage(error.to_string()))?;
     Ok((identity.topic_id, identity.partition))
 }

@@ -40,17 +40,17 @@ impl RaftGroup {
     pub(super) fn propose(
         self: &Arc<Self>,
         order: RaftCommand,
-        answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
+        response: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: i32,
     ) -> Result<(), ReplicaError> {
         let mut line = self.line.lock();
         if line.is_empty() {
             if self.has_lease() {
-                return self.send(order, answer, Some(epoch));
+                return self.send(order, response, Some(epoch));
             }
             tasks::spawn(TaskKind::Lease, hand_on(Arc::clone(self)));
         }
-        line.push((order, answer, epoch));
+        line.push((order, response, epoch));
         Ok(())
     }
 
@@ -77,10 +77,10 @@ async fn hand_on(group: Arc<RaftGroup>) {
     }
     // New proposals wait for this lock and so stay behind the queued ones.
     let mut line = group.line.lock();
-    for (order, answer, epoch) in line.drain(..) {
+    for (order, response, epoch) in line.drain(..) {
         // A re-elected leader appends the clients' queued batches in its new term.
         let required = order.is_of_its_epoch().then_some(epoch);
         // If openraft rejects the command, the responder reports that.
-        let _ = group.send(order, answer, required);
+        let _ = group.send(order, response, required);
     }
 }

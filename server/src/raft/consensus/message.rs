@@ -82,57 +82,57 @@ pub(super) struct Head {
 /// A message that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed Raft message: {0}")]
-pub struct Malformed(pub(super) &'static str);
+pub struct MalformedMessage(pub(super) &'static str);
 
 /// Reads fields from the front of a buffer.
 pub(super) struct Fields(pub Bytes);
 
 impl Fields {
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let head = self.0.first_chunk::<N>().copied().ok_or(Malformed("it is too short"))?;
+    fn take<const N: usize>(&mut self) -> Result<[u8; N], MalformedMessage> {
+        let head = self.0.first_chunk::<N>().copied().ok_or(MalformedMessage("it is too short"))?;
         let _ = self.0.split_to(N);
         Ok(head)
     }
-    pub fn u8(&mut self) -> Result<u8, Malformed> {
+    pub fn u8(&mut self) -> Result<u8, MalformedMessage> {
         self.take::<1>().map(|[byte]| byte)
     }
-    fn u32(&mut self) -> Result<u32, Malformed> {
+    fn u32(&mut self) -> Result<u32, MalformedMessage> {
         self.take().map(u32::from_be_bytes)
     }
-    pub fn u64(&mut self) -> Result<u64, Malformed> {
+    pub fn u64(&mut self) -> Result<u64, MalformedMessage> {
         self.take().map(u64::from_be_bytes)
     }
-    fn flag(&mut self) -> Result<bool, Malformed> {
+    fn flag(&mut self) -> Result<bool, MalformedMessage> {
         match self.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(Malformed("a flag is neither 0 nor 1")),
+            _ => Err(MalformedMessage("a flag is neither 0 nor 1")),
         }
     }
     /// Reads a term that fits into a leader epoch. A larger one would stop the Raft group.
-    fn term(&mut self) -> Result<u64, Malformed> {
+    fn term(&mut self) -> Result<u64, MalformedMessage> {
         let term = self.u64()?;
-        i32::try_from(term).map(|_| term).map_err(|_| Malformed("a term exceeds the maximum leader epoch"))
+        i32::try_from(term).map(|_| term).map_err(|_| MalformedMessage("a term exceeds the maximum leader epoch"))
     }
-    fn vote(&mut self) -> Result<Vote, Malformed> {
+    fn vote(&mut self) -> Result<Vote, MalformedMessage> {
         let leader_id = LeaderId { term: self.term()?, voted_for: NodeId::from(self.u64()?) };
         Ok(Vote { leader_id, committed: self.flag()? })
     }
-    fn log_id(&mut self) -> Result<Option<LogId>, Malformed> {
-        let (there, term, index) = (self.flag()?, self.term()?, self.u64()?);
+    fn log_id(&mut self) -> Result<Option<LogId>, MalformedMessage> {
+        let (is_present, term, index) = (self.flag()?, self.term()?, self.u64()?);
         if index == u64::MAX {
-            return Err(Malformed("an index is too large"));
+            return Err(MalformedMessage("an index is too large"));
         }
-        Ok(there.then(|| LogId::new_term_index(term, index)))
+        Ok(is_present.then(|| LogId::new_term_index(term, index)))
     }
-    fn bytes(&mut self, len: usize) -> Result<Bytes, Malformed> {
+    fn bytes(&mut self, len: usize) -> Result<Bytes, MalformedMessage> {
         if len > self.0.len() {
-            return Err(Malformed("it is too short"));
+            return Err(MalformedMessage("it is too short"));
         }
         Ok(self.0.split_to(len))
     }
-    pub fn end(&self) -> Result<(), Malformed> {
-        if self.0.is_empty() { Ok(()) } else { Err(Malformed("it has trailing bytes")) }
+    pub fn end(&self) -> Result<(), MalformedMessage> {
+        if self.0.is_empty() { Ok(()) } else { Err(MalformedMessage("it has trailing bytes")) }
     }
 }
 
@@ -149,8 +149,8 @@ fn put_log_id(out: &mut BytesMut, id: Option<&LogId>) {
 }
 
 impl Head {
-    fn encode(&self, room: usize) -> BytesMut {
-        let mut out = BytesMut::with_capacity(29 + room);
+    fn encode(&self, capacity: usize) -> BytesMut {
+        let mut out = BytesMut::with_capacity(29 + capacity);
         out.put_slice(self.key.0.as_bytes());
         out.put_i32(self.key.1);
         out.put_u8(self.kind as u8);
@@ -158,10 +158,10 @@ impl Head {
         out
     }
 
-    pub fn decode(fields: &mut Fields) -> Result<Self, Malformed> {
+    pub fn decode(fields: &mut Fields) -> Result<Self, MalformedMessage> {
         let topic_id = Uuid::from_bytes(fields.take()?);
         let partition = i32::from_be_bytes(fields.take()?);
-        let kind = Kind::from_byte(fields.u8()?).ok_or(Malformed("its kind is unknown"))?;
+        let kind = Kind::from_byte(fields.u8()?).ok_or(MalformedMessage("its kind is unknown"))?;
         Ok(Self { key: (topic_id, partition), kind, to: NodeId::from(fields.u64()?) })
     }
 }
@@ -188,21 +188,22 @@ pub(super) fn read_append(fields: &mut Fields) -> Result<AppendEntriesRequest<Ra
     let (vote, prev_log_id, leader_commit) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let count = fields.u32()?;
     if count > ENTRIES_MAX || count as usize > fields.0.len() / tidemark_record::HEADER_LEN {
-        return Err(Malformed("the entry count exceeds the message size").into());
+        return Err(MalformedMessage("the entry count exceeds the message size").into());
     }
     let mut entries = Vec::with_capacity(count as usize);
     let mut index = prev_log_id.map_or(0, |id| id.index + 1);
     let mut last_term = prev_log_id.map_or(0, |id| id.leader_id.term);
     for _ in 0..count {
-        let header = BatchHeader::parse(&fields.0).map_err(|_| Malformed("an entry is not a valid frame"))?;
+        let header = BatchHeader::parse(&fields.0).map_err(|_| MalformedMessage("an entry is not a valid frame"))?;
         if header.size_in_bytes() > fields.0.len() {
-            return Err(Malformed("a frame is truncated").into());
+            return Err(MalformedMessage("a frame is truncated").into());
         }
         let frame = fields.0.split_to(header.size_in_bytes());
         tidemark_record::batch::verify(&frame).map_err(|_| ServeError::DamagedFrame { index })?;
-        let term = u64::try_from(header.partition_leader_epoch).map_err(|_| Malformed("a frame has no epoch"))?;
+        let term =
+            u64::try_from(header.partition_leader_epoch).map_err(|_| MalformedMessage("a frame has no epoch"))?;
         if term < last_term || term > vote.leader_id.term {
-            return Err(Malformed("epochs are out of order").into());
+            return Err(MalformedMessage("epochs are out of order").into());
         }
         last_term = term;
         let id = LogId::new_term_index(term, index);
@@ -211,36 +212,38 @@ pub(super) fn read_append(fields: &mut Fields) -> Result<AppendEntriesRequest<Ra
             return Err(ServeError::UnknownFrame { index });
         }
         entries.push(Entry::new(id, Payload::Frame(frame)));
-        index = index.checked_add(1).ok_or(Malformed("an index is too large"))?;
+        index = index.checked_add(1).ok_or(MalformedMessage("an index is too large"))?;
     }
     fields.end()?;
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-pub(super) fn append_answer(answer: &AppendEntriesResponse<RaftTypes>) -> Result<Bytes, Malformed> {
+pub(super) fn append_response(response: &AppendEntriesResponse<RaftTypes>) -> Result<Bytes, MalformedMessage> {
     let mut out = BytesMut::with_capacity(18);
-    match answer {
+    match response {
         AppendEntriesResponse::Success => out.put_u8(0),
         AppendEntriesResponse::Conflict => out.put_u8(1),
         AppendEntriesResponse::HigherVote(vote) => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
-        AppendEntriesResponse::PartialSuccess(_) => return Err(Malformed("an append was accepted only partially")),
+        AppendEntriesResponse::PartialSuccess(_) => {
+            return Err(MalformedMessage("an append was accepted only partially"));
+        }
     }
     Ok(out.freeze())
 }
 
-pub(super) fn read_append_answer(bytes: Bytes) -> Result<AppendEntriesResponse<RaftTypes>, Malformed> {
+pub(super) fn read_append_response(bytes: Bytes) -> Result<AppendEntriesResponse<RaftTypes>, MalformedMessage> {
     let mut fields = Fields(bytes);
-    let answer = match fields.u8()? {
+    let response = match fields.u8()? {
         0 => AppendEntriesResponse::Success,
         1 => AppendEntriesResponse::Conflict,
         2 => AppendEntriesResponse::HigherVote(fields.vote()?),
-        _ => return Err(Malformed("its kind is unknown")),
+        _ => return Err(MalformedMessage("its kind is unknown")),
     };
     fields.end()?;
-    Ok(answer)
+    Ok(response)
 }
 
 pub(super) fn vote(head: Head, request: &VoteRequest<RaftTypes>) -> Vec<Bytes> {
@@ -251,22 +254,22 @@ pub(super) fn vote(head: Head, request: &VoteRequest<RaftTypes>) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_vote(fields: &mut Fields) -> Result<VoteRequest<RaftTypes>, Malformed> {
+pub(super) fn read_vote(fields: &mut Fields) -> Result<VoteRequest<RaftTypes>, MalformedMessage> {
     let mut request = VoteRequest::new(fields.vote()?, fields.log_id()?);
     request.leadership_transfer = fields.flag()?;
     fields.end()?;
     Ok(request)
 }
 
-pub(super) fn vote_answer(answer: &VoteResponse<RaftTypes>) -> Bytes {
+pub(super) fn vote_response(response: &VoteResponse<RaftTypes>) -> Bytes {
     let mut out = BytesMut::with_capacity(40);
-    put_vote(&mut out, &answer.vote);
-    out.put_u8(answer.vote_granted.into());
-    put_log_id(&mut out, answer.last_log_id.as_ref());
+    put_vote(&mut out, &response.vote);
+    out.put_u8(response.vote_granted.into());
+    put_log_id(&mut out, response.last_log_id.as_ref());
     out.freeze()
 }
 
-pub(super) fn read_vote_answer(bytes: Bytes) -> Result<VoteResponse<RaftTypes>, Malformed> {
+pub(super) fn read_vote_response(bytes: Bytes) -> Result<VoteResponse<RaftTypes>, MalformedMessage> {
     let mut fields = Fields(bytes);
     let (vote, granted, last) = (fields.vote()?, fields.flag()?, fields.log_id()?);
     fields.end()?;
@@ -281,15 +284,15 @@ pub(super) fn transfer(head: Head, request: &TransferLeaderRequest<RaftTypes>) -
     vec![out.freeze()]
 }
 
-pub(super) fn read_transfer(fields: &mut Fields) -> Result<TransferLeaderRequest<RaftTypes>, Malformed> {
+pub(super) fn read_transfer(fields: &mut Fields) -> Result<TransferLeaderRequest<RaftTypes>, MalformedMessage> {
     let request = TransferLeaderRequest::new(fields.vote()?, NodeId::from(fields.u64()?), fields.log_id()?);
     fields.end()?;
     Ok(request)
 }
 
-pub(super) fn transfer_answer(answer: &TransferLeaderResponse<RaftTypes>) -> Bytes {
+pub(super) fn transfer_response(response: &TransferLeaderResponse<RaftTypes>) -> Bytes {
     let mut out = BytesMut::with_capacity(40);
-    match answer {
+    match response {
         Ok(()) => out.put_u8(0),
         Err(TransferLeaderError::VoteChanged { expected, actual }) => {
             out.put_u8(1);
@@ -305,16 +308,16 @@ pub(super) fn transfer_answer(answer: &TransferLeaderResponse<RaftTypes>) -> Byt
     out.freeze()
 }
 
-pub(super) fn read_transfer_answer(bytes: Bytes) -> Result<TransferLeaderResponse<RaftTypes>, Malformed> {
+pub(super) fn read_transfer_response(bytes: Bytes) -> Result<TransferLeaderResponse<RaftTypes>, MalformedMessage> {
     let mut fields = Fields(bytes);
-    let answer = match fields.u8()? {
+    let response = match fields.u8()? {
         0 => Ok(()),
         1 => Err(TransferLeaderError::VoteChanged { expected: fields.vote()?, actual: fields.vote()? }),
         2 => Err(TransferLeaderError::LogNotFlushed { expected: fields.log_id()?, actual: fields.log_id()? }),
-        _ => return Err(Malformed("its kind is unknown")),
+        _ => return Err(MalformedMessage("its kind is unknown")),
     };
     fields.end()?;
-    Ok(answer)
+    Ok(response)
 }
 
 /// A member's report of where its log ends.
@@ -342,7 +345,7 @@ pub(super) fn account(account: &LogEndReport) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_account(bytes: Bytes) -> Result<LogEndReport, Malformed> {
+pub(super) fn read_account(bytes: Bytes) -> Result<LogEndReport, MalformedMessage> {
     let mut fields = Fields(bytes);
     let (leads, whole) = (fields.flag()?, fields.flag()?);
     let account = LogEndReport { leads, whole, term: fields.term()?, last: fields.log_id()? };
@@ -395,31 +398,32 @@ pub(super) fn begin(head: Head, begin: &SnapshotStart) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_begin(fields: &mut Fields) -> Result<SnapshotStart, Malformed> {
+pub(super) fn read_begin(fields: &mut Fields) -> Result<SnapshotStart, MalformedMessage> {
     let (vote, last_log_id, members_id) = (fields.vote()?, fields.log_id()?, fields.log_id()?);
     let len = fields.u32()? as usize;
     let words = fields.bytes(len)?;
-    let members = membership::decode(&words).ok_or(Malformed("the membership cannot be decoded"))?;
+    let members = membership::decode(&words).ok_or(MalformedMessage("the membership cannot be decoded"))?;
     let log_start_offset = fields.u64()? as i64;
     let count = u16::from_be_bytes(fields.take()?);
     let mut files = Vec::new();
     for _ in 0..count {
         let len = usize::from(fields.u8()?);
         let name = fields.bytes(len)?;
-        let name = std::str::from_utf8(&name).map_err(|_| Malformed("a file name is not valid UTF-8"))?.to_owned();
+        let name =
+            std::str::from_utf8(&name).map_err(|_| MalformedMessage("a file name is not valid UTF-8"))?.to_owned();
         files.push((name, fields.u64()?));
     }
     fields.end()?;
     if last_log_id.is_none_or(|last| last.leader_id.term > vote.leader_id.term || members_id > Some(last)) {
-        return Err(Malformed("the snapshot is empty or has a later term than its leader"));
+        return Err(MalformedMessage("the snapshot is empty or has a later term than its leader"));
     }
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(members_id, members) };
     Ok(SnapshotStart { vote, meta, log_start_offset, files })
 }
 
-pub(super) fn begin_answer(answer: BeginResponse) -> Bytes {
+pub(super) fn begin_response(response: BeginResponse) -> Bytes {
     let mut out = BytesMut::with_capacity(18);
-    match answer {
+    match response {
         BeginResponse::GoOn => out.put_u8(0),
         BeginResponse::HigherVote(vote) => {
             out.put_u8(1);
@@ -429,11 +433,11 @@ pub(super) fn begin_answer(answer: BeginResponse) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_begin_answer(bytes: Bytes) -> Result<BeginResponse, Malformed> {
+pub(super) fn read_begin_response(bytes: Bytes) -> Result<BeginResponse, MalformedMessage> {
     let mut fields = Fields(bytes);
-    let answer = if fields.flag()? { BeginResponse::HigherVote(fields.vote()?) } else { BeginResponse::GoOn };
+    let response = if fields.flag()? { BeginResponse::HigherVote(fields.vote()?) } else { BeginResponse::GoOn };
     fields.end()?;
-    Ok(answer)
+    Ok(response)
 }
 
 pub(super) fn piece(head: Head, piece: Chunk) -> Vec<Bytes> {
@@ -444,7 +448,7 @@ pub(super) fn piece(head: Head, piece: Chunk) -> Vec<Bytes> {
     vec![out.freeze(), piece.bytes]
 }
 
-pub(super) fn read_piece(fields: &mut Fields) -> Result<Chunk, Malformed> {
+pub(super) fn read_piece(fields: &mut Fields) -> Result<Chunk, MalformedMessage> {
     let (last, file, offset) = (fields.log_id()?, u16::from_be_bytes(fields.take()?), fields.u64()?);
     let bytes = fields.bytes(fields.0.len())?;
     Ok(Chunk { last, file, offset, bytes })
@@ -457,14 +461,14 @@ pub(super) fn end(head: Head, vote: &Vote, last: Option<&LogId>) -> Vec<Bytes> {
     vec![out.freeze()]
 }
 
-pub(super) fn read_end(fields: &mut Fields) -> Result<(Vote, Option<LogId>), Malformed> {
+pub(super) fn read_end(fields: &mut Fields) -> Result<(Vote, Option<LogId>), MalformedMessage> {
     let end = (fields.vote()?, fields.log_id()?);
     fields.end()?;
     Ok(end)
 }
 
 /// Encodes the response to the end of a transfer. `None` means that the snapshot is not installed yet.
-pub(super) fn end_answer(vote: Option<&Vote>) -> Bytes {
+pub(super) fn end_response(vote: Option<&Vote>) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
     if let Some(vote) = vote {
         put_vote(&mut out, vote);
@@ -472,7 +476,7 @@ pub(super) fn end_answer(vote: Option<&Vote>) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn read_end_answer(bytes: Bytes) -> Result<Option<Vote>, Malformed> {
+pub(super) fn read_end_response(bytes: Bytes) -> Result<Option<Vote>, MalformedMessage> {
     let mut fields = Fields(bytes);
     let vote = if fields.0.is_empty() { None } else { Some(fields.vote()?) };
     fields.end()?;

@@ -3,7 +3,7 @@
 //! ```text
 //! propose ─→ openraft core ─→ LogStore::append ─→ log, journal ─→ (sync thread) IOFlushed ─→ core
 //!                  │                                                                          │ majority
-//!                  └─→ Peer::stream_append ─→ Carrier ~~> RaftGroups::serve ─→ core  Machine::apply ─→ CommitListener
+//!                  └─→ Peer::stream_append ─→ transport ~~> RaftGroups::serve ─→ core  state machine ─→ CommitListener
 //! ```
 //!
 //! Each Raft entry is one Kafka batch or one internal frame. Its index is the frame's position in the log, and its term
@@ -11,12 +11,11 @@
 //! sequences and compare-and-append conditions again there, and writes a void frame in place of a rejected batch.
 //! Followers store frames byte for byte.
 //!
-//! The replica's lock is never held across an await. `replica` handles solo replicas, and [`Carrier`] hides the
+//! The replica's lock is never held across an await. `replica` handles solo replicas, and [`RaftTransport`] hides the
 //! network.
 
 mod append;
 mod batch_cache;
-mod carrier;
 mod catch_up_limits;
 mod caught_up;
 mod config;
@@ -27,9 +26,10 @@ mod failover;
 mod first_leader;
 mod groups;
 mod key_log_ids;
+mod last_voter;
 mod lease_queue;
-mod machine;
 mod member;
+mod member_progress;
 mod membership;
 mod message;
 mod peer;
@@ -37,16 +37,16 @@ mod pending;
 mod proposal;
 mod purge;
 mod quorum;
-mod remaining;
+mod replication_wait;
 mod restart;
 mod serve;
 mod snapshot;
-mod sole;
-mod spread;
-mod standing;
+mod sole_voter;
+mod state_machine;
 mod status;
 mod store;
 mod transfer;
+mod transport;
 mod unknown_producers;
 mod write;
 
@@ -54,18 +54,18 @@ mod write;
 mod tests;
 
 pub(super) use batch_cache::BatchCache;
-pub use carrier::{Carrier, CarrierError, Lane};
 pub use config::RaftGroupTiming;
 pub(super) use entry::names_members;
 pub(super) use groups::RaftGroup;
 pub use groups::{RaftGroupError, RaftGroups};
 pub(super) use member::{RaftMember, RecoveredMember};
+pub use member_progress::MemberProgress;
 pub(super) use membership::{encode as encode_membership, of_voters};
 pub use proposal::{Proposal, ProposalOutcome};
 pub(super) use purge::purge_for_compaction;
+pub use replication_wait::SpreadError;
 pub use serve::ServeError;
 pub(super) use snapshot::replace_dir;
-pub(super) use sole::{append_sole, vote_for_itself, voters};
-pub use spread::SpreadError;
-pub use standing::MemberProgress;
+pub(super) use sole_voter::{append_sole, vote_for_itself, voters};
 pub use status::{FollowerStatus, RaftGroupStatus};
+pub use transport::{Lane, RaftTransport, RaftTransportError};

@@ -1,5 +1,5 @@
-//! openraft's network interface to another member. Requests are pipelined, in order, through the `Carrier`, which also
-//! detects stalled peers. `message` encodes them.
+//! openraft's network interface to another member. Requests are pipelined, in order, through the `RaftTransport`, which
+//! also detects stalled peers. `message` encodes them.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -20,14 +20,14 @@ use openraft::{
 };
 
 use super::{
-    carrier::{Carrier, CarrierError, Lane},
     catch_up_limits::CatchUpLimits,
     config::{LogId, RaftTypes, Vote},
     entry::Payload,
-    message::{self, BeginResponse, Chunk, Head, Kind, Malformed, SnapshotStart},
+    message::{self, BeginResponse, Chunk, Head, Kind, MalformedMessage, SnapshotStart},
     snapshot::Snapshot,
     store::REQUEST_BYTES_MAX,
     transfer::streaming,
+    transport::{Lane, RaftTransport, RaftTransportError},
 };
 use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
 
@@ -43,7 +43,7 @@ type Snapshots = openraft::type_config::alias::SnapshotOf<RaftTypes, Snapshot>;
 
 /// Creates the peers of one Raft group.
 pub struct Network {
-    pub(super) carrier: Arc<dyn Carrier>,
+    pub(super) transport: Arc<dyn RaftTransport>,
     pub(super) key: ReplicaKey,
     pub(super) own: NodeId,
     pub(super) copies: Arc<CatchUpLimits>,
@@ -54,14 +54,14 @@ impl RaftNetworkFactory<RaftTypes> for Network {
 
     async fn new_client(&mut self, target: NodeId, _: &openraft::EmptyNode) -> Peer {
         let (key, own) = (self.key, self.own);
-        Peer { carrier: Arc::clone(&self.carrier), key, own, target, copies: Arc::clone(&self.copies) }
+        Peer { transport: Arc::clone(&self.transport), key, own, target, copies: Arc::clone(&self.copies) }
     }
 }
 
 /// A remote member of the Raft group.
 #[derive(Clone)]
 pub struct Peer {
-    carrier: Arc<dyn Carrier>,
+    transport: Arc<dyn RaftTransport>,
     key: ReplicaKey,
     own: NodeId,
     pub(super) target: NodeId,
@@ -81,10 +81,10 @@ impl Peer {
         within: Duration,
     ) -> impl Future<Output = RpcResult<Bytes>> + Send + 'static {
         let (id, target) = (self.own, self.target);
-        let answer = self.carrier.call(target, Lane::Append, body);
+        let response = self.transport.call(target, Lane::Append, body);
         async move {
-            match tokio::time::timeout(within, answer).await {
-                Ok(answer) => answer.map_err(failed),
+            match tokio::time::timeout(within, response).await {
+                Ok(response) => response.map_err(failed),
                 Err(_) => Err(Timeout { action, id, target, timeout: within }.into()),
             }
         }
@@ -96,15 +96,15 @@ impl Peer {
         request: AppendEntriesRequest<RaftTypes>,
     ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static {
         let turn = if fills(&request) { self.copies.append_turn(self.target).await } else { None };
-        let answer = self.send_append(request);
+        let response = self.send_append(request);
         async move {
-            let answer = answer.await;
+            let response = response.await;
             drop(turn);
-            answer
+            response
         }
     }
 
-    /// Sends an append and converts the response for openraft. Only the carrier's timeout applies: on a slow link the
+    /// Sends an append and converts the response for openraft. Only the transport's timeout applies: on a slow link the
     /// request waits behind earlier ones, and a retry would have to wait again.
     fn send_append(
         &self,
@@ -112,13 +112,16 @@ impl Peer {
     ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static + use<> {
         let before = request.prev_log_id;
         let last: Option<LogId> = request.entries.last().map(openraft::entry::RaftEntry::log_id).or(before);
-        let answer = self.carrier.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
-        answer.map(move |answer| {
-            let answer = message::read_append_answer(answer.map_err(failed)?).map_err(malformed)?;
-            if answer.is_conflict() && before.is_none() {
-                return Err(malformed(Malformed("the peer reported a conflict for an append at the start of the log")));
+        let response =
+            self.transport.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
+        response.map(move |response| {
+            let response = message::read_append_response(response.map_err(failed)?).map_err(malformed)?;
+            if response.is_conflict() && before.is_none() {
+                return Err(malformed(MalformedMessage(
+                    "the peer reported a conflict for an append at the start of the log",
+                )));
             }
-            Ok(answer.into_stream_result(before, last))
+            Ok(response.into_stream_result(before, last))
         })
     }
 }
@@ -153,21 +156,21 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {
         let peer: &'s Self = self;
-        let answers = input.then(move |request| peer.clone().send_in_turn(request)).buffered(APPENDS_AT_ONCE);
+        let responses = input.then(move |request| peer.clone().send_in_turn(request)).buffered(APPENDS_AT_ONCE);
         // End the stream at the first failure, so that later responses are not matched with the wrong requests.
-        let until_failure = stream::unfold(Some(Box::pin(answers)), |answers| async move {
-            let mut answers = answers?;
-            let answer = answers.next().await?;
-            let goes_on = matches!(answer, Ok(Ok(_)));
-            Some((answer, goes_on.then_some(answers)))
+        let until_failure = stream::unfold(Some(Box::pin(responses)), |responses| async move {
+            let mut responses = responses?;
+            let response = responses.next().await?;
+            let continues = matches!(response, Ok(Ok(_)));
+            Some((response, continues.then_some(responses)))
         });
         Box::pin(async move { Ok(until_failure.boxed()) })
     }
 
     async fn vote(&mut self, request: VoteRequest<RaftTypes>, option: RPCOption) -> RpcResult<VoteResponse<RaftTypes>> {
         let body = message::vote(self.head(Kind::Vote), &request);
-        let answer = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
-        message::read_vote_answer(answer).map_err(malformed)
+        let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
+        message::read_vote_response(response).map_err(malformed)
     }
 
     async fn pre_vote(
@@ -176,8 +179,8 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         option: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
         let body = message::vote(self.head(Kind::PreVote), &request);
-        let answer = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
-        message::read_vote_answer(answer).map_err(malformed)
+        let response = self.call(RPCTypes::Vote, body, option.hard_ttl()).await?;
+        message::read_vote_response(response).map_err(malformed)
     }
 
     async fn transfer_leader(
@@ -186,8 +189,8 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
         let body = message::transfer(self.head(Kind::Transfer), &request);
-        let answer = self.call(RPCTypes::TransferLeader, body, option.hard_ttl()).await?;
-        message::read_transfer_answer(answer).map_err(malformed)
+        let response = self.call(RPCTypes::TransferLeader, body, option.hard_ttl()).await?;
+        message::read_transfer_response(response).map_err(malformed)
     }
 
     async fn full_snapshot(
@@ -204,8 +207,8 @@ impl RaftNetworkV2<RaftTypes> for Peer {
 /// The three requests that carry a snapshot.
 impl Peer {
     pub(super) async fn begin_snapshot(&self, begin: &SnapshotStart, within: Duration) -> StreamResult<BeginResponse> {
-        let answer = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
-        message::read_begin_answer(answer).map_err(malformed_stream)
+        let response = self.call_bulk(message::begin(self.head(Kind::SnapshotBegin), begin), within).await?;
+        message::read_begin_response(response).map_err(malformed_stream)
     }
 
     pub(super) async fn send_piece(&self, piece: Chunk, within: Duration) -> StreamResult<()> {
@@ -220,28 +223,28 @@ impl Peer {
         within: Duration,
     ) -> StreamResult<Option<Vote>> {
         let body = message::end(self.head(Kind::SnapshotEnd), &vote, last.as_ref());
-        message::read_end_answer(self.call_bulk(body, within).await?).map_err(malformed_stream)
+        message::read_end_response(self.call_bulk(body, within).await?).map_err(malformed_stream)
     }
 
     async fn call_bulk(&self, body: Vec<Bytes>, within: Duration) -> StreamResult<Bytes> {
-        match tokio::time::timeout(within, self.carrier.call(self.target, Lane::Bulk, body)).await {
-            Ok(answer) => answer.map_err(|error| streaming(&error)),
-            Err(_) => Err(streaming(&CarrierError::Timeout)),
+        match tokio::time::timeout(within, self.transport.call(self.target, Lane::Bulk, body)).await {
+            Ok(response) => response.map_err(|error| streaming(&error)),
+            Err(_) => Err(streaming(&RaftTransportError::Timeout)),
         }
     }
 }
 
-fn failed(error: CarrierError) -> RPCError<RaftTypes> {
+fn failed(error: RaftTransportError) -> RPCError<RaftTypes> {
     match error {
-        CarrierError::Unreachable(what) => Unreachable::from_string(what).into(),
-        CarrierError::Lost(_) | CarrierError::Timeout => NetworkError::from_string(error).into(),
+        RaftTransportError::Unreachable(what) => Unreachable::from_string(what).into(),
+        RaftTransportError::Lost(_) | RaftTransportError::Timeout => NetworkError::from_string(error).into(),
     }
 }
 
-fn malformed_stream(error: Malformed) -> StreamingError<RaftTypes> {
+fn malformed_stream(error: MalformedMessage) -> StreamingError<RaftTypes> {
     NetworkError::from_string(error).into()
 }
 
-fn malformed(error: Malformed) -> RPCError<RaftTypes> {
+fn malformed(error: MalformedMessage) -> RPCError<RaftTypes> {
     NetworkError::from_string(error).into()
 }

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     log::SequenceCheck,
     raft::{
-        condition::Condition,
+        condition::AppendCondition,
         error::ReplicaError,
         replica::{BatchPosition, Replica},
         role::Role,
@@ -61,7 +61,7 @@ impl<T: Send + 'static> Responder<RaftTypes, T> for ProposalResponder<T> {
 pub struct Proposal {
     replica: Arc<Replica>,
     appended: oneshot::Receiver<Result<BatchPosition, ReplicaError>>,
-    answer: oneshot::Receiver<ClientWriteResult<RaftTypes>>,
+    response: oneshot::Receiver<ClientWriteResult<RaftTypes>>,
     /// The result of the leader's append, once received.
     known: Option<BatchPosition>,
 }
@@ -77,13 +77,13 @@ impl Replica {
         self: &Arc<Self>,
         batch: Bytes,
         header: &BatchHeader,
-        condition: Condition,
+        condition: AppendCondition,
         now_ms: i64,
     ) -> Result<ProposalOutcome, ReplicaError> {
         if matches!(self.role(), Role::Solo { .. }) {
             let appended = match condition {
-                Condition::EndsAt(end) => self.append_at(&batch, header, end, now_ms),
-                Condition::Follows(terms) | Condition::Decided(terms) => {
+                AppendCondition::EndsAt(end) => self.append_at(&batch, header, end, now_ms),
+                AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => {
                     self.append_under(&batch, header, &terms, now_ms)
                 }
             };
@@ -99,7 +99,7 @@ impl Replica {
         }
         let admitted = ProposalPermit::new(&group.pending, batch.len() as u64)?;
         let (to_appended, appended) = oneshot::channel();
-        let (to, answer) = oneshot::channel();
+        let (to, response) = oneshot::channel();
         let unappended = UnappendedGuard::new(&group.pending);
         let order = BatchCommand { batch, header: *header, condition, now_ms, appended: Some(to_appended), unappended };
         let (to, epoch) = (ProposalResponder { to, _admitted: Some(admitted) }, self.role().epoch());
@@ -112,7 +112,7 @@ impl Replica {
             self.group_ends(&std::io::Error::other(reason.clone()));
         }
         sent?;
-        Ok(ProposalOutcome::Pending(Proposal { replica: Arc::clone(self), appended, answer, known: None }))
+        Ok(ProposalOutcome::Pending(Proposal { replica: Arc::clone(self), appended, response, known: None }))
     }
 
     /// The running group, if this replica leads it.
@@ -128,17 +128,17 @@ impl Replica {
         &self,
         batch: &[u8],
         header: &BatchHeader,
-        condition: Condition,
+        condition: AppendCondition,
     ) -> Result<Option<BatchPosition>, ReplicaError> {
         let held = self.read();
         let log = held.state.log()?;
         let terms = match condition {
-            Condition::EndsAt(expected) => {
+            AppendCondition::EndsAt(expected) => {
                 let end = log.log_end_offset();
                 let fits = end == expected && header.base_offset >= expected;
                 return if fits { Ok(None) } else { Err(ReplicaError::WrongEnd { end, expected }) };
             }
-            Condition::Follows(terms) | Condition::Decided(terms) => terms,
+            AppendCondition::Follows(terms) | AppendCondition::Decided(terms) => terms,
         };
         match log.check_producer(batch, header, &terms)? {
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } if last_offset < self.high_watermark() => {
@@ -182,10 +182,10 @@ impl RaftGroup {
     pub(super) fn send(
         &self,
         order: RaftCommand,
-        answer: ProposalResponder<ClientWriteResult<RaftTypes>>,
+        response: ProposalResponder<ClientWriteResult<RaftTypes>>,
         epoch: Option<i32>,
     ) -> Result<(), ReplicaError> {
-        let mut writing = self.raft.write(order).responder(answer);
+        let mut writing = self.raft.write(order).responder(response);
         if let Some(epoch) = epoch {
             writing = writing.with_leader(CommittedLeaderId::new(u64::try_from(epoch).unwrap_or(0)));
         }
@@ -207,16 +207,16 @@ impl Proposal {
         if let Some(known) = self.known {
             return Ok(known);
         }
-        let Ok(told) = (&mut self.appended).await else {
+        let Ok(result) = (&mut self.appended).await else {
             // openraft rejected the proposal before it was appended.
-            return Err(match (&mut self.answer).await {
+            return Err(match (&mut self.response).await {
                 Ok(Err(ClientWriteError::ForwardToLeader(other))) => {
                     ReplicaError::NotLeader { leader: other.leader_id, epoch: self.replica.role().epoch() }
                 }
                 _ => self.replica.not_leader(),
             });
         };
-        Ok(*self.known.insert(told?))
+        Ok(*self.known.insert(result?))
     }
 
     /// Waits for the commit, as `acks=all` requires.
@@ -234,7 +234,7 @@ impl Proposal {
     /// See [`Self::committed`].
     pub async fn committed_at(mut self) -> Result<(BatchPosition, u64), ReplicaError> {
         let appended = self.appended().await?;
-        match self.answer.await {
+        match self.response.await {
             Ok(Ok(written)) => Ok((appended, written.log_id.index)),
             _ => Err(self.replica.not_leader()),
         }

@@ -16,7 +16,7 @@ impl RaftGroups {
     /// # Errors
     /// Fails if this member is not the leader, `node` is not a learner, another change is in progress, or the change
     /// times out.
-    pub async fn give_vote(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
+    pub async fn promote_to_voter(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         self.change_group(replica, ChangeMembers::AddVoterIds(BTreeSet::from([node]))).await
     }
 
@@ -25,7 +25,7 @@ impl RaftGroups {
     /// # Errors
     /// Fails if this member is not the leader, `node` is the only voter, another change is in progress, or the change
     /// times out.
-    pub async fn take_vote(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
+    pub async fn demote_to_learner(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         self.change_group(replica, ChangeMembers::RemoveVoters(BTreeSet::from([node]))).await
     }
 

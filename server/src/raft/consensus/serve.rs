@@ -12,7 +12,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use super::{
     config::Raft,
     groups::RaftGroups,
-    message::{self, Fields, Head, Kind, Malformed},
+    message::{self, Fields, Head, Kind, MalformedMessage},
 };
 use crate::raft::node_id::NodeId;
 
@@ -21,7 +21,7 @@ use crate::raft::node_id::NodeId;
 pub enum ServeError {
     /// The request is malformed, so the connection cannot be trusted.
     #[error(transparent)]
-    Malformed(#[from] Malformed),
+    Malformed(#[from] MalformedMessage),
     /// An entry is corrupt because the leader's log is damaged. Other Raft groups on the connection are unaffected.
     #[error("the frame with index {index} has an invalid checksum: the leader's log is damaged")]
     DamagedFrame {
@@ -74,40 +74,40 @@ impl RaftGroups {
         match head.kind {
             Kind::Append => {
                 let request = message::read_append(&mut fields)?;
-                claimed_by(from, request.vote.leader_id.voted_for)?;
+                check_sender(from, request.vote.leader_id.voted_for)?;
                 let leader = request.vote.leader_id;
                 unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
                 Ok(async move {
-                    let answer = raft.append_entries(request).await.map_err(stopped)?;
-                    Ok(vec![message::append_answer(&answer)?])
+                    let response = raft.append_entries(request).await.map_err(stopped)?;
+                    Ok(vec![message::append_response(&response)?])
                 }
                 .boxed())
             }
             Kind::Vote | Kind::PreVote => {
                 let request = message::read_vote(&mut fields)?;
-                claimed_by(from, request.vote.leader_id.voted_for)?;
+                check_sender(from, request.vote.leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.votes_for(request.last_log_id.as_ref()))?;
                 Ok(async move {
-                    let answer = match head.kind {
+                    let response = match head.kind {
                         Kind::Vote => raft.vote(request).await,
                         _ => raft.pre_vote(request).await,
                     };
-                    Ok(vec![message::vote_answer(&answer.map_err(stopped)?)])
+                    Ok(vec![message::vote_response(&response.map_err(stopped)?)])
                 }
                 .boxed())
             }
             Kind::Transfer => {
                 let request = message::read_transfer(&mut fields)?;
-                claimed_by(from, request.from_leader().leader_id.voted_for)?;
+                check_sender(from, request.from_leader().leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.is_whole())?;
                 Ok(transfer(raft, request))
             }
             Kind::SnapshotBegin => {
                 let begin = message::read_begin(&mut fields)?;
                 let leader = begin.vote.leader_id;
-                claimed_by(from, leader.voted_for)?;
+                check_sender(from, leader.voted_for)?;
                 unless_unconfirmed(group.trust.takes(leader.voted_for, leader.term))?;
-                Ok(ready(message::begin_answer(group.begin_receiving(&replica, from, begin)?)))
+                Ok(ready(message::begin_response(group.begin_receiving(&replica, from, begin)?)))
             }
             Kind::SnapshotPiece => {
                 group.receive(&replica, from, &message::read_piece(&mut fields)?)?;
@@ -115,10 +115,10 @@ impl RaftGroups {
             }
             Kind::SnapshotEnd => {
                 let (vote, last) = message::read_end(&mut fields)?;
-                claimed_by(from, vote.leader_id.voted_for)?;
+                check_sender(from, vote.leader_id.voted_for)?;
                 unless_unconfirmed(group.trust.takes(vote.leader_id.voted_for, vote.leader_id.term))?;
                 let ending = group.end_receiving(&replica, vote, last)?;
-                Ok(async move { Ok(vec![message::end_answer(ending.await?.as_ref())]) }.boxed())
+                Ok(async move { Ok(vec![message::end_response(ending.await?.as_ref())]) }.boxed())
             }
             Kind::LogEndReport => {
                 fields.end()?;
@@ -131,22 +131,22 @@ impl RaftGroups {
 
 fn transfer(raft: Raft, request: openraft::raft::TransferLeaderRequest<super::config::RaftTypes>) -> ResponseFuture {
     async move {
-        let answer = raft.handle_transfer_leader(request).await.map_err(stopped)?;
-        Ok(vec![message::transfer_answer(&answer)])
+        let response = raft.handle_transfer_leader(request).await.map_err(stopped)?;
+        Ok(vec![message::transfer_response(&response)])
     }
     .boxed()
 }
 
-fn ready(answer: Bytes) -> ResponseFuture {
-    std::future::ready(Ok(vec![answer])).boxed()
+fn ready(response: Bytes) -> ResponseFuture {
+    std::future::ready(Ok(vec![response])).boxed()
 }
 
 /// Checks that a request names a member on the broker that sent it.
-fn claimed_by(from: NodeId, member: NodeId) -> Result<(), ServeError> {
+fn check_sender(from: NodeId, member: NodeId) -> Result<(), ServeError> {
     if from.broker() == member.broker() {
         Ok(())
     } else {
-        Err(Malformed("the sender claims to be a member on another broker").into())
+        Err(MalformedMessage("the sender claims to be a member on another broker").into())
     }
 }
 
@@ -163,7 +163,7 @@ fn stopped(error: impl ToString) -> ServeError {
 fn poll_once(serving: ResponseFuture) -> ResponseFuture {
     let mut serving: Pin<Box<_>> = Box::pin(tokio::task::unconstrained(serving));
     match serving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(answer) => std::future::ready(answer).boxed(),
+        Poll::Ready(response) => std::future::ready(response).boxed(),
         Poll::Pending => serving,
     }
 }

@@ -261,7 +261,7 @@ impl Replica {
         let placed = synced.and_then(|()| rename_into_place(&*shared.disk, &dir, &place));
         let placed = placed.and_then(|to_delete| sync_names(shared).map(|()| to_delete));
         let to_delete = placed.map_err(|error| io::Error::other(self.fail(&mut held.state, &error.to_string())))?;
-        log.moved_to(place);
+        log.set_directory(place);
         let high_watermark = log.log_end_offset();
         if let Some(member) = &mut held.member {
             member.note_installed(*last, high_watermark, members.clone());

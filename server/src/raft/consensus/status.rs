@@ -97,7 +97,7 @@ impl RaftGroups {
             followers: followers.collect(),
             commit_index: metrics.local_committed.map(|id| id.index),
             last_index: metrics.last_log_index,
-            log_end_offset: replica.look(crate::log::Log::log_end_offset).unwrap_or(-1),
+            log_end_offset: replica.with_log(crate::log::Log::log_end_offset).unwrap_or(-1),
             failure: metrics.running_state.as_ref().err().map(ToString::to_string),
         })
     }
@@ -209,12 +209,12 @@ impl RaftGroups {
         let now_ms = group.now_ms();
         let mut caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);
         caught_up.note((status.role.epoch(), now_ms), status.commit_index, &status.followers);
-        let answers = |node: &NodeId| {
+        let responses = |node: &NodeId| {
             let known = status.followers.iter().find(|follower| follower.node == *node);
             known.and_then(|follower| follower.last_contact_ms).is_some_and(|ms| ms <= within_ms)
         };
         let in_sync =
-            |node: &NodeId| *node == status.node || (answers(node) && caught_up.is_in_sync(*node, now_ms, within_ms));
+            |node: &NodeId| *node == status.node || (responses(node) && caught_up.is_in_sync(*node, now_ms, within_ms));
         let in_sync: Vec<NodeId> = status.voters.iter().copied().filter(in_sync).collect();
         group.in_sync.note((status.role.epoch(), now_ms), in_sync.len());
         Ok((status, in_sync))
@@ -223,9 +223,12 @@ impl RaftGroups {
 
 /// Waits until openraft's metrics show a committed membership change, so that the next status query sees it.
 pub(super) async fn await_membership(group: &RaftGroup, changed: LogId) -> Result<(), RaftGroupError> {
-    let told = |metrics: &RaftMetrics<RaftTypes>| *metrics.committed_membership_config.log_id() >= Some(changed);
+    let is_committed =
+        |metrics: &RaftMetrics<RaftTypes>| *metrics.committed_membership_config.log_id() >= Some(changed);
     let wait = group.raft.wait(Some(CHANGE_WITHIN));
-    wait.metrics(told, "the membership change").await.map_err(|_| RaftGroupError::Timeout("the membership change"))?;
+    wait.metrics(is_committed, "the membership change")
+        .await
+        .map_err(|_| RaftGroupError::Timeout("the membership change"))?;
     Ok(())
 }
 

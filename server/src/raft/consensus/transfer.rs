@@ -24,14 +24,14 @@ use tokio::{
 };
 
 use super::{
-    carrier::CarrierError,
     config::{LogId, RaftTypes, Vote},
     groups::RaftGroup,
-    message::{BeginResponse, Chunk, Malformed, SnapshotStart},
+    message::{BeginResponse, Chunk, MalformedMessage, SnapshotStart},
     peer::Peer,
     serve::ServeError,
     snapshot::{PinnedLog, ReceivedLog, Snapshot, SnapshotMeta, StagingDir, WithholdReason},
     store::UNREADABLE_PAUSE,
+    transport::RaftTransportError,
 };
 use crate::{
     log::{Log, PinnedFile},
@@ -51,7 +51,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 const END_WITHIN: Duration = Duration::from_secs(600);
 const END_PACE: u64 = 16 << 20;
 /// A poll for the result is answered within this time, so that the call does not appear to hang.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of files in a snapshot.
 pub(super) const FILES_MAX: usize = 65_535;
 
@@ -125,7 +125,7 @@ impl Peer {
                 }
             }
         }
-        Err(streaming(&CarrierError::Timeout))
+        Err(streaming(&RaftTransportError::Timeout))
     }
 }
 
@@ -142,7 +142,7 @@ async fn withheld(why: &WithholdReason) -> StreamingError<RaftTypes> {
         }
     };
     tokio::time::sleep(UNREADABLE_PAUSE).await;
-    streaming(&CarrierError::Unreachable(reason.clone()))
+    streaming(&RaftTransportError::Unreachable(reason.clone()))
 }
 
 /// A snapshot that comes from another broker.
@@ -195,10 +195,10 @@ impl Drop for Download {
 impl Download {
     fn begin(replica: &Replica, from: NodeId, begin: SnapshotStart) -> Result<Self, ServeError> {
         if begin.meta.last_log_id.is_none() {
-            return Err(Malformed("the snapshot has no last log id").into());
+            return Err(MalformedMessage("the snapshot has no last log id").into());
         }
         if begin.files.iter().any(|(name, _)| !Log::is_pinned_name(name)) {
-            return Err(Malformed("the snapshot has an invalid file name").into());
+            return Err(MalformedMessage("the snapshot has an invalid file name").into());
         }
         let staging = replica.new_staging_dir().map_err(failed)?;
         staging.disk.create_dir_all(&staging.dir).map_err(failed)?;
@@ -216,7 +216,7 @@ impl Download {
         let file = self
             .files
             .get_mut(usize::from(piece.file))
-            .ok_or(Malformed("a snapshot chunk refers to an unknown file"))?;
+            .ok_or(MalformedMessage("a snapshot chunk refers to an unknown file"))?;
         let len = piece.bytes.len() as u64;
         if piece.last != self.meta.last_log_id || piece.offset != file.received || len > file.len - file.received {
             return Err(ServeError::Stopped("a snapshot chunk is out of order".to_owned()));
@@ -287,7 +287,7 @@ impl RaftGroup {
     ) -> Result<impl Future<Output = Result<Option<Vote>, ServeError>> + Send + 'static, ServeError> {
         let applied = replica.read().member.as_ref().and_then(|member| member.applied);
         if last > applied && last.map(|last| last.index) <= applied.map(|applied| applied.index) {
-            return Err(Malformed("the snapshot conflicts with committed entries").into());
+            return Err(MalformedMessage("the snapshot conflicts with committed entries").into());
         }
         let mut incoming = self.incoming();
         let from = vote.leader_id.voted_for.broker();
@@ -299,7 +299,7 @@ impl RaftGroup {
         };
         *incoming = Some(IncomingSnapshot::Whole(Installation { from, last, done: done.clone() }));
         Ok(async move {
-            match timeout(ANSWER_WITHIN, done.wait_for(Option::is_some)).await {
+            match timeout(RESPONSE_TIMEOUT, done.wait_for(Option::is_some)).await {
                 Ok(Ok(done)) => done.clone().transpose(),
                 Ok(Err(gone)) => Err(failed(gone)),
                 Err(_) => Ok(None),
@@ -349,10 +349,10 @@ fn failed(error: impl ToString) -> ServeError {
     ServeError::Stopped(error.to_string())
 }
 
-/// Converts a carrier error for openraft.
-pub(super) fn streaming(error: &CarrierError) -> StreamingError<RaftTypes> {
+/// Converts a transport error for openraft.
+pub(super) fn streaming(error: &RaftTransportError) -> StreamingError<RaftTypes> {
     match error {
-        CarrierError::Unreachable(what) => openraft::errors::Unreachable::from_string(what).into(),
+        RaftTransportError::Unreachable(what) => openraft::errors::Unreachable::from_string(what).into(),
         error => NetworkError::from_string(error).into(),
     }
 }

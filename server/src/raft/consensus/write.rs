@@ -85,11 +85,11 @@ impl Replica {
         };
         let (term, node) = (vote.leader_id.term, vote.leader_id.voted_for.as_u64());
         let record = Record::Vote { replica: self.id, term, node, committed: vote.committed };
-        let told: Completion = Box::new(move |result| {
+        let on_synced: Completion = Box::new(move |result| {
             // The receiver is gone if the Raft group has stopped.
             let _ = sender.send(result);
         });
-        if let Err(error) = self.shared.write_record(&record, Some(told)) {
+        if let Err(error) = self.shared.write_record(&record, Some(on_synced)) {
             return Err(io::Error::other(self.refused(state, &error)));
         }
         member.vote = Some(*vote);
@@ -130,9 +130,9 @@ impl Replica {
         // Journal the truncation first. If the files are shorter than the last checkpoint, recovery must find the
         // reason.
         loop {
-            let Some(told) = self.journal_truncation(next_index)? else { return Ok(()) };
+            let Some(journaled) = self.journal_truncation(next_index)? else { return Ok(()) };
             self.journal_synced().await?;
-            if self.truncate_journaled(next_index, told)? {
+            if self.truncate_journaled(next_index, journaled)? {
                 break;
             }
         }
@@ -155,15 +155,15 @@ impl Replica {
             Err(error) => return Err(self.failed_unchanged(&mut held, &error)),
         };
         let record = Record::Truncate { replica: self.id, next_index, next_offset };
-        let told = self.shared.write_record(&record, None);
-        told.map(Some).map_err(|error| io::Error::other(self.refused(&mut held.state, &error)))
+        let journaled = self.shared.write_record(&record, None);
+        journaled.map(Some).map_err(|error| io::Error::other(self.refused(&mut held.state, &error)))
     }
 
-    /// Carries out a truncation that was journaled before position `told`. Returns false if a checkpoint may have
+    /// Carries out a truncation that was journaled before position `journaled`. Returns false if a checkpoint may have
     /// captured the untruncated log after that position, because recovery would then skip the record.
-    fn truncate_journaled(&self, next_index: u64, told: Lsn) -> io::Result<bool> {
+    fn truncate_journaled(&self, next_index: u64, journaled: Lsn) -> io::Result<bool> {
         let mut held = self.write();
-        if self.captured.load(Ordering::Acquire) >= told.0 {
+        if self.captured.load(Ordering::Acquire) >= journaled.0 {
             return Ok(false);
         }
         if let Err(error) = held.state.log_mut().map_err(io::Error::other)?.truncate(next_index) {
@@ -253,17 +253,17 @@ impl Replica {
         }
         if let Some(offset) = log_start {
             // Callers that wait for a higher offset keep waiting.
-            let told: Vec<_> = member.log_start_waiters.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
-            let told: Completion = Box::new(move |result: Result<(), JournalFailed>| {
+            let waiters: Vec<_> = member.log_start_waiters.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
+            let on_synced: Completion = Box::new(move |result: Result<(), JournalFailed>| {
                 if result.is_ok() {
                     // The receivers may have been dropped.
-                    for (_, told) in told {
-                        let _ = told.send(());
+                    for (_, waiter) in waiters {
+                        let _ = waiter.send(());
                     }
                 }
             });
             let record = Record::LogStart { replica: self.id, log_start_offset: offset };
-            if let Err(error) = self.shared.write_record(&record, Some(told)) {
+            if let Err(error) = self.shared.write_record(&record, Some(on_synced)) {
                 return Err(io::Error::other(self.refused(state, &error)));
             }
             state.log_mut().map_err(io::Error::other)?.set_log_start(offset);
@@ -289,7 +289,7 @@ impl Replica {
         let log = held.state.log_mut().map_err(io::Error::other)?;
         let last = log.last_expired_index();
         if log.holds_back() {
-            self.shared.scheduler.ask();
+            self.shared.scheduler.request();
         }
         match last {
             Ok(last) => Ok(last.filter(|last| Some(*last) > purged)),

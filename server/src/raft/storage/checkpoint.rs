@@ -14,7 +14,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::{
-    captured::{CaptureGuard, CapturedState},
+    captured_state::{CaptureGuard, CapturedState},
     directory::{Entry, Storage},
     scrub::Scrubber,
 };
@@ -58,18 +58,18 @@ impl CheckpointScheduler {
     pub fn note_written(&self, bytes: u64) {
         let before = self.written.fetch_add(bytes, Relaxed);
         if before < self.checkpoint_bytes && before + bytes >= self.checkpoint_bytes {
-            self.ask();
+            self.request();
         }
     }
 
     /// Asks for a checkpoint.
-    pub fn ask(&self) {
+    pub fn request(&self) {
         self.lock().checkpoint = true;
         self.wake.notify_one();
     }
 
     /// Schedules a checkpoint after an eighth of the usual interval.
-    fn ask_soon(&self) {
+    fn request_soon(&self) {
         self.written.store(self.checkpoint_bytes - self.checkpoint_bytes / 8, Relaxed);
     }
 
@@ -129,7 +129,7 @@ pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
                 if let Err(error) = storage.checkpoint() {
                     if error.is_retryable() {
                         tracing::warn!(%error, "postponed a checkpoint; the journal keeps its files until the next one");
-                        storage.shared.scheduler.ask_soon();
+                        storage.shared.scheduler.request_soon();
                         continue;
                     }
                     return;

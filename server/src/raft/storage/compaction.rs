@@ -300,7 +300,7 @@ impl Storage {
         pace: &mut dyn FnMut(u64) -> bool,
     ) -> Result<bool, CompactionError> {
         let begun = Pass::begin(plan, map_bytes, &self.random, pace);
-        let mut pass = begun.map_err(|error| self.judged(replica, plan, error))?;
+        let mut pass = begun.map_err(|error| self.handle_error(replica, plan, error))?;
         let mut swapped = true;
         while swapped {
             let cleaned = match pass.next_cleaned(pace) {
@@ -308,7 +308,7 @@ impl Storage {
                 Ok(None) => break,
                 Err(error) => {
                     self.compacting.count(&pass.stats());
-                    return Err(self.judged(replica, plan, error));
+                    return Err(self.handle_error(replica, plan, error));
                 }
             };
             swapped = replica.take_cleaned(cleaned)?;
@@ -318,8 +318,8 @@ impl Storage {
     }
 
     /// Handles a compaction error. It is ignored if the log has been replaced. Damage is quarantined, as in the scrub.
-    fn judged(&self, replica: &Replica, plan: &CompactionPlan, error: CompactionError) -> CompactionError {
-        let same = replica.look(|log| plan.is_of(log)).unwrap_or(false);
+    fn handle_error(&self, replica: &Replica, plan: &CompactionPlan, error: CompactionError) -> CompactionError {
+        let same = replica.with_log(|log| plan.is_of(log)).unwrap_or(false);
         match error {
             _ if !same => CompactionError::Abandoned,
             CompactionError::Damaged { segment } => {

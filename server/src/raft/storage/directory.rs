@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::{
     boot,
-    captured::CapturedState,
+    captured_state::CapturedState,
     checkpoint::{self, CheckpointScheduler},
     compaction::CompactionThread,
     free_space::FreeSpace,
@@ -51,7 +51,7 @@ pub struct StorageConfig {
     /// The id of this broker.
     pub node_id: i32,
     /// Whether a new directory forms a single-broker cluster. Otherwise it waits for [`Storage::join_cluster`].
-    pub lone: bool,
+    pub standalone: bool,
     /// The disk space that produce requests must leave free.
     pub reserve_bytes: u64,
     /// The bytes appended between two checkpoints, at most about 64 MiB. This bounds the replay at startup.
@@ -70,7 +70,7 @@ impl StorageConfig {
         Self {
             dir,
             node_id,
-            lone: true,
+            standalone: true,
             reserve_bytes: 64 << 20,
             checkpoint_bytes: 64 << 20,
             scrub_interval: SCRUB_INTERVAL,
@@ -171,7 +171,7 @@ impl Shared {
     pub fn write_records(&self, records: &[Record<'_>], on_synced: Option<Completion>) -> Result<Lsn, JournalError> {
         self.journal.append_all(records, on_synced).inspect_err(|error| {
             if matches!(error, JournalError::Full { .. }) {
-                self.scheduler.ask();
+                self.scheduler.request();
             }
         })
     }
@@ -252,14 +252,14 @@ impl Storage {
             std::io::ErrorKind::WouldBlock => StorageError::InUse { path: dir.clone() },
             _ => StorageError::Io { path: dir.clone(), cause },
         })?;
-        let properties = MetaProperties::load_or_create(&disk, dir, (config.node_id, config.lone), random)?;
+        let properties = MetaProperties::load_or_create(&disk, dir, (config.node_id, config.standalone), random)?;
         if properties.recovering.is_some() && !config.recovers {
             return Err(StorageError::Recovering { path: dir.join("meta.properties") });
         }
         // Open this before any write, because the handle only reports later write errors.
         let file_system = disk.file_system(dir);
-        let circumstances = RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
-        let recovered = recovery::recover(&disk, dir, config.journal, random, circumstances)?;
+        let context = RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
+        let recovered = recovery::recover(&disk, dir, config.journal, random, context)?;
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
         let shared = Arc::new(Shared {
             free_space: FreeSpace::new(disk.clone(), dir.clone(), config.reserve_bytes),
@@ -415,16 +415,17 @@ impl Storage {
                 (record, Some(RecoveredMember::new(node, words.clone())))
             }
         };
-        let made = match kind {
+        let created = match kind {
             ReplicaKind::Solo => Log::create(shared.disk.clone(), &path, identity, config),
             _ => Log::create_with(shared.disk.clone(), &path, identity, config, words.as_deref()),
         };
         // Write the record last. Recovery creates a replica for each record, so a retried creation must not leave two.
-        let made = made.map_err(StorageError::from).and_then(|log| Ok((log, shared.write_record(&record, None)?)));
-        let (log, lsn) = made.inspect_err(|error| {
+        let created =
+            created.map_err(StorageError::from).and_then(|log| Ok((log, shared.write_record(&record, None)?)));
+        let (log, lsn) = created.inspect_err(|error| {
             if error.lacks_descriptors() {
                 // A checkpoint closes the files that are waiting to be synced.
-                shared.scheduler.ask();
+                shared.scheduler.request();
             }
             // The next attempt or the next startup renames anything that is left.
             let _ = shared.disk.remove_dir_all(&path);

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::sync::oneshot;
 
-use super::captured::{CaptureGuard, CapturedState};
+use super::captured_state::{CaptureGuard, CapturedState};
 use crate::{
     log::LogError,
     os::thread,

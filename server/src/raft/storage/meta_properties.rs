@@ -28,7 +28,7 @@ pub struct MetaProperties {
     pub node_id: i32,
     /// The id of this directory, as 22 characters of base64url.
     pub directory_id: String,
-    /// The initial voters of the metadata quorum with their directory ids. Empty for a standalone broker.
+    /// The initial voters of the metadata quorum with their directory ids. Empty for a standasingle broker.
     pub quorum: Vec<(i32, String)>,
     /// The incarnation of the local metadata replica: 0 for an initial voter, and higher after a lost disk.
     pub incarnation: u32,
@@ -100,19 +100,19 @@ impl MetaProperties {
         })
     }
 
-    /// Reads the file, or creates it for a standalone broker or for one that is waiting to join a cluster.
+    /// Reads the file, or creates it for a standasingle broker or for one that is waiting to join a cluster.
     ///
     /// # Errors
     /// Fails on an I/O error, for another node's directory, for a newer format, or if a key is missing.
     pub(in crate::raft) fn load_or_create(
         disk: &SharedDisk,
         dir: &Path,
-        (node_id, lone): (i32, bool),
+        (node_id, standalone): (i32, bool),
         random: &Random,
     ) -> Result<Self, StorageError> {
         let path = dir.join(FILE);
         if !disk.exists(&path) {
-            let cluster_id = if lone { random_id(random) } else { String::new() };
+            let cluster_id = if standalone { random_id(random) } else { String::new() };
             let directory_id = random_id(random);
             let (quorum, incarnation, recovery, recovering) = (Vec::new(), 0, 0, None);
             let fresh = Self { cluster_id, node_id, directory_id, quorum, incarnation, recovery, recovering };
@@ -146,7 +146,7 @@ impl MetaProperties {
             return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: FORMAT });
         }
         let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is not a number".into()))?;
-        // A standalone broker does not have this key.
+        // A standasingle broker does not have this key.
         let quorum = value("tidemark.quorum").unwrap_or_default();
         let quorum =
             parse_quorum(&quorum).ok_or_else(|| damaged("tidemark.quorum is not a list of ID:DIRECTORY".into()))?;

@@ -3,7 +3,7 @@
 //! `consensus` handles replication.
 
 mod boot;
-mod captured;
+mod captured_state;
 mod checkpoint;
 pub(super) mod compaction;
 pub(super) mod directory;

@@ -13,7 +13,7 @@ use std::{
 
 use uuid::Uuid;
 
-use super::{boot::LastShutdown, captured::CapturedState, directory::ReplicaKey};
+use super::{boot::LastShutdown, captured_state::CapturedState, directory::ReplicaKey};
 use crate::{
     journal::{self, Damage, Journal, JournalConfig, Lsn, OwnedRecord, Record, ReplicaId, TornTail, Truncations},
     log::{AppendError, InternalKind, Log},
@@ -149,7 +149,7 @@ pub(in crate::raft) fn recover(
         rebuild.adopt(recovery.end())?;
     }
     let torn = recovery.torn();
-    rebuild.doubt(torn, Lsn(u64::MAX));
+    rebuild.mark_unconfirmed(torn, Lsn(u64::MAX));
     rebuild.give_up_members(recovery.damage());
     // The damaged checkpoint may have recorded that members were given up.
     if ended == LastShutdown::Uncached || recovery.bad_checkpoint().is_some() {
@@ -193,7 +193,7 @@ impl Rebuild<'_> {
 
     /// Marks members as unconfirmed, because the torn tail may have held a vote or an acknowledged entry. Sole voters
     /// are exempt, since no other member relied on them.
-    fn doubt(&mut self, torn: Option<TornTail>, end: Lsn) {
+    fn mark_unconfirmed(&mut self, torn: Option<TornTail>, end: Lsn) {
         let Some(torn) = torn else { return };
         #[cfg(test)]
         if crate::os::planted::Bug::TornTailTrusted.is_planted() {
@@ -264,7 +264,7 @@ impl Rebuild<'_> {
         match record {
             OwnedRecord::BootEpoch { epoch, torn } => {
                 self.last_boot_epoch = self.last_boot_epoch.max(epoch);
-                self.doubt(torn, end);
+                self.mark_unconfirmed(torn, end);
             }
             OwnedRecord::CreateReplica { replica, topic_id, partition, dir } => {
                 self.next_replica_id = self.next_replica_id.max(replica.0.saturating_add(1));
@@ -299,7 +299,7 @@ impl Rebuild<'_> {
                 let unjournaled = self.replicas.get(&replica).is_some_and(|found| found.last.unjournaled);
                 if let Some(log) = self.log_behind(replica, end).filter(|_| !unjournaled) {
                     let truncated = log.truncate(next_index).map_err(AppendError::from);
-                    self.judge(replica, truncated)?;
+                    self.evaluate(replica, truncated)?;
                 }
             }
             OwnedRecord::LogStart { replica, log_start_offset } => {
@@ -323,7 +323,7 @@ impl Rebuild<'_> {
             OwnedRecord::Reset { replica, next_index, next_offset, leader_epoch } => {
                 if let Some(log) = self.log_behind(replica, end) {
                     let reset = log.reset(next_index, next_offset, leader_epoch).map_err(AppendError::from);
-                    self.judge(replica, reset)?;
+                    self.evaluate(replica, reset)?;
                 }
             }
         }
@@ -340,7 +340,7 @@ impl Rebuild<'_> {
     ) -> Result<(), StorageError> {
         if let Some(log) = self.log_behind(replica, end) {
             let replayed = skip_lost(log, index, base_offset).and_then(|()| log.replay(index, frame, opens_segment));
-            return self.judge(replica, replayed);
+            return self.evaluate(replica, replayed);
         }
         if let Some(found) = self.replicas.get_mut(&replica) {
             found.lacks_records |= end > found.last.lsn;
@@ -364,7 +364,7 @@ impl Rebuild<'_> {
     }
 
     /// Marks only this replica as failed if its log rejected a journal record.
-    fn judge(&mut self, replica: ReplicaId, result: Result<(), AppendError>) -> Result<(), StorageError> {
+    fn evaluate(&mut self, replica: ReplicaId, result: Result<(), AppendError>) -> Result<(), StorageError> {
         let (Err(error), Some(found)) = (result, self.replicas.get(&replica)) else { return Ok(()) };
         let dir = found.dir.clone();
         let state = match error {

@@ -75,7 +75,7 @@ impl Scrubber {
         let replicas: Vec<(ReplicaId, Arc<Replica>)> =
             storage.list().by_id.iter().map(|(id, entry)| (*id, entry.replica.clone())).collect();
         for (id, replica) in replicas {
-            let sealed = replica.look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
+            let sealed = replica.with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
             bytes += sealed.iter().map(|(_, size)| u64::from(*size)).sum::<u64>();
             self.ahead.extend(sealed.into_iter().map(|(base_offset, _)| (id, ScrubMark::start(base_offset))));
         }
@@ -97,7 +97,7 @@ impl Scrubber {
                 Ok(scrubbed) => {
                     storage.shared.scheduler.scrubbed.fetch_add(scrubbed.bytes, Relaxed);
                     left = left.saturating_sub(scrubbed.bytes);
-                    scrubbed.bad.iter().for_each(|bad| storage.set_aside_stretch(id, bad));
+                    scrubbed.bad.iter().for_each(|bad| storage.quarantine_range(id, bad));
                     if let Some(mark) = scrubbed.rest {
                         self.ahead.push_front((id, mark));
                     }
@@ -110,7 +110,7 @@ impl Scrubber {
     fn open_next(&mut self, storage: &Storage) -> Option<(ReplicaId, SegmentScrub)> {
         while let Some((id, mark)) = self.ahead.pop_front() {
             let replica = storage.list().by_id.get(&id).map(|entry| entry.replica.clone());
-            match replica.map(|replica| replica.look(|log| log.scrub(mark))) {
+            match replica.map(|replica| replica.with_log(|log| log.scrub(mark))) {
                 Some(Ok(Ok(Some(scrub)))) => return Some((id, scrub)),
                 Some(Ok(Err(error))) if error.lacks_descriptors() => {
                     // The next step tries again.
@@ -134,14 +134,15 @@ impl Storage {
 
     /// The number of quarantined offset ranges and failed logs.
     pub fn damage_count(&self) -> usize {
-        let of = |(_, replica): &(ReplicaKey, Arc<Replica>)| replica.look(|log| log.quarantined().len()).unwrap_or(1);
+        let of =
+            |(_, replica): &(ReplicaKey, Arc<Replica>)| replica.with_log(|log| log.quarantined().len()).unwrap_or(1);
         self.replicas().iter().map(of).sum()
     }
 
-    fn set_aside_stretch(&self, id: ReplicaId, bad: &CorruptRange) {
+    fn quarantine_range(&self, id: ReplicaId, bad: &CorruptRange) {
         let replica = self.list().by_id.get(&id).map(|entry| entry.replica.clone());
         if let Some(replica) = replica {
-            replica.set_aside_stretch(bad);
+            replica.quarantine_range(bad);
         }
     }
 }
@@ -150,9 +151,9 @@ impl Replica {
     /// Scrubs one suspect sealed segment immediately.
     pub(in crate::raft) fn scrub_segment(&self, segment: i64) {
         let mut mark = Some(ScrubMark::start(segment));
-        while let Some(Ok(Ok(Some(scrub)))) = mark.take().map(|mark| self.look(|log| log.scrub(mark))) {
+        while let Some(Ok(Ok(Some(scrub)))) = mark.take().map(|mark| self.with_log(|log| log.scrub(mark))) {
             let Ok(scrubbed) = scrub.read_on(STEP_BYTES) else { return };
-            scrubbed.bad.iter().for_each(|bad| self.set_aside_stretch(bad));
+            scrubbed.bad.iter().for_each(|bad| self.quarantine_range(bad));
             mark = scrubbed.rest;
         }
     }
@@ -161,7 +162,7 @@ impl Replica {
     pub(in crate::raft) fn scrub_sealed(self: Arc<Self>) -> oneshot::Receiver<()> {
         let (sender, searched) = oneshot::channel();
         let search = move || {
-            let sealed = self.look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
+            let sealed = self.with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap_or_default();
             sealed.into_iter().for_each(|(segment, _)| self.scrub_segment(segment));
             // The receiver may have been dropped.
             let _ = sender.send(());
@@ -171,8 +172,8 @@ impl Replica {
         searched
     }
 
-    fn set_aside_stretch(&self, bad: &CorruptRange) {
-        let Ok(log) = self.look(|log| log.dir().display().to_string()) else { return };
+    fn quarantine_range(&self, bad: &CorruptRange) {
+        let Ok(log) = self.with_log(|log| log.dir().display().to_string()) else { return };
         let (segment, (from, to)) = (bad.segment, bad.offsets);
         if self.set_aside(bad) {
             tracing::error!(
@@ -183,7 +184,7 @@ impl Replica {
                 "found corruption in a sealed segment: reads of these offsets are refused"
             );
             // A checkpoint persists the quarantine.
-            self.shared.scheduler.ask();
+            self.shared.scheduler.request();
         } else if from == to {
             tracing::error!(
                 log,
@@ -201,16 +202,16 @@ impl Replica {
     pub fn suspect(&self, suspect: Suspect<'_>) -> bool {
         let mut held = self.write();
         let State::Open(log) = &mut held.state else { return false };
-        let Some((from, to)) = log.set_aside_at(suspect) else { return false };
+        let Some((from, to)) = log.quarantine_at(suspect) else { return false };
         let log = log.dir().display();
         tracing::error!(%log, from, to, "a segment is unreadable or corrupt: reads of these offsets are refused");
         // A checkpoint persists the quarantine.
-        self.shared.scheduler.ask();
+        self.shared.scheduler.request();
         true
     }
 
     /// Whether `file` is an open segment of this replica.
     pub fn reads_from(&self, file: &SharedFile) -> bool {
-        self.look(|log| log.reads_from(file)).unwrap_or(false)
+        self.with_log(|log| log.reads_from(file)).unwrap_or(false)
     }
 }

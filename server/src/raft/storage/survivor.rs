@@ -122,7 +122,7 @@ fn remains(entry: &Entry) -> ReplicaSummary {
     let node = replica.node();
     let known = kept.and_then(|kept| kept.committed).map_or(0, |(_, _, offset)| offset);
     let (high_watermark, voters) = (replica.high_watermark().max(known), consensus::voters(replica));
-    let look = replica.look(|log| {
+    let summary = replica.with_log(|log| {
         let last = log.next_index().checked_sub(1).map(|index| (log.last_leader_epoch(), index));
         ReplicaSummary {
             node,
@@ -137,7 +137,7 @@ fn remains(entry: &Entry) -> ReplicaSummary {
             failure: None,
         }
     });
-    look.unwrap_or_else(|failure| {
+    summary.unwrap_or_else(|failure| {
         let (epoch, failure) = (replica.leader_epoch(), Some(failure.to_string()));
         ReplicaSummary { node, high_watermark: known, epoch, failure, ..ReplicaSummary::default() }
     })

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::{
     journal::JournalConfig,
-    log::{LogConfig, ProducerTerms, ReadError},
+    log::{LogConfig, ProducerConditions, ReadError},
     os::{
         disk::{
             Disk, OpenMode, SharedDisk,
@@ -87,11 +87,11 @@ fn append(replica: &Arc<Replica>, round: i64) -> Result<BatchPosition, ReplicaEr
 
 /// The round numbers of the log's batches. Also checks that each batch is unchanged.
 fn rounds(replica: &Replica) -> Vec<i64> {
-    let end = replica.look(|log| log.log_end_offset()).unwrap();
-    let mut offset = replica.look(|log| log.log_start_offset()).unwrap();
+    let end = replica.with_log(|log| log.log_end_offset()).unwrap();
+    let mut offset = replica.with_log(|log| log.log_start_offset()).unwrap();
     let mut rounds = Vec::new();
     while offset < end {
-        let read = replica.look(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
+        let read = replica.with_log(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
         let mut bytes = Vec::new();
         for slice in &read.slices {
             let mut piece = vec![0; slice.len];
@@ -115,14 +115,14 @@ impl Replica {
         header: &BatchHeader,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
-        self.append_under(batch, header, &ProducerTerms::default(), now_ms)
+        self.append_under(batch, header, &ProducerConditions::default(), now_ms)
     }
 }
 
 #[derive(Debug, Default)]
-struct Heard(AtomicI64);
+struct RecordingListener(AtomicI64);
 
-impl CommitListener for Heard {
+impl CommitListener for RecordingListener {
     fn on_commit(&self, high_watermark: i64, _: VisibleData) {
         self.0.fetch_max(high_watermark, Ordering::SeqCst);
     }
@@ -132,7 +132,7 @@ impl CommitListener for Heard {
 
 /// Appends and checkpoints until the disk fails. Returns how much was committed and how much was written.
 fn run(disk: &SimDisk) -> (i64, i64) {
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(RecordingListener::default());
     let Ok(storage) = open(disk) else { return (0, 0) };
     let Ok(replica) = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo) else { return (0, 0) };
     replica.listen(heard.clone());
@@ -201,7 +201,7 @@ fn the_epoch_rises_at_every_start_and_offsets_continue() {
     let storage = open(&disk).unwrap();
     let replica = only_replica(&storage);
     let ends: Vec<_> =
-        epochs.iter().map(|epoch| replica.look(|log| log.end_offset_for_epoch(*epoch)).unwrap()).collect();
+        epochs.iter().map(|epoch| replica.with_log(|log| log.end_offset_for_epoch(*epoch)).unwrap()).collect();
     assert_eq!(ends, (0..4).map(|i| Some((epochs[i], 3 * (i as i64 + 1)))).collect::<Vec<_>>());
     assert_eq!(rounds(&replica), [0, 1, 2, 3]);
 }
@@ -266,10 +266,10 @@ fn a_corrupt_checkpoint_cuts_no_log_that_bypassed_the_journal() {
     (4..20).for_each(|round| assert!(append(&replica, round).is_ok()));
     replica.flush().unwrap();
     for name in ["journal/checkpoint-a", "journal/checkpoint-b"] {
-        let rotten = disk.process_killed();
-        rotten.corrupt(&Path::new(DIR).join(name), 50, 1);
+        let corrupted = disk.process_killed();
+        corrupted.corrupt(&Path::new(DIR).join(name), 50, 1);
         for _ in 0..2 {
-            assert_eq!(rounds(&only_replica(&open(&rotten).unwrap())), (0..20).collect::<Vec<_>>(), "{name}");
+            assert_eq!(rounds(&only_replica(&open(&corrupted).unwrap())), (0..20).collect::<Vec<_>>(), "{name}");
         }
     }
 }
@@ -281,7 +281,7 @@ fn a_volatile_replica_is_bounded_and_leaves_nothing() {
     let config = LogConfig { retention_bytes: 5000, ..log_config() };
     let replica = storage.create_volatile_replica(KEY, config).unwrap();
     (0..200).for_each(|round| assert!(append(&replica, round).is_ok()));
-    assert!(replica.look(|log| log.size_bytes()).unwrap() < 8000);
+    assert!(replica.with_log(|log| log.size_bytes()).unwrap() < 8000);
     assert_eq!(rounds(&replica).last(), Some(&199));
     assert!(open(&disk.process_killed()).unwrap().replicas().is_empty());
 }
@@ -291,7 +291,7 @@ fn a_failed_sync_ends_the_broker_and_nothing_is_acknowledged() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(RecordingListener::default());
     replica.listen(heard.clone());
     append(&replica, 0).unwrap();
     storage.sync().unwrap();
@@ -333,7 +333,7 @@ fn the_log_start_stays_if_the_full_journal_rejects_the_change() {
     disk.limit_free_space(Some(0));
     let refused =
         (1..180).find_map(|start| replica.move_log_start(start).err().map(|_| start)).expect("the file is full");
-    assert_eq!(replica.look(|log| log.log_start_offset()).unwrap(), refused - 1);
+    assert_eq!(replica.with_log(|log| log.log_start_offset()).unwrap(), refused - 1);
     assert!(futures_util::FutureExt::now_or_never(storage.failed()).is_none(), "a full disk is not fatal");
     disk.limit_free_space(None);
     assert_eq!(replica.move_log_start(180).unwrap().0, 180);
@@ -356,11 +356,11 @@ fn a_damaged_log_is_refused_alone_and_a_damaged_journal_is_repaired_from_segment
     let of = |storage: &Storage, partition| {
         storage.replicas().into_iter().find(|(key, _)| key.1 == partition).map(|(_, replica)| replica).unwrap()
     };
-    assert!(matches!(of(&storage, 0).look(|_| ()), Err(ReplicaError::Storage(what)) if what.contains("segment")));
+    assert!(matches!(of(&storage, 0).with_log(|_| ()), Err(ReplicaError::Storage(what)) if what.contains("segment")));
     assert_eq!(rounds(&of(&storage, 1)).len(), 12);
     assert!(broken.exists(&other_dir));
     storage.checkpoint().unwrap();
-    assert!(of(&open(&broken.process_killed()).unwrap(), 0).look(|_| ()).is_err(), "still known, still refused");
+    assert!(of(&open(&broken.process_killed()).unwrap(), 0).with_log(|_| ()).is_err(), "still known, still refused");
 }
 
 #[test]
@@ -375,10 +375,10 @@ fn corruption_in_the_journal_is_repaired_from_the_segments() {
     let journal = Path::new(DIR).join("journal");
     for entry in disk.read_dir(&journal).unwrap() {
         for place in (600..entry.len as usize).step_by(311) {
-            let rotten = disk.process_killed();
-            rotten.corrupt(&journal.join(&entry.name), place, 0x40);
+            let corrupted = disk.process_killed();
+            corrupted.corrupt(&journal.join(&entry.name), place, 0x40);
             for _ in 0..2 {
-                let storage = open(&rotten).unwrap();
+                let storage = open(&corrupted).unwrap();
                 let found = rounds(&only_replica(&storage));
                 // Corruption in the last synced records looks like a torn tail, because no later record shows that they
                 // were synced.
@@ -469,10 +469,10 @@ fn damage_inside_a_log_is_refused_where_it_is() {
         disk.read_dir(&Path::new(DIR).join("t-0")).unwrap().iter().find(|e| e.name.ends_with(".log")).unwrap().len;
     disk.corrupt(&path, len as usize - 20, 0x10);
     let replica = only_replica(&open(&disk.process_killed()).unwrap());
-    let read = replica.look(|log| log.read(35, 10, true, 36)).unwrap();
+    let read = replica.with_log(|log| log.read(35, 10, true, 36)).unwrap();
     assert!(matches!(read, Err(ReadError::Damaged { .. })));
-    assert!(replica.look(|log| log.read(0, 10, true, 36)).unwrap().is_ok());
-    assert_eq!(replica.look(|log| log.log_end_offset()).unwrap(), 36, "never truncated");
+    assert!(replica.with_log(|log| log.read(0, 10, true, 36)).unwrap().is_ok());
+    assert_eq!(replica.with_log(|log| log.log_end_offset()).unwrap(), 36, "never truncated");
 }
 
 #[test]

@@ -11,7 +11,8 @@ fn second(config: &TransportConfig, callee: &mut Node) -> (Node, Arc<Links>) {
     (second, links)
 }
 
-const DUPLICATE: Result<Bytes, CallError> = Err(CallError::NotAdmitted { broker_id: 2, why: NotAdmitted::DuplicateId });
+const DUPLICATE: Result<Bytes, CallError> =
+    Err(CallError::NotAdmitted { broker_id: 2, why: AdmissionError::DuplicateId });
 
 #[tokio::test(start_paused = true)]
 async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
@@ -24,7 +25,7 @@ async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
     assert_eq!(second.call(2, ECHO, b"").await, DUPLICATE);
     assert_eq!(*taken.borrow_and_update(), Some(IdTaken { reported_by: 2 }));
     // The other lane is rejected, too.
-    let bulk = second.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
+    let bulk = second.transport.call(2, Lane::Bulk, ECHO, vec![], TIMEOUT);
     assert_eq!(bulk.await, DUPLICATE);
     first.call(2, ECHO, b"").await.unwrap();
     assert_eq!((links.dialled(), *first.transport.id_taken().borrow()), (1, None));
@@ -35,7 +36,7 @@ async fn of_two_processes_with_one_id_the_one_that_is_connected_stays() {
 async fn the_connection_of_a_dead_process_is_replaced() {
     let (first, mut callee, links) = linked(&config());
     first.call(2, ECHO, b"").await.unwrap();
-    first.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE).await.unwrap();
+    first.transport.call(2, Lane::Bulk, ECHO, vec![], TIMEOUT).await.unwrap();
     // Simulate a power cut, after which nothing closes the connection.
     links.hold(true);
     let (second, _) = second(&config(), &mut callee);
@@ -74,7 +75,7 @@ async fn a_restarted_broker_is_admitted_at_once() {
 async fn a_new_connection_of_the_same_process_takes_the_place_of_the_old() {
     let (first, callee, links) = linked(&config());
     first.call(2, ECHO, b"").await.unwrap();
-    let silent = first.transport.call(2, Lane::Append, SILENCE, vec![], PATIENCE);
+    let silent = first.transport.call(2, Lane::Append, SILENCE, vec![], TIMEOUT);
     until(|| callee.script.held.load(Ordering::SeqCst) == 1).await;
     // The new connection arrives before the callee notices the cut.
     links.cut();
@@ -112,7 +113,7 @@ async fn the_number_of_connections_is_bounded() {
         if place < 3 {
             result.unwrap();
         } else {
-            assert_eq!(result, Err(CallError::NotAdmitted { broker_id: 2, why: NotAdmitted::Full }));
+            assert_eq!(result, Err(CallError::NotAdmitted { broker_id: 2, why: AdmissionError::Full }));
         }
     }
     assert_eq!(callee.closed("full"), 1);

@@ -9,7 +9,7 @@ use super::{
     frame::{Form, HEADER_BYTES, Header},
     *,
 };
-use crate::transport::hello::{Answer, Envelope, Hello};
+use crate::transport::hello::{Envelope, Hello, HelloResponse};
 
 /// A frame as bytes.
 pub(super) fn framed(form: Form, kind: u8, id: u64, body: &[u8]) -> Vec<u8> {
@@ -33,7 +33,7 @@ pub(super) fn hello(from: i32) -> Hello {
 pub(super) async fn admitted(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), from: i32) {
     stream.write_all(&hello(from).encode()).await.unwrap();
     let envelope = Envelope::read(stream).await.unwrap();
-    Answer::decode(&envelope).unwrap().validate(&envelope, &identity(from), 2).unwrap();
+    HelloResponse::decode(&envelope).unwrap().validate(&envelope, &identity(from), 2).unwrap();
 }
 
 /// The next frame's header and body.
@@ -88,7 +88,7 @@ async fn long_bodies_wait_for_one_shared_memory_budget() {
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_that_reads_no_responses_is_read_no_further_and_then_closed() {
-    let config = TransportConfig { answer_bytes_max: 1 << 20, ..config() };
+    let config = TransportConfig { response_bytes_max: 1 << 20, ..config() };
     let (node, connector) = broker_2(config).await;
     let mut stream = connector.connect().await.unwrap();
     admitted(&mut stream, 10).await;
@@ -128,7 +128,7 @@ async fn calls_in_flight_are_bounded_and_reading_resumes_when_one_ends() {
     writing.write_all(&(0..30).flat_map(|id| framed(Form::Call, GATED, id, &[])).collect::<Vec<u8>>()).await.unwrap();
     for ten in 1..=3 {
         let all_here = until(|| node.script.seen().len() == 10_000 + 10 * ten);
-        timeout(PATIENCE, all_here).await.expect("reading resumes");
+        timeout(TIMEOUT, all_here).await.expect("reading resumes");
         node.script.gate.notify_waiters();
     }
     let held: Vec<u8> = (0..50).flat_map(|id| framed(Form::Call, SILENCE, id, &[])).collect();
@@ -141,9 +141,9 @@ async fn calls_in_flight_are_bounded_and_reading_resumes_when_one_ends() {
 async fn slow_connections_are_closed() {
     let (node, connector) = broker_2(config()).await;
     // Send nothing, or half a handshake.
-    for said in [&[][..], &hello(10).encode()[..20]] {
+    for message in [&[][..], &hello(10).encode()[..20]] {
         let mut stream = connector.connect().await.unwrap();
-        stream.write_all(said).await.unwrap();
+        stream.write_all(message).await.unwrap();
         let since = tokio::time::Instant::now();
         assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 0);
         assert_eq!(since.elapsed().as_secs(), 5);

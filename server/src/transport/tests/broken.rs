@@ -10,15 +10,15 @@ use super::{
 };
 use crate::{
     os::network::Stream,
-    transport::hello::{Answer, Envelope},
+    transport::hello::{Envelope, HelloResponse},
 };
 
 fn echo(caller: &Node, lane: Lane) -> impl Future<Output = Result<Bytes, CallError>> + use<> {
-    caller.transport.call(2, lane, ECHO, vec![Bytes::from_static(b"x")], PATIENCE)
+    caller.transport.call(2, lane, ECHO, vec![Bytes::from_static(b"x")], TIMEOUT)
 }
 
 fn silent(caller: &Node, lane: Lane) -> impl Future<Output = Result<Bytes, CallError>> + use<> {
-    caller.transport.call(2, lane, SILENCE, vec![Bytes::from_static(b"x")], PATIENCE)
+    caller.transport.call(2, lane, SILENCE, vec![Bytes::from_static(b"x")], TIMEOUT)
 }
 
 /// Calls until one is answered.
@@ -120,7 +120,7 @@ async fn a_broker_that_takes_no_bytes_is_a_stall_and_its_queue_is_bounded() {
     let (caller, _callee, links) = linked(&config);
     caller.call(2, ECHO, b"opens it").await.unwrap();
     links.hold(true);
-    let big = || caller.transport.call(2, Lane::Append, ECHO, vec![vec![0; 1 << 20].into()], PATIENCE);
+    let big = || caller.transport.call(2, Lane::Append, ECHO, vec![vec![0; 1 << 20].into()], TIMEOUT);
     let waiting: Vec<_> = (0..9).map(|_| big()).collect();
     tokio::task::yield_now().await;
     assert_eq!(big().await, Err(CallError::QueueFull(2)), "at once, without waiting");
@@ -134,7 +134,7 @@ async fn a_broker_that_takes_no_bytes_is_a_stall_and_its_queue_is_bounded() {
     reached_again(&caller).await;
     // The number of empty calls is bounded, too.
     links.hold(true);
-    let none = || caller.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
+    let none = || caller.transport.call(2, Lane::Bulk, ECHO, vec![], TIMEOUT);
     let tiny: Vec<_> = (0..config.calls_max).map(|_| none()).collect();
     assert_eq!(none().await, Err(CallError::QueueFull(2)));
     drop(tiny);
@@ -144,7 +144,7 @@ async fn a_broker_that_takes_no_bytes_is_a_stall_and_its_queue_is_bounded() {
 async fn sent_and_answered_calls_release_their_exact_capacity() {
     let config = TransportConfig { calls_max: 8, queue_bytes_max: 4096, ..config() };
     let (caller, _callee, links) = linked(&config);
-    let call = |lane| caller.transport.call(2, lane, ECHO, vec![vec![0; 1000].into()], PATIENCE);
+    let call = |lane| caller.transport.call(2, lane, ECHO, vec![vec![0; 1000].into()], TIMEOUT);
     for _ in 0..50 {
         call(Lane::Append).await.unwrap();
     }
@@ -169,7 +169,7 @@ async fn a_long_response_on_a_slow_link_is_not_a_stall() {
     let body = vec![7; 2 << 20];
     let slow = async {
         let mut stream = accepted(&mut listener).await;
-        for piece in framed(Form::Answer, ECHO, 0, &body).chunks(128 << 10) {
+        for piece in framed(Form::Response, ECHO, 0, &body).chunks(128 << 10) {
             stream.write_all(piece).await.unwrap();
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -191,10 +191,10 @@ async fn a_long_call_on_a_slow_link_is_not_a_stall() {
     let slow = async {
         let mut stream = accepted(&mut listener).await;
         tokio::time::sleep(Duration::from_secs(6)).await;
-        stream.write_all(&framed(Form::Answer, ECHO, 0, b"late")).await.unwrap();
+        stream.write_all(&framed(Form::Response, ECHO, 0, b"late")).await.unwrap();
         stream
     };
-    let long = caller.transport.call(2, Lane::Append, ECHO, vec![vec![0; 1 << 20].into()], PATIENCE);
+    let long = caller.transport.call(2, Lane::Append, ECHO, vec![vec![0; 1 << 20].into()], TIMEOUT);
     let (result, _stream) = tokio::join!(long, slow);
     assert_eq!(result.unwrap(), &b"late"[..]);
 }
@@ -203,7 +203,7 @@ async fn a_long_call_on_a_slow_link_is_not_a_stall() {
 async fn accepted(listener: &mut Listener) -> Stream {
     let (mut stream, _) = listener.accept().await.unwrap();
     Envelope::read(&mut stream).await.unwrap();
-    stream.write_all(&Answer::new(&identity(2), None).encode()).await.unwrap();
+    stream.write_all(&HelloResponse::new(&identity(2), None).encode()).await.unwrap();
     next(&mut stream).await.unwrap();
     stream
 }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     os::{budget::Budget, checksum},
-    transport::hello::{Answer, Envelope, Hello},
+    transport::hello::{Envelope, Hello, HelloResponse},
 };
 
 /// The content of a frame.
@@ -23,12 +23,12 @@ const BODY_BYTES_MAX: usize = 200_000;
 const BUDGET_BYTES: usize = 1 << 20;
 
 /// A stream that returns its bytes in pieces of the given lengths.
-struct Pieces<'a> {
+struct ChunkedStream<'a> {
     bytes: &'a [u8],
     lens: std::iter::Cycle<std::slice::Iter<'a, usize>>,
 }
 
-impl AsyncRead for Pieces<'_> {
+impl AsyncRead for ChunkedStream<'_> {
     fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let len = (*self.lens.next().unwrap()).min(self.bytes.len()).min(buf.remaining());
         let (piece, rest) = self.bytes.split_at(len);
@@ -42,7 +42,7 @@ impl AsyncRead for Pieces<'_> {
 fn read_all(bytes: &[u8], lens: &[usize]) -> (Vec<Sent>, Result<(), Close>) {
     let budget = Budget::new(BUDGET_BYTES);
     let mut reader = FrameReader::new(budget.clone(), BODY_BYTES_MAX);
-    let mut stream = Pieces { bytes, lens: lens.iter().cycle() };
+    let mut stream = ChunkedStream { bytes, lens: lens.iter().cycle() };
     let mut frames = Vec::new();
     let end = loop {
         let next = std::future::poll_fn(|cx| reader.poll_next(cx, &mut stream)).now_or_never().expect("never waits");
@@ -64,7 +64,7 @@ fn read_all(bytes: &[u8], lens: &[usize]) -> (Vec<Sent>, Result<(), Close>) {
 }
 
 fn form() -> impl Strategy<Value = Form> {
-    prop::sample::select(vec![Form::Call, Form::Answer, Form::Refusal, Form::Ping, Form::Pong])
+    prop::sample::select(vec![Form::Call, Form::Response, Form::Refusal, Form::Ping, Form::Pong])
 }
 
 fn some_frames() -> impl Strategy<Value = Vec<Sent>> {
@@ -128,21 +128,21 @@ proptest! {
         let _ = read_all(&bytes, &lens);
         let mut first = hello(1).encode();
         first.splice(8.., bytes.iter().copied());
-        for said in [bytes, first] {
-            let mut stream = Pieces { bytes: &said, lens: lens.iter().cycle() };
+        for message in [bytes, first] {
+            let mut stream = ChunkedStream { bytes: &message, lens: lens.iter().cycle() };
             if let Ok(envelope) = Envelope::read(&mut stream).now_or_never().expect("never waits") {
-                let _ = (Hello::decode(&envelope), Answer::decode(&envelope));
+                let _ = (Hello::decode(&envelope), HelloResponse::decode(&envelope));
             }
         }
     }
 
     #[test]
     fn handshake_messages_round_trip(payload in prop::collection::vec(any::<u8>(), 0..500), lens in lens()) {
-        let mut said = hello(7);
-        said.cluster_id = String::from_utf8_lossy(&payload).chars().take(100).collect();
-        let bytes = said.encode();
-        let mut stream = Pieces { bytes: &bytes, lens: lens.iter().cycle() };
+        let mut message = hello(7);
+        message.cluster_id = String::from_utf8_lossy(&payload).chars().take(100).collect();
+        let bytes = message.encode();
+        let mut stream = ChunkedStream { bytes: &bytes, lens: lens.iter().cycle() };
         let envelope = Envelope::read(&mut stream).now_or_never().expect("never waits").unwrap();
-        prop_assert_eq!(Hello::decode(&envelope).unwrap(), said);
+        prop_assert_eq!(Hello::decode(&envelope).unwrap(), message);
     }
 }

@@ -25,7 +25,7 @@ async fn thousands_of_calls_arrive_in_order_and_match_their_responses() {
                 .map(|n| {
                     let body = numbered(maker * 10_000 + n);
                     // The order is fixed here, before any future is polled.
-                    (body.concat(), caller.transport.call(2, Lane::Append, LATE, body, PATIENCE))
+                    (body.concat(), caller.transport.call(2, Lane::Append, LATE, body, TIMEOUT))
                 })
                 .collect();
             for (body, call) in calls.into_iter().rev() {
@@ -54,13 +54,13 @@ async fn thousands_of_calls_arrive_in_order_and_match_their_responses() {
 #[tokio::test(start_paused = true)]
 async fn a_response_does_not_wait_for_those_before_it() {
     let (caller, callee, _links) = linked(&config());
-    let silent = caller.transport.call(2, Lane::Append, SILENCE, vec![], PATIENCE);
+    let silent = caller.transport.call(2, Lane::Append, SILENCE, vec![], TIMEOUT);
     for n in 0..3_u8 {
-        let echoed = caller.transport.call(2, Lane::Append, ECHO, vec![vec![n].into()], PATIENCE);
+        let echoed = caller.transport.call(2, Lane::Append, ECHO, vec![vec![n].into()], TIMEOUT);
         assert_eq!(echoed.await.unwrap(), vec![n]);
     }
     // Lanes do not block each other.
-    let bulk = caller.transport.call(2, Lane::Bulk, ECHO, vec![], PATIENCE);
+    let bulk = caller.transport.call(2, Lane::Bulk, ECHO, vec![], TIMEOUT);
     assert_eq!(bulk.await.unwrap(), "");
     assert_eq!(callee.metric("tidemark_peer_connections{made_by=\"peer\"}"), 2);
     drop(silent);
@@ -72,7 +72,7 @@ async fn calls_that_wait_leave_in_one_write() {
     caller.call(2, ECHO, b"opens it").await.unwrap();
     let before = links.control.writes.load(Ordering::SeqCst);
     let calls: Vec<_> = (0..1000)
-        .map(|_| caller.transport.call(2, Lane::Append, ECHO, vec![Bytes::from_static(b"beat")], PATIENCE))
+        .map(|_| caller.transport.call(2, Lane::Append, ECHO, vec![Bytes::from_static(b"beat")], TIMEOUT))
         .collect();
     for call in calls {
         assert_eq!(call.await.unwrap(), "beat");
@@ -88,7 +88,7 @@ async fn a_cancelled_call_is_not_sent() {
     let (caller, callee, links) = linked(&config());
     links.hold(true);
     let mut calls: Vec<_> = (0..10_u8)
-        .map(|n| Box::pin(caller.transport.call(2, Lane::Append, ECHO, vec![vec![n].into()], PATIENCE)))
+        .map(|n| Box::pin(caller.transport.call(2, Lane::Append, ECHO, vec![vec![n].into()], TIMEOUT)))
         .collect();
     calls.retain_mut(|call| futures_util::FutureExt::now_or_never(call).is_none());
     for place in [8, 5, 0] {

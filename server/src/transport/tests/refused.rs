@@ -16,7 +16,7 @@ use crate::{
     os::checksum,
     transport::{
         close::Close,
-        hello::{Answer, Envelope, Hello},
+        hello::{Envelope, Hello, HelloResponse},
     },
 };
 
@@ -25,24 +25,30 @@ enum Outcome {
     /// The connection closes without a response.
     Closed,
     /// The handshake is rejected with this reason.
-    Heard(NotAdmitted),
+    Rejected(AdmissionError),
     /// This many calls are served.
     Answered(usize),
 }
 
-use Outcome::{Answered, Closed, Heard};
+use Outcome::{Answered, Closed, Rejected};
 
 struct Row {
     name: &'static str,
     /// Whether a valid handshake precedes the bytes.
-    greeted: bool,
+    handshake_done: bool,
     bytes: Vec<u8>,
     outcome: Outcome,
     reason: &'static str,
 }
 
-fn row(name: &'static str, greeted: bool, bytes: impl Into<Vec<u8>>, outcome: Outcome, reason: &'static str) -> Row {
-    Row { name, greeted, bytes: bytes.into(), outcome, reason }
+fn row(
+    name: &'static str,
+    handshake_done: bool,
+    bytes: impl Into<Vec<u8>>,
+    outcome: Outcome,
+    reason: &'static str,
+) -> Row {
+    Row { name, handshake_done, bytes: bytes.into(), outcome, reason }
 }
 
 /// Edits bytes and recomputes the checksum that follows them.
@@ -68,22 +74,22 @@ fn hello_rows() -> Vec<Row> {
         bytes[at] ^= 1;
         bytes
     };
-    let other_cluster = NotAdmitted::Cluster { theirs: CLUSTER.to_owned() };
-    let version = || Heard(NotAdmitted::Version { oldest: 1, newest: 1 });
-    let target = || Heard(NotAdmitted::Target { actual: 2 });
+    let other_cluster = AdmissionError::Cluster { theirs: CLUSTER.to_owned() };
+    let version = || Rejected(AdmissionError::Version { oldest: 1, newest: 1 });
+    let target = || Rejected(AdmissionError::Target { actual: 2 });
     vec![
         row(
             "R2 other cluster",
             false,
             with(&|hello| hello.cluster_id = "other".into()),
-            Heard(other_cluster),
+            Rejected(other_cluster),
             "cluster",
         ),
         row("R2 newer protocol", false, forged(good.clone(), &[(4, &[2, 9])], end), version(), "version"),
         row("R2 older protocol", false, forged(good.clone(), &[(4, &[0, 0])], end), version(), "version"),
         row("R3 somebody else's address", false, with(&|hello| hello.to = 3), target(), "target"),
         row("R3 no such broker", false, with(&|hello| hello.to = -1), target(), "target"),
-        row("own id", false, with(&|hello| hello.from = 2), Heard(NotAdmitted::DuplicateId), "duplicate_id"),
+        row("own id", false, with(&|hello| hello.from = 2), Rejected(AdmissionError::DuplicateId), "duplicate_id"),
         row("bad checksum", false, flipped(end - 1), Closed, "hello"),
         row("bad word", false, flipped(20), Closed, "hello"),
         row("no such lane", false, forged(good.clone(), &[(8, &[7])], end), Closed, "hello"),
@@ -127,7 +133,7 @@ fn frame_rows() -> Vec<Row> {
         row("R4 body of the next frame", true, header(&[(0, &4_u32.to_be_bytes())]), Closed, "body_checksum"),
         row("R4 zeros", true, vec![0; 100], Closed, "header_checksum"),
         row("R4 a second hello", true, hello(10).encode(), Closed, "header_checksum"),
-        row("a response sent to the server", true, framed(Form::Answer, ECHO, 1, b"x"), Closed, "form"),
+        row("a response sent to the server", true, framed(Form::Response, ECHO, 1, b"x"), Closed, "form"),
         row("a ping sent to the server", true, framed(Form::Ping, 0, 1, b""), Closed, "form"),
         row("an unsolicited pong", true, [framed(Form::Pong, 0, 0, b""), call.clone()].concat(), Answered(1), ""),
         row("R8 duplicate, replayed, older id", true, twice, Answered(4), ""),
@@ -147,21 +153,21 @@ fn enveloped(payload: &[u8]) -> Vec<u8> {
 #[allow(clippy::disallowed_methods, reason = "the test uses a raw socket")]
 async fn attack(row: &Row, port: u16) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-    if row.greeted {
+    if row.handshake_done {
         admitted(&mut stream, 10).await;
     }
     // The broker may close before all bytes are sent.
     let _ = stream.write_all(&row.bytes).await;
     match &row.outcome {
-        Answered(answers) => {
-            for _ in 0..*answers {
-                assert_eq!(next(&mut stream).await.unwrap().0.form, Form::Answer);
+        Answered(responses) => {
+            for _ in 0..*responses {
+                assert_eq!(next(&mut stream).await.unwrap().0.form, Form::Response);
             }
             return;
         }
-        Heard(why) => {
+        Rejected(why) => {
             let envelope = Envelope::read(&mut stream).await.unwrap();
-            let result = Answer::decode(&envelope).unwrap().validate(
+            let result = HelloResponse::decode(&envelope).unwrap().validate(
                 &envelope,
                 &Identity { cluster_id: us(row), ..identity(10) },
                 2,
@@ -196,10 +202,10 @@ async fn each_invalid_input_affects_only_its_connection() {
     bystander.call(2, ECHO, b"before").await.unwrap();
     for row in hello_rows().iter().chain(&frame_rows()) {
         let (name, before) = (row.name, node.closed(row.reason));
-        timeout(PATIENCE, attack(row, port)).await.unwrap_or_else(|_| panic!("{name}: the connection stays open"));
+        timeout(TIMEOUT, attack(row, port)).await.unwrap_or_else(|_| panic!("{name}: the connection stays open"));
         if !row.reason.is_empty() {
             let counted = until(|| node.closed(row.reason) == before + 1);
-            timeout(PATIENCE, counted).await.unwrap_or_else(|_| panic!("{name}: {}", node.registry.render()));
+            timeout(TIMEOUT, counted).await.unwrap_or_else(|_| panic!("{name}: {}", node.registry.render()));
         }
         assert_eq!(bystander.call(2, ECHO, b"on").await.unwrap(), "on", "{name}");
     }
@@ -211,23 +217,23 @@ async fn each_invalid_input_affects_only_its_connection() {
 /// A broker that breaks the rules when it answers.
 #[tokio::test(start_paused = true)]
 async fn an_invalid_response_closes_the_connection() {
-    let answers: Vec<(&str, Vec<u8>)> = vec![
-        ("strange_answer", framed(Form::Answer, ECHO, 1, b"to nothing")),
-        ("strange_answer", [framed(Form::Answer, ECHO, 0, b"x"), framed(Form::Answer, ECHO, 0, b"again")].concat()),
+    let responses: Vec<(&str, Vec<u8>)> = vec![
+        ("strange_answer", framed(Form::Response, ECHO, 1, b"to nothing")),
+        ("strange_answer", [framed(Form::Response, ECHO, 0, b"x"), framed(Form::Response, ECHO, 0, b"again")].concat()),
         ("strange_answer", framed(Form::Refusal, ECHO, u64::MAX, b"to nothing")),
         ("form", framed(Form::Call, ECHO, 0, b"a call")),
         ("form", framed(Form::Pong, ECHO, 0, b"")),
         ("body_checksum", {
-            let mut bytes = framed(Form::Answer, ECHO, 0, b"x");
+            let mut bytes = framed(Form::Response, ECHO, 0, b"x");
             bytes[HEADER_BYTES] = b'y';
             bytes
         }),
         ("too_long", {
-            let header = Header { body_len: 64 << 20, kind: 0, form: Form::Answer, id: 0, body_crc: 0 };
+            let header = Header { body_len: 64 << 20, kind: 0, form: Form::Response, id: 0, body_crc: 0 };
             header.encode().to_vec()
         }),
     ];
-    for (reason, bytes) in answers {
+    for (reason, bytes) in responses {
         let links = Arc::new(Links::default());
         let mut listener = links.listen(2);
         let caller = Node::new(1, config(), links);
@@ -235,7 +241,7 @@ async fn an_invalid_response_closes_the_connection() {
         let lie = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             Envelope::read(&mut stream).await.unwrap();
-            stream.write_all(&Answer::new(&identity(2), None).encode()).await.unwrap();
+            stream.write_all(&HelloResponse::new(&identity(2), None).encode()).await.unwrap();
             next(&mut stream).await.unwrap();
             stream.write_all(&bytes).await.unwrap();
             let mut rest = Vec::new();
@@ -257,10 +263,10 @@ async fn the_responding_broker_must_have_the_expected_id() {
     let admit = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         Envelope::read(&mut stream).await.unwrap();
-        stream.write_all(&Answer::new(&identity(3), None).encode()).await.unwrap();
+        stream.write_all(&HelloResponse::new(&identity(3), None).encode()).await.unwrap();
     };
     let (result, ()) = tokio::join!(caller.call(2, ECHO, b""), admit);
-    assert_eq!(result, Err(CallError::NotAdmitted { broker_id: 2, why: NotAdmitted::Target { actual: 3 } }));
+    assert_eq!(result, Err(CallError::NotAdmitted { broker_id: 2, why: AdmissionError::Target { actual: 3 } }));
 }
 
 /// Each rejection reaches the caller as a typed error.
@@ -269,11 +275,11 @@ async fn a_rejected_caller_receives_the_reason() {
     let links = Arc::new(Links::default());
     let mut node = Node::new(2, config(), Arc::new(TcpDialer));
     node.serve(links.listen(2));
-    let strangers = [
-        (Identity { cluster_id: "other".into(), ..identity(1) }, 2, NotAdmitted::Cluster { theirs: CLUSTER.into() }),
-        (identity(1), 3, NotAdmitted::Target { actual: 2 }),
+    let invalid_callers = [
+        (Identity { cluster_id: "other".into(), ..identity(1) }, 2, AdmissionError::Cluster { theirs: CLUSTER.into() }),
+        (identity(1), 3, AdmissionError::Target { actual: 2 }),
     ];
-    for (identity, to, why) in strangers {
+    for (identity, to, why) in invalid_callers {
         let caller = Node::with(identity, config(), links.clone());
         caller.transport.set_peer(to, "two", 2);
         assert_eq!(caller.call(to, ECHO, b"").await, Err(CallError::NotAdmitted { broker_id: to, why }));
@@ -290,7 +296,7 @@ async fn a_broker_without_a_cluster_id_is_not_a_cluster_mismatch() {
     early.serve(links.listen(2));
     let caller = Node::new(1, config(), links);
     caller.transport.set_peer(2, "two", 2);
-    let why = NotAdmitted::NoCluster;
+    let why = AdmissionError::NoCluster;
     assert_eq!(caller.call(2, ECHO, b"").await, Err(CallError::NotAdmitted { broker_id: 2, why: why.clone() }));
     assert!(!Close::NotAdmitted { broker_id: 1, why }.is_notable());
 }
@@ -303,12 +309,12 @@ async fn a_caller_is_marked_as_unjoined_until_it_joins() {
     node.serve(links.listen(2));
     let caller = Node::with(Identity { cluster_id: String::new(), ..identity(1) }, config(), links.clone());
     caller.transport.set_peer(2, "two", 2);
-    assert_eq!(caller.call(2, STRANGER, b"").await, Ok(Bytes::from_static(&[1])));
+    assert_eq!(caller.call(2, UNJOINED, b"").await, Ok(Bytes::from_static(&[1])));
     caller.transport.join_cluster(CLUSTER);
-    assert_eq!(caller.call(2, STRANGER, b"").await, Ok(Bytes::from_static(&[0])));
+    assert_eq!(caller.call(2, UNJOINED, b"").await, Ok(Bytes::from_static(&[0])));
     let late = Node::with(Identity { cluster_id: String::new(), ..identity(3) }, config(), links);
     late.transport.set_peer(2, "two", 2);
     late.transport.join_cluster("other");
-    let refused = CallError::NotAdmitted { broker_id: 2, why: NotAdmitted::Cluster { theirs: CLUSTER.into() } };
-    assert_eq!(late.call(2, STRANGER, b"").await, Err(refused));
+    let refused = CallError::NotAdmitted { broker_id: 2, why: AdmissionError::Cluster { theirs: CLUSTER.into() } };
+    assert_eq!(late.call(2, UNJOINED, b"").await, Err(refused));
 }

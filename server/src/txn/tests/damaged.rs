@@ -10,7 +10,7 @@ const A: &[u8] = &[0, 0, 0, 1, b'a'];
 /// A value of version 0, up to its state: producer 1, epoch 0, a timeout of 1 ms.
 const HEAD: [u8; 16] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1];
 
-/// What is wrong, key, what follows [`HEAD`] in the value; `None`: a tombstone.
+/// A description, a key, and the bytes after [`HEAD`] in the value. `None` is a tombstone.
 type Damaged = (&'static str, &'static [u8], Option<&'static [u8]>);
 
 const RECORDS: &[Damaged] = &[

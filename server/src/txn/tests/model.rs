@@ -11,8 +11,8 @@ const PARTITION: (&str, i32) = ("t", 0);
 
 #[derive(Debug, Clone, Copy)]
 enum Op {
-    /// A producer initialises, passing its previous id and epoch if `goes_on` is set.
-    Init { producer: usize, goes_on: bool },
+    /// A producer initialises, passing its previous id and epoch if `continues` is set.
+    Init { producer: usize, continues: bool },
     /// A producer writes one value in its transaction.
     Write { producer: usize },
     /// A producer ends its transaction. The response may be lost.
@@ -26,7 +26,7 @@ enum Op {
 fn op() -> impl Strategy<Value = Op> {
     let producer = 0..3_usize;
     prop_oneof![
-        2 => (producer.clone(), any::<bool>()).prop_map(|(producer, goes_on)| Op::Init { producer, goes_on }),
+        2 => (producer.clone(), any::<bool>()).prop_map(|(producer, continues)| Op::Init { producer, continues }),
         6 => producer.clone().prop_map(|producer| Op::Write { producer }),
         4 => (producer, any::<bool>(), any::<bool>())
             .prop_map(|(producer, commit, is_lost)| Op::End { producer, commit, is_lost }),
@@ -118,8 +118,8 @@ impl World {
         Ok(next)
     }
 
-    fn init(&mut self, at: usize, goes_on: bool) {
-        let former = self.producers[at].identity.filter(|_| goes_on);
+    fn init(&mut self, at: usize, continues: bool) {
+        let former = self.producers[at].identity.filter(|_| continues);
         let request = InitProducerId { transactional_id: "x".into(), timeout_ms: 1000, former };
         let (level, now_ms) = (self.level, self.now_ms);
         let next = self.become_of(|transaction, id| transaction.init(&request, id, level, now_ms));
@@ -215,7 +215,7 @@ impl World {
     fn step(&mut self, op: Op) {
         self.now_ms += 1;
         match op {
-            Op::Init { producer, goes_on } => self.init(producer, goes_on),
+            Op::Init { producer, continues } => self.init(producer, continues),
             Op::Write { producer } => self.write(producer),
             Op::End { producer, commit, is_lost } => self.end(producer, commit, is_lost),
             Op::TimeOut => {
@@ -230,12 +230,12 @@ impl World {
 
     fn check(&self) {
         for (values, commit) in &self.acknowledged {
-            let (there, elsewhere) = match commit {
+            let (existing, elsewhere) = match commit {
                 true => (&self.partition.committed, &self.partition.aborted),
                 false => (&self.partition.aborted, &self.partition.committed),
             };
             assert!(
-                values.iter().all(|value| there.contains(value) && !elsewhere.contains(value)),
+                values.iter().all(|value| existing.contains(value) && !elsewhere.contains(value)),
                 "{values:?} {commit}"
             );
         }

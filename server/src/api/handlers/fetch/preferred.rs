@@ -15,18 +15,18 @@ pub(super) fn preferred(
     rack: &str,
     fetch_offset: i64,
 ) -> Option<i32> {
-    let lives_there = |id: i32| image.broker(id).is_some_and(|known| known.rack.as_deref() == Some(rack));
-    if lives_there(broker.node_id) {
+    let is_in_rack = |id: i32| image.broker(id).is_some_and(|known| known.rack.as_deref() == Some(rack));
+    if is_in_rack(broker.node_id) {
         return None;
     }
     let ids = info.replicas.iter().map(|replica| replica.broker_id);
-    let near: Vec<i32> = ids.filter(|id| lives_there(*id) && image.is_available(*id)).collect();
+    let near: Vec<i32> = ids.filter(|id| is_in_rack(*id) && image.is_available(*id)).collect();
     if near.is_empty() || fetch_offset < partition.log_start_offset() {
         return None;
     }
     let has_it = |one: &Follower| one.in_sync && one.log_end_offset >= Some(fetch_offset);
-    let there = partition.followers().into_iter().filter(|one| near.contains(&one.broker_id) && has_it(one));
+    let existing = partition.followers().into_iter().filter(|one| near.contains(&one.broker_id) && has_it(one));
     // Prefer the longest log, and then the replica that caught up most recently.
-    let best = there.max_by_key(|one| (one.log_end_offset, one.caught_up_ms.map(std::cmp::Reverse), one.broker_id));
+    let best = existing.max_by_key(|one| (one.log_end_offset, one.caught_up_ms.map(std::cmp::Reverse), one.broker_id));
     best.map(|one| one.broker_id)
 }

@@ -114,7 +114,7 @@ impl Source {
 #[derive(Debug)]
 pub(super) struct Read {
     /// One for each wanted partition.
-    pub(super) answers: Vec<PartitionResult>,
+    pub(super) responses: Vec<PartitionResult>,
     /// The total size of the records.
     pub(super) bytes: usize,
     /// Whether the result has an error or redirection that the client must get without delay.
@@ -128,24 +128,24 @@ pub(super) fn read(
     wanted: &[RequestedPartition],
     sources: &[Source],
 ) -> Read {
-    let mut found = Read { answers: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
+    let mut found = Read { responses: Vec::with_capacity(wanted.len()), bytes: 0, ends_wait: false };
     let mut remaining = limits.max_bytes;
     for (wanted, source) in wanted.iter().zip(sources) {
-        let answer = match source {
+        let response = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
             Source::Refused(error) => Err(*error),
             Source::Here(partition) => read_partition(partition, limits, wanted, remaining, found.bytes == 0),
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
-        let answer = answer.unwrap_or_else(|error| {
+        let response = response.unwrap_or_else(|error| {
             found.ends_wait = true;
             with_leader(context, refused(wanted, error, None))
         });
-        found.ends_wait |= answer.diverging_epoch.is_some() || answer.preferred_replica.is_some();
-        found.bytes += answer.records.bytes;
+        found.ends_wait |= response.diverging_epoch.is_some() || response.preferred_replica.is_some();
+        found.bytes += response.records.bytes;
         // As in Kafka, a negative limit fails only the first partition.
-        remaining = remaining.saturating_sub(i32::try_from(answer.records.bytes).unwrap_or(i32::MAX)).max(0);
-        found.answers.push(answer);
+        remaining = remaining.saturating_sub(i32::try_from(response.records.bytes).unwrap_or(i32::MAX)).max(0);
+        found.responses.push(response);
     }
     found
 }
@@ -237,16 +237,17 @@ pub(super) fn refused(
     PartitionResult { error: Some(error), aborted, ..empty(wanted) }
 }
 
-fn with_leader(context: &RequestContext, answer: PartitionResult) -> PartitionResult {
-    let misled = matches!(answer.error, Some(ResponseError::NotLeaderOrFollower | ResponseError::FencedLeaderEpoch));
-    if context.version < NODE_ENDPOINTS_SINCE || !misled {
-        return answer;
+fn with_leader(context: &RequestContext, response: PartitionResult) -> PartitionResult {
+    let wrong_leader =
+        matches!(response.error, Some(ResponseError::NotLeaderOrFollower | ResponseError::FencedLeaderEpoch));
+    if context.version < NODE_ENDPOINTS_SINCE || !wrong_leader {
+        return response;
     }
     let image = context.broker.controller.image();
-    let topic = match &answer.topic {
+    let topic = match &response.topic {
         TopicKey::Name(name) => image.topic(name),
         TopicKey::Id(id) => image.topic_by_id(*id),
     };
-    let leader = leader_of(&context.broker, topic, answer.partition);
-    PartitionResult { leader: Some(leader), ..answer }
+    let leader = leader_of(&context.broker, topic, response.partition);
+    PartitionResult { leader: Some(leader), ..response }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::rig::{Rig, join, static_join};
 use crate::{
     group::{
-        classic::{Answer, Group, StoreId, Token},
+        classic::{DelayedResponse, Group, StoreId, Token},
         error::GroupError,
         message::{GroupState, JoinGroup},
     },
@@ -26,12 +26,12 @@ struct Client {
     generation: i32,
     leads: Option<Vec<String>>,
     waits: Option<Token>,
-    next: Next,
+    next: NextRequest,
 }
 
 /// The next request of a well-behaved client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Next {
+enum NextRequest {
     #[default]
     Join,
     Sync,
@@ -47,18 +47,18 @@ struct Model {
     answered: HashSet<Token>,
     /// Leader and protocol of each generation that was given out.
     generations: BTreeMap<i32, (String, Option<String>)>,
-    /// What the leader wrote for each generation, by record.
+    /// The generation and the leader's assignments of each pending write.
     written: HashMap<StoreId, (i32, HashMap<String, Bytes>)>,
     /// The committed assignments by generation. The first one applies.
     assigned: HashMap<i32, Vec<HashMap<String, Bytes>>>,
     /// Ids that were fenced.
     fenced: HashSet<String>,
-    seen: Seen,
+    seen: EventCounts,
 }
 
 /// Counts the events that occurred, to prove that the test exercised them.
 #[derive(Debug, Default, Clone, Copy)]
-struct Seen {
+struct EventCounts {
     assignments: usize,
     takeovers: usize,
     failed: usize,
@@ -85,12 +85,12 @@ impl Model {
             written: HashMap::new(),
             assigned: HashMap::new(),
             fenced: HashSet::new(),
-            seen: Seen::default(),
+            seen: EventCounts::default(),
         }
     }
 
-    fn join(&mut self, who: usize) {
-        let client = &self.clients[who];
+    fn join(&mut self, client_index: usize) {
+        let client = &self.clients[client_index];
         let names = [&["range", "rr"][..], &["rr", "range"], &["range"]][self.random.below(3) as usize];
         let protocols = names.iter().map(|name| ((*name).to_owned(), Bytes::from(vec![self.random.below(2) as u8])));
         let base = client.instance_id.as_deref().map_or_else(|| join(""), static_join);
@@ -103,24 +103,24 @@ impl Model {
         let before: HashSet<StoreId> = self.rig.stores.iter().map(|store| store.id).collect();
         let token = self.rig.send_join(request);
         self.note_written(&before);
-        self.waits(who, token);
+        self.waits(client_index, token);
     }
 
-    fn waits(&mut self, who: usize, token: Token) {
-        let client = &self.clients[who];
-        self.waiting.insert(token, (who, client.member_id.clone(), client.generation));
-        self.clients[who].waits = Some(token);
+    fn waits(&mut self, client_index: usize, token: Token) {
+        let client = &self.clients[client_index];
+        self.waiting.insert(token, (client_index, client.member_id.clone(), client.generation));
+        self.clients[client_index].waits = Some(token);
     }
 
-    fn sync(&mut self, who: usize) {
-        let client = self.clients[who].clone();
+    fn sync(&mut self, client_index: usize) {
+        let client = self.clients[client_index].clone();
         let names = ["a", "b", "c", "d"];
         let assigned: Vec<(&str, &'static str)> =
             client.leads.iter().flatten().map(String::as_str).zip(names).collect();
         let before: HashSet<StoreId> = self.rig.stores.iter().map(|store| store.id).collect();
         let token = self.rig.send_sync(&client.member_id, client.generation, &assigned);
         self.note_written(&before);
-        self.waits(who, token);
+        self.waits(client_index, token);
     }
 
     fn note_written(&mut self, before: &HashSet<StoreId>) {
@@ -131,8 +131,8 @@ impl Model {
         }
     }
 
-    fn commit_offset(&mut self, who: usize) {
-        let client = self.clients[who].clone();
+    fn commit_offset(&mut self, client_index: usize) {
+        let client = self.clients[client_index].clone();
         let (instance_id, generation) = (client.instance_id.as_deref(), client.generation);
         let allowed = self.rig.step(|group, step| group.check_commit(&client.member_id, instance_id, generation, step));
         if allowed.is_ok() && !client.member_id.is_empty() {
@@ -153,20 +153,21 @@ impl Model {
             self.assigned.entry(*generation).or_default().push(assignments.clone());
         }
         self.seen.failed += usize::from(result.is_err());
-        let (state, before) = (self.rig.state(), self.rig.answers.len());
+        let (state, before) = (self.rig.state(), self.rig.responses.len());
         self.rig.step(|group, step| group.stored(store.id, result, step));
-        let is_takeover = result.is_ok() && state == GroupState::Stable && self.rig.answers.len() > before;
+        let is_takeover = result.is_ok() && state == GroupState::Stable && self.rig.responses.len() > before;
         self.seen.takeovers += usize::from(is_takeover);
     }
 
-    fn take_answers(&mut self) {
-        for answer in std::mem::take(&mut self.rig.answers) {
-            let (Answer::Join(token, _) | Answer::Sync(token, _)) = &answer;
+    fn take_responses(&mut self) {
+        for response in std::mem::take(&mut self.rig.responses) {
+            let (DelayedResponse::Join(token, _) | DelayedResponse::Sync(token, _)) = &response;
             assert!(self.answered.insert(*token), "two answers to {token:?}");
-            let (who, member_id, generation) = self.waiting.remove(token).expect("a response has no waiting client");
-            let is_latest = self.clients[who].waits == Some(*token);
-            match answer {
-                Answer::Join(_, Ok(joined)) => {
+            let (client_index, member_id, generation) =
+                self.waiting.remove(token).expect("a response has no waiting client");
+            let is_latest = self.clients[client_index].waits == Some(*token);
+            match response {
+                DelayedResponse::Join(_, Ok(joined)) => {
                     let known = (joined.leader.clone(), joined.protocol_name.clone());
                     let protocol = &self.generations.entry(joined.generation_id).or_insert(known).1;
                     assert_eq!(protocol, &joined.protocol_name, "each generation has one protocol");
@@ -175,48 +176,50 @@ impl Model {
                     let leads = !joined.members.is_empty() && !joined.skip_assignment;
                     let ids: Vec<String> = joined.members.into_iter().map(|member| member.member_id).collect();
                     if is_latest {
-                        let client = &mut self.clients[who];
+                        let client = &mut self.clients[client_index];
                         client.member_id = joined.member_id;
                         client.generation = joined.generation_id;
                         client.leads = leads.then_some(ids);
-                        client.next = Next::Sync;
+                        client.next = NextRequest::Sync;
                     }
                 }
-                Answer::Join(_, Err(refused)) => {
-                    let before = self.clients[who].member_id.clone();
+                DelayedResponse::Join(_, Err(refused)) => {
+                    let before = self.clients[client_index].member_id.clone();
                     if refused.error == GroupError::FencedInstanceId {
                         self.fenced.insert(refused.member_id.clone());
                         self.seen.fenced += 1;
                     }
                     if is_latest {
                         let keeps = refused.error == GroupError::RebalanceInProgress;
-                        self.clients[who].member_id = match refused.error {
+                        self.clients[client_index].member_id = match refused.error {
                             GroupError::MemberIdRequired => refused.member_id,
                             _ if keeps => before,
                             _ => String::new(),
                         };
                     }
                 }
-                Answer::Sync(_, Ok(synced)) => {
+                DelayedResponse::Sync(_, Ok(synced)) => {
                     self.seen.assignments += usize::from(!synced.assignment.is_empty());
                     let known = self.assigned.get(&generation).into_iter().flatten();
                     let fits = |assigned: &HashMap<String, Bytes>| assigned.get(&member_id) == Some(&synced.assignment);
                     assert!(known.into_iter().any(fits), "an assignment did not come from the leader");
-                    self.told(who, is_latest, Next::Heartbeat);
+                    self.reported(client_index, is_latest, NextRequest::Heartbeat);
                 }
-                Answer::Sync(_, Err(GroupError::RebalanceInProgress)) => self.told(who, is_latest, Next::Join),
-                Answer::Sync(_, Err(_)) if is_latest => self.forgets(who),
-                Answer::Sync(_, Err(_)) => {}
+                DelayedResponse::Sync(_, Err(GroupError::RebalanceInProgress)) => {
+                    self.reported(client_index, is_latest, NextRequest::Join)
+                }
+                DelayedResponse::Sync(_, Err(_)) if is_latest => self.forgets(client_index),
+                DelayedResponse::Sync(_, Err(_)) => {}
             }
             if is_latest {
-                self.clients[who].waits = None;
+                self.clients[client_index].waits = None;
             }
         }
     }
 
-    fn told(&mut self, who: usize, is_latest: bool, next: Next) {
+    fn reported(&mut self, client_index: usize, is_latest: bool, next: NextRequest) {
         if is_latest {
-            self.clients[who].next = next;
+            self.clients[client_index].next = next;
         }
     }
 
@@ -245,39 +248,39 @@ impl Model {
     }
 
     /// Sends the next request of a well-behaved client.
-    fn behave(&mut self, who: usize) {
-        match self.clients[who].next {
-            Next::Join => self.join(who),
-            Next::Sync => self.sync(who),
-            Next::Heartbeat => self.heartbeat(who),
+    fn behave(&mut self, client_index: usize) {
+        match self.clients[client_index].next {
+            NextRequest::Join => self.join(client_index),
+            NextRequest::Sync => self.sync(client_index),
+            NextRequest::Heartbeat => self.heartbeat(client_index),
         }
     }
 
-    fn heartbeat(&mut self, who: usize) {
-        let client = self.clients[who].clone();
+    fn heartbeat(&mut self, client_index: usize) {
+        let client = self.clients[client_index].clone();
         match self.rig.heartbeat(&client.member_id, client.generation) {
             Ok(()) => {}
-            Err(GroupError::RebalanceInProgress) => self.clients[who].next = Next::Join,
-            Err(_) => self.forgets(who),
+            Err(GroupError::RebalanceInProgress) => self.clients[client_index].next = NextRequest::Join,
+            Err(_) => self.forgets(client_index),
         }
     }
 
     /// Restarts a client, which keeps only its instance id.
-    fn forgets(&mut self, who: usize) {
-        let instance_id = self.clients[who].instance_id.clone();
-        self.clients[who] = Client { instance_id, ..Client::default() };
+    fn forgets(&mut self, client_index: usize) {
+        let instance_id = self.clients[client_index].instance_id.clone();
+        self.clients[client_index] = Client { instance_id, ..Client::default() };
     }
 
-    fn disturb(&mut self, who: usize) {
+    fn disturb(&mut self, client_index: usize) {
         match self.random.below(8) {
             // A client that lost its connection asks again.
-            0 | 1 => self.join(who),
-            2 => self.sync(who),
-            3 | 4 => self.forgets(who),
+            0 | 1 => self.join(client_index),
+            2 => self.sync(client_index),
+            3 | 4 => self.forgets(client_index),
             5 => {
-                let client = self.clients[who].clone();
+                let client = self.clients[client_index].clone();
                 let _ = self.rig.leave(&client.member_id, client.instance_id.as_deref());
-                self.forgets(who);
+                self.forgets(client_index);
             }
             _ => self.rig.pass(self.random.below(20_000)),
         }
@@ -285,17 +288,17 @@ impl Model {
 
     fn run(&mut self, steps: usize) {
         for _ in 0..steps {
-            let who = self.random.below(self.clients.len() as u64) as usize;
-            let idle = self.clients[who].waits.is_none();
+            let client_index = self.random.below(self.clients.len() as u64) as usize;
+            let idle = self.clients[client_index].waits.is_none();
             match self.random.below(40) {
-                0..=19 if idle => self.behave(who),
-                20..=24 => self.commit_offset(who),
+                0..=19 if idle => self.behave(client_index),
+                20..=24 => self.commit_offset(client_index),
                 25..=31 => self.settle(),
                 32..=37 => self.rig.pass(self.random.below(1500)),
-                38 if self.random.below(2) == 0 => self.disturb(who),
+                38 if self.random.below(2) == 0 => self.disturb(client_index),
                 _ => {}
             }
-            self.take_answers();
+            self.take_responses();
             self.check();
         }
     }
@@ -307,7 +310,7 @@ impl Model {
                 self.settle();
             }
             self.rig.pass(60_000);
-            self.take_answers();
+            self.take_responses();
         }
         assert!(self.waiting.is_empty(), "{} wait for ever", self.waiting.len());
         assert_eq!(self.rig.state(), GroupState::Empty);
@@ -318,7 +321,7 @@ impl Model {
 
 #[test]
 fn invariants_hold_for_random_histories() {
-    let mut all = Seen::default();
+    let mut all = EventCounts::default();
     for seed in 0..300 {
         let mut model = Model::new(seed);
         let ran = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -329,7 +332,7 @@ fn invariants_hold_for_random_histories() {
             eprintln!("seed {seed}: {:?}", model.rig.group);
             std::panic::resume_unwind(panic);
         }
-        let Seen { assignments, takeovers, failed, fenced } = model.seen;
+        let EventCounts { assignments, takeovers, failed, fenced } = model.seen;
         all.assignments += assignments;
         all.takeovers += takeovers;
         all.failed += failed;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::rig::{REBALANCE_MS, Rig, SESSION_MS, join};
 use crate::group::{
-    classic::{Effects, Group, Now, Step},
+    classic::{CurrentTime, Effects, Group, Step},
     error::GroupError,
     message::{GroupState, JoinGroup},
     record::GroupMetadataValue,
@@ -15,10 +15,10 @@ fn the_first_rebalance_waits_for_more_members_and_not_for_ever() {
     let mut rig = Rig::new();
     let first = rig.send_join(join(""));
     rig.pass(2999);
-    assert!(rig.answers.is_empty());
+    assert!(rig.responses.is_empty());
     let second = rig.send_join(join(""));
     rig.pass(1);
-    assert!(rig.answers.is_empty(), "a new member extends the wait by three seconds");
+    assert!(rig.responses.is_empty(), "a new member extends the wait by three seconds");
     rig.pass(3000);
     let (first, second) = (rig.joined(first).unwrap(), rig.joined(second).unwrap());
     assert_eq!((first.generation_id, first.leader.as_str(), first.members.len()), (1, first.member_id.as_str(), 2));
@@ -43,7 +43,7 @@ fn assignments_are_handed_out_once_they_are_committed() {
     let [leader, follower] = tokens.map(|token| rig.joined(token).unwrap());
     let follows = rig.send_sync(&follower.member_id, 1, &[]);
     let leads = rig.send_sync(&leader.member_id, 1, &[(&leader.member_id, "L"), (&follower.member_id, "F")]);
-    assert!(rig.answers.is_empty() && rig.state() == GroupState::CompletingRebalance);
+    assert!(rig.responses.is_empty() && rig.state() == GroupState::CompletingRebalance);
     assert_eq!(rig.stores[0].value.members.len(), 2);
     rig.commit();
     assert_eq!(rig.synced(follows).unwrap().assignment, "F");
@@ -83,7 +83,7 @@ fn members_that_do_not_rejoin_are_removed() {
         rig.pass(5000);
         assert_eq!(rig.heartbeat(&ids[1], 1), Err(GroupError::RebalanceInProgress), "the session continues");
     }
-    assert!(rig.answers.is_empty(), "the second still has time; the third's session has ended");
+    assert!(rig.responses.is_empty(), "the second still has time; the third's session has ended");
     rig.pass(REBALANCE_MS as u64 - 50_000);
     let joined = rig.joined(again).unwrap();
     assert_eq!((joined.generation_id, joined.members.len()), (2, 1));
@@ -166,7 +166,7 @@ fn a_pending_member_counts_before_it_rejoins() {
     let pending = rig.send_join(known(""));
     assert_eq!(rig.joined(pending).unwrap_err().error, GroupError::MemberIdRequired);
     let token = rig.send_join(join(&ids[0]));
-    assert!(rig.answers.is_empty());
+    assert!(rig.responses.is_empty());
     rig.pass(SESSION_MS as u64);
     assert_eq!(rig.joined(token).unwrap().generation_id, 2);
 }
@@ -280,7 +280,7 @@ fn a_group_is_restored_from_its_record() {
     let (mut rig, ids) = Rig::stable(2);
     let assignments = rig.group.assignments();
     let value = rig.group.value(&assignments);
-    let now = Now { mono_ms: 7, wall_ms: 8 };
+    let now = CurrentTime { mono_ms: 7, wall_ms: 8 };
     rig.group = Group::loaded("g", value.clone(), now).unwrap();
     rig.now_ms = 7;
     rig.step(Group::begin);

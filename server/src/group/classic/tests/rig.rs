@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::group::{
-    classic::{Answer, Effects, Group, Now, Step, Store, Token},
+    classic::{CurrentTime, DelayedResponse, Effects, Group, Step, Store, Token},
     config::GroupConfig,
     error::GroupError,
     message::{GroupState, Heartbeat, JoinError, JoinGroup, JoinResponse, LeavingMember, SyncGroup, SyncResponse},
@@ -17,7 +17,7 @@ pub struct Rig {
     pub group: Group,
     pub config: GroupConfig,
     pub now_ms: u64,
-    pub answers: Vec<Answer>,
+    pub responses: Vec<DelayedResponse>,
     pub stores: Vec<Store>,
     next_token: u64,
     next_id: u64,
@@ -26,19 +26,19 @@ pub struct Rig {
 impl Rig {
     pub fn new() -> Self {
         let config = GroupConfig::default();
-        let group = Group::new("g", Now { mono_ms: 0, wall_ms: NOW });
-        Self { group, config, now_ms: 0, answers: Vec::new(), stores: Vec::new(), next_token: 0, next_id: 0 }
+        let group = Group::new("g", CurrentTime { mono_ms: 0, wall_ms: NOW });
+        Self { group, config, now_ms: 0, responses: Vec::new(), stores: Vec::new(), next_token: 0, next_id: 0 }
     }
 
-    pub fn at(&self) -> Now {
-        Now { mono_ms: self.now_ms, wall_ms: NOW + self.now_ms as i64 }
+    pub fn at(&self) -> CurrentTime {
+        CurrentTime { mono_ms: self.now_ms, wall_ms: NOW + self.now_ms as i64 }
     }
 
     pub fn step<R>(&mut self, act: impl FnOnce(&mut Group, &mut Step<'_>) -> R) -> R {
         let mut out = Effects::default();
         let now = self.at();
         let result = act(&mut self.group, &mut Step { now, config: &self.config, out: &mut out });
-        self.answers.append(&mut out.answers);
+        self.responses.append(&mut out.responses);
         self.stores.append(&mut out.stores);
         result
     }
@@ -48,7 +48,7 @@ impl Rig {
         Token(self.next_token)
     }
 
-    /// Sends a join; its answer may come later.
+    /// Sends a join; its response may come later.
     pub fn send_join(&mut self, request: JoinGroup) -> Token {
         let token = self.token();
         self.next_id += 1;
@@ -57,7 +57,7 @@ impl Rig {
         token
     }
 
-    /// Sends a sync; its answer may come later.
+    /// Sends a sync; its response may come later.
     pub fn send_sync(&mut self, member_id: &str, generation_id: i32, assignments: &[(&str, &'static str)]) -> Token {
         let token = self.token();
         let assigned =
@@ -75,27 +75,27 @@ impl Rig {
         token
     }
 
-    /// The answer to a join, which must be there.
+    /// The response to a join, which must be there.
     pub fn joined(&mut self, token: Token) -> Result<JoinResponse, JoinError> {
-        let is_it = |answer: &Answer| matches!(answer, Answer::Join(to, _) if *to == token);
+        let is_it = |response: &DelayedResponse| matches!(response, DelayedResponse::Join(to, _) if *to == token);
         match self.take(is_it) {
-            Some(Answer::Join(_, answer)) => answer,
+            Some(DelayedResponse::Join(_, response)) => response,
             _ => panic!("no answer to {token:?}"),
         }
     }
 
-    /// The answer to a sync, which must be there.
+    /// The response to a sync, which must be there.
     pub fn synced(&mut self, token: Token) -> Result<SyncResponse, GroupError> {
-        let is_it = |answer: &Answer| matches!(answer, Answer::Sync(to, _) if *to == token);
+        let is_it = |response: &DelayedResponse| matches!(response, DelayedResponse::Sync(to, _) if *to == token);
         match self.take(is_it) {
-            Some(Answer::Sync(_, answer)) => answer,
+            Some(DelayedResponse::Sync(_, response)) => response,
             _ => panic!("no answer to {token:?}"),
         }
     }
 
-    fn take(&mut self, is_it: impl Fn(&Answer) -> bool) -> Option<Answer> {
-        let at = self.answers.iter().position(is_it)?;
-        Some(self.answers.remove(at))
+    fn take(&mut self, is_it: impl Fn(&DelayedResponse) -> bool) -> Option<DelayedResponse> {
+        let at = self.responses.iter().position(is_it)?;
+        Some(self.responses.remove(at))
     }
 
     /// Commits all pending writes.
@@ -152,7 +152,7 @@ impl Rig {
         let led = rig.send_sync(&leader, 1, &assigned);
         rig.commit();
         tokens.into_iter().chain([led]).for_each(|token| drop(rig.synced(token).unwrap()));
-        assert_eq!((rig.state(), rig.answers.len()), (GroupState::Stable, 0));
+        assert_eq!((rig.state(), rig.responses.len()), (GroupState::Stable, 0));
         (rig, ids)
     }
 }

@@ -29,7 +29,7 @@ fn stable() -> (Rig, [String; 2]) {
 fn a_static_member_returns_without_a_rebalance() {
     let (mut rig, [old, _]) = stable();
     let token = rig.send_join(static_join("i"));
-    assert!(rig.answers.is_empty(), "its new id has to be written first");
+    assert!(rig.responses.is_empty(), "its new id has to be written first");
     assert!(rig.stores[0].value.members.iter().any(|member| member.group_instance_id.as_deref() == Some("i")));
     rig.commit();
     let joined = rig.joined(token).unwrap();

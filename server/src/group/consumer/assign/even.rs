@@ -11,7 +11,7 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
     let mut is_free: Vec<Vec<bool>> = topics.iter().map(|(_, count)| vec![true; *count as usize]).collect();
     let total: usize = is_free.iter().map(Vec::len).sum();
     let (least, mut extras) = (total / members.len().max(1), total % members.len().max(1));
-    let mut rooms = Vec::with_capacity(members.len());
+    let mut capacities = Vec::with_capacity(members.len());
     let mut targets = Vec::with_capacity(members.len());
     for (index, member) in members.iter().enumerate() {
         let mut has_extra = extras > 0;
@@ -23,13 +23,13 @@ pub(super) fn assign(members: &[AssignorMember<'_>], topics: &[(Uuid, i32)]) -> 
             (has_extra, quota) = (false, quota - 1);
         }
         extras -= usize::from(has_extra);
-        rooms.push(quota);
+        capacities.push(quota);
     }
     let mut free = topics.iter().zip(&is_free).flat_map(|((topic_id, _), is_free)| {
         let free = (0..).zip(is_free).filter(|(_, is_free)| **is_free);
         free.map(move |(partition, _)| (*topic_id, partition))
     });
-    for (target, quota) in targets.iter_mut().zip(rooms) {
+    for (target, quota) in targets.iter_mut().zip(capacities) {
         for (topic_id, partition) in free.by_ref().take(quota) {
             target.entry(topic_id).or_default().insert(partition);
         }

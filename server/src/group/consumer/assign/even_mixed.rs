@@ -94,19 +94,19 @@ impl Topic {
         if self.owners.iter().all(Option::is_some) {
             return;
         }
-        let mut takers = self.by_load(loads);
+        let mut receivers = self.by_load(loads);
         for owner in self.owners.iter_mut().filter(|owner| owner.is_none()) {
-            let Some((load, taker)) = takers.pop_first() else { return };
-            *owner = Some(taker);
-            takers.insert((load + 1, taker));
+            let Some((load, receiver)) = receivers.pop_first() else { return };
+            *owner = Some(receiver);
+            receivers.insert((load + 1, receiver));
         }
-        write_back(&takers, loads);
+        write_back(&receivers, loads);
     }
 
     /// Moves partitions while an owner has at least two more than another subscriber. Returns the number of moves.
     fn balance(&mut self, loads: &mut [usize]) -> usize {
-        let mut takers = self.by_load(loads);
-        let (least, most) = (takers.first().map(|(load, _)| *load), takers.last().map(|(load, _)| *load));
+        let mut receivers = self.by_load(loads);
+        let (least, most) = (receivers.first().map(|(load, _)| *load), receivers.last().map(|(load, _)| *load));
         if least.zip(most).is_none_or(|(least, most)| most <= least + 1) {
             return 0;
         }
@@ -115,26 +115,26 @@ impl Topic {
             places.entry(owner.unwrap_or_default()).or_default().push(place);
         }
         let mut givers: BTreeSet<(usize, usize)> =
-            takers.iter().filter(|(_, member)| places.contains_key(member)).copied().collect();
+            receivers.iter().filter(|(_, member)| places.contains_key(member)).copied().collect();
         let mut moved = 0;
-        while let (Some((most, giver)), Some((least, taker))) = (givers.pop_last(), takers.first().copied()) {
+        while let (Some((most, donor)), Some((least, receiver))) = (givers.pop_last(), receivers.first().copied()) {
             if most <= least + 1 {
                 break;
             }
-            let Some(place) = places.get_mut(&giver).and_then(Vec::pop) else { continue };
+            let Some(place) = places.get_mut(&donor).and_then(Vec::pop) else { continue };
             if let Some(owner) = self.owners.get_mut(place) {
-                *owner = Some(taker);
+                *owner = Some(receiver);
             }
-            places.entry(taker).or_default().push(place);
-            for (old, new, member) in [(most, most - 1, giver), (least, least + 1, taker)] {
-                takers.remove(&(old, member));
-                takers.insert((new, member));
+            places.entry(receiver).or_default().push(place);
+            for (old, new, member) in [(most, most - 1, donor), (least, least + 1, receiver)] {
+                receivers.remove(&(old, member));
+                receivers.insert((new, member));
                 givers.remove(&(old, member));
                 givers.insert((new, member));
             }
             moved += 1;
         }
-        write_back(&takers, loads);
+        write_back(&receivers, loads);
         moved
     }
 }

@@ -42,9 +42,9 @@ pub(super) fn assign(members: &[AssignorMember<'_>], subscriptions: &Subscriptio
     for (index, member) in order {
         let Some(target) = targets.get_mut(index) else { continue };
         for (topic_id, _) in of(member) {
-            let stretch = cuts.get_mut(topic_id).map(RangeSplit::take).unwrap_or_default();
-            if !stretch.is_empty() {
-                target.insert(*topic_id, stretch.collect());
+            let range = cuts.get_mut(topic_id).map(RangeSplit::take).unwrap_or_default();
+            if !range.is_empty() {
+                target.insert(*topic_id, range.collect());
             }
         }
     }

@@ -90,10 +90,10 @@ proptest! {
         let next = case.assign(Assignor::Uniform);
         case.check(&next);
         let loads: Vec<usize> = next.iter().map(size).collect();
-        for (giver, partitions) in next.iter().enumerate() {
-            for (taker, topics) in case.members.iter().enumerate() {
+        for (donor, partitions) in next.iter().enumerate() {
+            for (receiver, topics) in case.members.iter().enumerate() {
                 let can_take = topics.iter().any(|topic| partitions.contains_key(&id(*topic)));
-                prop_assert!(!can_take || loads[giver] <= loads[taker] + 1, "{giver} has more than {taker}: {loads:?}");
+                prop_assert!(!can_take || loads[donor] <= loads[receiver] + 1, "{donor} has more than {receiver}: {loads:?}");
             }
         }
         let is_homogeneous = case.members.iter().all(|topics| *topics == lost);
@@ -111,12 +111,12 @@ proptest! {
     fn range_assigns_consecutive_partitions_in_one_member_order(case in any_case()) {
         let assigned = case.assign(Assignor::Range);
         for topic in 0..case.topics.len() {
-            let stretches: Vec<Vec<i32>> =
+            let ranges: Vec<Vec<i32>> =
                 assigned.iter().filter_map(|partitions| Some(partitions.get(&id(topic))?.iter().copied().collect())).collect();
-            let flat: Vec<i32> = stretches.iter().flatten().copied().collect();
-            prop_assert!(flat.is_sorted(), "{stretches:?}");
-            let lens = stretches.iter().map(Vec::len);
-            prop_assert!(lens.clone().max().unwrap_or(0) <= lens.min().unwrap_or(0) + 1, "{stretches:?}");
+            let flat: Vec<i32> = ranges.iter().flatten().copied().collect();
+            prop_assert!(flat.is_sorted(), "{ranges:?}");
+            let lens = ranges.iter().map(Vec::len);
+            prop_assert!(lens.clone().max().unwrap_or(0) <= lens.min().unwrap_or(0) + 1, "{ranges:?}");
         }
     }
 }

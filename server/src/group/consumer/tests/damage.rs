@@ -55,8 +55,8 @@ fn new_members_get_all_partitions_after_any_record_loss() {
             for (name, epoch, owned) in &mut members {
                 let joins = join(name, &["t", "u"]);
                 let request = ConsumerHeartbeat { member_epoch: *epoch, owned: Some(owned.clone()), ..joins };
-                let answer = rig.heartbeat(request).unwrap();
-                (*epoch, *owned) = (answer.member_epoch, answer.assignment.unwrap());
+                let response = rig.heartbeat(request).unwrap();
+                (*epoch, *owned) = (response.member_epoch, response.assignment.unwrap());
             }
         }
         let held: BTreeSet<_> = members.iter().flat_map(|(_, _, owned)| super::model::flat(owned)).collect();

@@ -1,4 +1,4 @@
-//! Rules of epochs, one by one, as Kafka has them.
+//! Tests Kafka's rules for member epochs.
 
 use super::rig::{REBALANCE_MS, Rig, beat, join, of, topic_id};
 use crate::group::{
@@ -22,8 +22,8 @@ fn a_partition_is_revoked_before_it_is_reassigned() {
     );
     assert_eq!(rig.group.state(), ConsumerGroupState::Reconciling);
     // Member a receives the revocation, and stays in its epoch until it has completed it.
-    let told = rig.beat("a", 2, None).unwrap();
-    assert_eq!((told.member_epoch, told.assignment), (2, Some(of("t", &[0, 1]))));
+    let reported = rig.beat("a", 2, None).unwrap();
+    assert_eq!((reported.member_epoch, reported.assignment), (2, Some(of("t", &[0, 1]))));
     assert_eq!(rig.beat("b", 3, None).unwrap().assignment, None, "no partition is free");
     assert_eq!(
         rig.beat("a", 2, Some(&of("t", &[0, 1, 2]))).unwrap().member_epoch,
@@ -64,7 +64,7 @@ fn a_producer_commits_for_a_member_that_is_behind() {
         let commit = CommitOffsets {
             group_id: "g".to_owned(),
             generation_id: epoch,
-            speaks_member_epochs: true,
+            supports_member_epochs: true,
             member_id: "a".to_owned(),
             group_instance_id: None,
             retention_time_ms: None,
@@ -84,8 +84,8 @@ fn wrong_epochs_are_fenced_and_lost_responses_are_not() {
     rig.join("a", &["t"]);
     rig.join("b", &["t"]);
     rig.beat("a", 2, None).unwrap();
-    let answer = rig.beat("a", 2, Some(&of("t", &[0]))).unwrap();
-    assert_eq!(answer.member_epoch, 3);
+    let response = rig.beat("a", 2, Some(&of("t", &[0]))).unwrap();
+    assert_eq!(response.member_epoch, 3);
     // The response is lost, so the member sends its previous epoch with a subset of its assignment.
     assert_eq!(rig.beat("a", 2, Some(&of("t", &[0]))).unwrap().member_epoch, 3);
     for (epoch, owned) in [(2, None), (2, Some(of("t", &[0, 1]))), (1, Some(of("t", &[0]))), (4, None)] {
@@ -164,8 +164,8 @@ fn assignments_follow_created_grown_and_deleted_topics() {
     rig.grow("t", 2);
     rig.grow("later", 1);
     let both: Partitions = of("t", &[0, 1]).into_iter().chain(of("later", &[0])).collect();
-    let told = rig.beat("a", 2, None).unwrap();
-    assert_eq!((told.member_epoch, told.assignment), (3, Some(both)));
+    let reported = rig.beat("a", 2, None).unwrap();
+    assert_eq!((reported.member_epoch, reported.assignment), (3, Some(both)));
     rig.delete("t");
     // Partitions of a deleted topic must be revoked like any others.
     assert_eq!(rig.beat("a", 3, None).unwrap().assignment, Some(of("later", &[0])));
@@ -198,8 +198,8 @@ fn regular_expressions_are_matched_here() {
         "the pattern is resolved after the heartbeat"
     );
     rig.pass(0);
-    let told = rig.beat("m", 1, None).unwrap();
-    assert_eq!((told.member_epoch, told.assignment), (2, Some(of("a1", &[0]))));
+    let reported = rig.beat("m", 1, None).unwrap();
+    assert_eq!((reported.member_epoch, reported.assignment), (2, Some(of("a1", &[0]))));
     assert!(rig.group.is_subscribed("a1") && !rig.group.is_subscribed("b1"));
     rig.grow("a2", 1);
     rig.grow("xa3", 1);
@@ -231,8 +231,8 @@ fn the_most_requested_assignor_is_chosen() {
     rig.heartbeat(by("a", "range")).unwrap();
     rig.heartbeat(by("b", "range")).unwrap();
     assert_eq!(rig.group.described(&rig.config, &rig.topics).assignor, "range");
-    let stretch = of("t", &[0, 1]).into_iter().chain(of("u", &[0, 1])).collect();
-    assert_eq!(rig.beat("a", 2, None).unwrap().assignment, Some(stretch));
+    let range = of("t", &[0, 1]).into_iter().chain(of("u", &[0, 1])).collect();
+    assert_eq!(rig.beat("a", 2, None).unwrap().assignment, Some(range));
 }
 
 #[test]

@@ -16,21 +16,21 @@ use crate::group::{
 fn subscription(topic: &str, owned: &[i32]) -> Bytes {
     let text = |text: &str| [&(text.len() as i16).to_be_bytes()[..], text.as_bytes()].concat();
     let number = |number: usize| (number as i32).to_be_bytes().to_vec();
-    let mut said = [vec![0, 1], number(1), text(topic), vec![0xff; 4]].concat();
+    let mut metadata = [vec![0, 1], number(1), text(topic), vec![0xff; 4]].concat();
     if owned.is_empty() {
-        said.extend(number(0));
+        metadata.extend(number(0));
     } else {
-        said.extend([number(1), text(topic), number(owned.len())].concat());
-        owned.iter().for_each(|partition| said.extend(partition.to_be_bytes()));
+        metadata.extend([number(1), text(topic), number(owned.len())].concat());
+        owned.iter().for_each(|partition| metadata.extend(partition.to_be_bytes()));
     }
-    said.into()
+    metadata.into()
 }
 
 fn assignment(topic: &str, partitions: &[i32]) -> Bytes {
-    let said = subscription(topic, partitions);
+    let metadata = subscription(topic, partitions);
     // An assignment has the same layout without the subscribed topics.
     let names = 2 + 4 + 2 + topic.len() + 4;
-    [&said[..2], &said[names..], &[0xff; 4]].concat().into()
+    [&metadata[..2], &metadata[names..], &[0xff; 4]].concat().into()
 }
 
 fn classic_join(member_id: &str, owned: &[i32]) -> JoinGroup {
@@ -72,7 +72,7 @@ impl Rig {
         self.step(|group, step| group.classic_sync(request, step))
     }
 
-    fn classic_beat(&mut self, member_id: &str, generation_id: i32) -> Result<(), GroupError> {
+    fn classic_heartbeat(&mut self, member_id: &str, generation_id: i32) -> Result<(), GroupError> {
         let (group_id, member_id) = ("g".to_owned(), member_id.to_owned());
         let request = Heartbeat { group_id, generation_id, member_id, group_instance_id: None };
         self.step(|group, step| group.classic_heartbeat(&request, step))
@@ -93,25 +93,25 @@ fn a_classic_member_reads_beside_another() {
         rig.classic_sync("new", 3).unwrap().assignment,
         Bytes::from_static(&[0, 1, 0, 0, 0, 0, 255, 255, 255, 255])
     );
-    assert_eq!(rig.classic_beat("new", 3), Ok(()), "it waits for a");
+    assert_eq!(rig.classic_heartbeat("new", 3), Ok(()), "it waits for a");
     rig.beat("a", 2, None).unwrap();
     rig.beat("a", 2, Some(&of("t", &[0]))).unwrap();
     assert_eq!(
-        rig.classic_beat("new", 3),
+        rig.classic_heartbeat("new", 3),
         Err(GroupError::RebalanceInProgress),
         "a partition is now available for the member"
     );
     assert_eq!(rig.classic_join(classic_join("new", &[])).unwrap().generation_id, 3);
     assert_eq!(rig.classic_sync("new", 3).unwrap().assignment, assignment("t", &[1]));
-    assert_eq!(rig.classic_beat("new", 3), Ok(()));
+    assert_eq!(rig.classic_heartbeat("new", 3), Ok(()));
     // Another member joins. The classic member revokes nothing but must still rejoin.
     rig.grow("t", 3);
     rig.join("b", &["t"]);
-    assert_eq!(rig.classic_beat("new", 3), Err(GroupError::RebalanceInProgress));
+    assert_eq!(rig.classic_heartbeat("new", 3), Err(GroupError::RebalanceInProgress));
     rig.pass(9_000);
-    rig.classic_beat("new", 3).unwrap_err();
+    rig.classic_heartbeat("new", 3).unwrap_err();
     rig.pass(10_000);
-    assert_eq!(rig.classic_beat("new", 3), Err(GroupError::UnknownMemberId), "its session is its own");
+    assert_eq!(rig.classic_heartbeat("new", 3), Err(GroupError::UnknownMemberId), "its session is its own");
 }
 
 #[test]
@@ -172,15 +172,15 @@ fn a_classic_group_becomes_a_consumer_group_and_keeps_reading() {
     })
     .unwrap();
     assert_eq!((rig.group.epoch(), rig.group.state()), (2, ConsumerGroupState::Stable));
-    assert_eq!(rig.classic_beat("c", 2), Ok(()), "the member is not affected");
+    assert_eq!(rig.classic_heartbeat("c", 2), Ok(()), "the member is not affected");
     let joined = rig.join("a", &["t"]);
     assert_eq!((joined.member_epoch, joined.assignment), (3, Some(Partitions::new())));
-    assert_eq!(rig.classic_beat("c", 2), Err(GroupError::RebalanceInProgress));
+    assert_eq!(rig.classic_heartbeat("c", 2), Err(GroupError::RebalanceInProgress));
     // The member revokes one of its two partitions, rejoins and keeps the other.
     let joined = rig.classic_join(classic_join("c", &[0, 1])).unwrap();
     assert_eq!(joined.generation_id, 2);
     assert_eq!(rig.classic_sync("c", 2).unwrap().assignment, assignment("t", &[0]));
-    assert_eq!(rig.classic_beat("c", 2), Err(GroupError::RebalanceInProgress));
+    assert_eq!(rig.classic_heartbeat("c", 2), Err(GroupError::RebalanceInProgress));
     assert_eq!(rig.classic_join(classic_join("c", &[0])).unwrap().generation_id, 3);
     assert_eq!(rig.beat("a", 3, None).unwrap().assignment, Some(of("t", &[1])));
     // LeaveGroup can remove members of either protocol.

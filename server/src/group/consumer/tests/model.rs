@@ -32,10 +32,10 @@ struct Client {
     /// The partitions that the client is consuming.
     owned: Partitions,
     /// The last assignment that the client received.
-    told: Partitions,
-    /// Its last answer was lost.
+    reported: Partitions,
+    /// The client's last response was lost.
     is_unsure: bool,
-    /// It sends nothing, and reads nothing.
+    /// The client has stopped sending requests and reading records.
     is_gone: bool,
 }
 
@@ -45,12 +45,12 @@ struct Model {
     clients: Vec<Client>,
     next_id: u32,
     partitions: BTreeMap<&'static str, i32>,
-    seen: Seen,
+    seen: EventCounts,
 }
 
 /// Counts the events that occurred, to prove that the test exercised them.
 #[derive(Debug, Default, Clone, Copy)]
-struct Seen {
+struct EventCounts {
     revoked: usize,
     fenced: usize,
     refused: usize,
@@ -71,11 +71,11 @@ impl Model {
             ..Client::default()
         });
         let partitions = BTreeMap::from([("t", 3), ("u", 2)]);
-        Self { clients: clients.collect(), next_id: 5, rig, random, partitions, seen: Seen::default() }
+        Self { clients: clients.collect(), next_id: 5, rig, random, partitions, seen: EventCounts::default() }
     }
 
-    fn request(&self, who: usize) -> ConsumerHeartbeat {
-        let client = &self.clients[who];
+    fn request(&self, client_index: usize) -> ConsumerHeartbeat {
+        let client = &self.clients[client_index];
         let owned = Some(client.owned.clone());
         let request = match client.epoch {
             member_epoch if member_epoch == 0 || client.is_unsure => {
@@ -88,33 +88,34 @@ impl Model {
     }
 
     /// A heartbeat whose records may be refused and whose answer may be lost.
-    fn beat(&mut self, who: usize, is_safe: bool) {
-        if self.clients[who].is_gone {
+    fn beat(&mut self, client_index: usize, is_safe: bool) {
+        if self.clients[client_index].is_gone {
             return;
         }
-        let request = self.request(who);
+        let request = self.request(client_index);
         let (is_refused, is_lost) = (!is_safe && self.random.below(10) == 0, !is_safe && self.random.below(8) == 0);
-        let answer = self.rig.step(|group, step| {
-            let answer = group.heartbeat(request, step);
-            if is_refused { answer.and(Err(GroupError::CoordinatorNotAvailable)) } else { answer }
+        let response = self.rig.step(|group, step| {
+            let response = group.heartbeat(request, step);
+            if is_refused { response.and(Err(GroupError::CoordinatorNotAvailable)) } else { response }
         });
         self.seen.refused += usize::from(is_refused);
-        let client = &mut self.clients[who];
+        let client = &mut self.clients[client_index];
         client.is_unsure = is_lost || is_refused;
-        match answer {
-            _ if client.is_unsure => client.told = client.owned.clone(),
-            Ok(answer) => {
-                assert!(answer.member_epoch >= client.epoch, "{client:?} {answer:?}");
-                client.epoch = answer.member_epoch;
-                if let Some(told) = answer.assignment {
-                    client.told = told;
+        match response {
+            _ if client.is_unsure => client.reported = client.owned.clone(),
+            Ok(response) => {
+                assert!(response.member_epoch >= client.epoch, "{client:?} {response:?}");
+                client.epoch = response.member_epoch;
+                if let Some(reported) = response.assignment {
+                    client.reported = reported;
                 }
-                let is_kept = |topic, partition| client.told.get(&topic).is_some_and(|all| all.contains(&partition));
+                let is_kept =
+                    |topic, partition| client.reported.get(&topic).is_some_and(|all| all.contains(&partition));
                 self.seen.revoked += flat(&client.owned).filter(|(topic, one)| !is_kept(*topic, *one)).count();
             }
             Err(GroupError::FencedMemberEpoch | GroupError::UnknownMemberId | GroupError::FencedInstanceId) => {
                 self.seen.fenced += 1;
-                (client.epoch, client.owned, client.told) = (0, Partitions::new(), Partitions::new());
+                (client.epoch, client.owned, client.reported) = (0, Partitions::new(), Partitions::new());
             }
             // The previous instance has not left yet.
             Err(GroupError::UnreleasedInstanceId) => {}
@@ -125,10 +126,10 @@ impl Model {
     }
 
     /// Makes a client apply its latest assignment.
-    fn settle(&mut self, who: usize) {
-        let client = &mut self.clients[who];
+    fn settle(&mut self, client_index: usize) {
+        let client = &mut self.clients[client_index];
         if !client.is_gone {
-            client.owned = client.told.clone();
+            client.owned = client.reported.clone();
         }
         self.check();
     }
@@ -143,8 +144,8 @@ impl Model {
         }
     }
 
-    fn leave(&mut self, who: usize) {
-        let client = &mut self.clients[who];
+    fn leave(&mut self, client_index: usize) {
+        let client = &mut self.clients[client_index];
         let is_static = client.instance_id.is_some();
         if client.epoch > 0 && !client.is_gone {
             let epoch = if is_static { LEAVES_FOR_NOW } else { LEAVES };
@@ -152,13 +153,13 @@ impl Model {
             // This can fail if the last response was lost or the member has been removed.
             let _ = self.rig.heartbeat(request);
         }
-        self.begin_anew(who);
+        self.restart(client_index);
     }
 
     /// Replaces a client that died or left with one that has a new id.
-    fn begin_anew(&mut self, who: usize) {
-        let client = &mut self.clients[who];
-        (client.epoch, client.owned, client.told) = (0, Partitions::new(), Partitions::new());
+    fn restart(&mut self, client_index: usize) {
+        let client = &mut self.clients[client_index];
+        (client.epoch, client.owned, client.reported) = (0, Partitions::new(), Partitions::new());
         client.is_gone = false;
         client.id = format!("c{}", self.next_id);
         self.next_id += 1;
@@ -192,16 +193,16 @@ impl Model {
     }
 
     fn step(&mut self) {
-        let who = self.random.below(5) as usize;
+        let client_index = self.random.below(5) as usize;
         match self.random.below(42) {
-            0..=22 => self.beat(who, false),
-            23..=33 => self.settle(who),
-            34 => self.leave(who),
+            0..=22 => self.beat(client_index, false),
+            23..=33 => self.settle(client_index),
+            34 => self.leave(client_index),
             35..=36 => {
                 // The client dies or is disconnected, and consumes nothing until it is back.
-                let client = &mut self.clients[who];
+                let client = &mut self.clients[client_index];
                 (client.is_gone, client.is_unsure) = (!client.is_gone, true);
-                (client.owned, client.told) = (Partitions::new(), Partitions::new());
+                (client.owned, client.reported) = (Partitions::new(), Partitions::new());
             }
             37 => self.change_topics(),
             38 => self.new_leader(),
@@ -209,7 +210,7 @@ impl Model {
                 // All other clients keep sending heartbeats.
                 let ms = [500, 3000, 40_000][self.random.below(3) as usize];
                 self.rig.pass(ms);
-                (0..5).for_each(|who| self.beat(who, true));
+                (0..5).for_each(|client_index| self.beat(client_index, true));
             }
         }
         self.check();
@@ -219,9 +220,9 @@ impl Model {
     fn heal(&mut self) {
         for _ in 0..40 {
             self.rig.pass(5000);
-            for who in 0..5 {
-                self.beat(who, true);
-                self.settle(who);
+            for client_index in 0..5 {
+                self.beat(client_index, true);
+                self.settle(client_index);
             }
         }
         let living: Vec<&Client> = self.clients.iter().filter(|client| !client.is_gone).collect();
@@ -247,7 +248,7 @@ pub fn flat(partitions: &Partitions) -> impl Iterator<Item = (uuid::Uuid, i32)> 
 
 #[test]
 fn no_partition_ever_has_two_readers() {
-    let mut seen = Seen::default();
+    let mut seen = EventCounts::default();
     for seed in 0..200 {
         let model = std::panic::catch_unwind(|| {
             let mut model = Model::new(seed);
@@ -262,6 +263,6 @@ fn no_partition_ever_has_two_readers() {
         seen.leaders += of_seed.leaders;
         seen.statics += of_seed.statics;
     }
-    let Seen { revoked, fenced, refused, leaders, statics } = seen;
+    let EventCounts { revoked, fenced, refused, leaders, statics } = seen;
     assert!([revoked, fenced, refused, leaders, statics].iter().all(|count| *count > 100), "{seen:?}");
 }

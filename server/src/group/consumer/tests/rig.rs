@@ -7,9 +7,9 @@ use uuid::Uuid;
 
 use crate::{
     group::{
-        classic::Now,
+        classic::CurrentTime,
         config::GroupConfig,
-        consumer::{Changes, ConsumerHeartbeat, ConsumerHeartbeatAnswer, Group, LEAVES, Step, Topics},
+        consumer::{Changes, ConsumerHeartbeat, ConsumerHeartbeatResponse, Group, LEAVES, Step, Topics},
         error::GroupError,
         record::{ConsumerGroupRecord, Partitions, RecordKey},
     },
@@ -25,7 +25,7 @@ pub struct Rig {
     pub now_ms: u64,
     image: Image,
     pub topics: Topics,
-    /// What is in the log, by key.
+    /// The latest value of each key in the log.
     pub log: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The last step left only members that speak the classic protocol.
     pub becomes_classic: bool,
@@ -53,7 +53,7 @@ impl Rig {
         rig
     }
 
-    /// Makes a topic, or gives it more partitions.
+    /// Creates a topic, or gives it more partitions.
     pub fn grow(&mut self, name: &str, partitions: i32) {
         let topic_id = topic_id(name);
         self.image.apply(&MetadataRecord::CreateTopic { topic_id, name: name.to_owned() });
@@ -75,8 +75,8 @@ impl Rig {
         }
     }
 
-    pub fn at(&self) -> Now {
-        Now { mono_ms: self.now_ms, wall_ms: NOW + self.now_ms as i64 }
+    pub fn at(&self) -> CurrentTime {
+        CurrentTime { mono_ms: self.now_ms, wall_ms: NOW + self.now_ms as i64 }
     }
 
     /// Runs one step and commits its records unless it fails.
@@ -126,7 +126,7 @@ impl Rig {
         assert_eq!((&read.tally, &read.statics, &read.owners), (&is.tally, &is.statics, &is.owners));
     }
 
-    pub fn heartbeat(&mut self, request: ConsumerHeartbeat) -> Result<ConsumerHeartbeatAnswer, GroupError> {
+    pub fn heartbeat(&mut self, request: ConsumerHeartbeat) -> Result<ConsumerHeartbeatResponse, GroupError> {
         self.step(|group, step| group.heartbeat(request, step))
     }
 
@@ -136,11 +136,11 @@ impl Rig {
         member_id: &str,
         epoch: i32,
         owned: Option<&Partitions>,
-    ) -> Result<ConsumerHeartbeatAnswer, GroupError> {
+    ) -> Result<ConsumerHeartbeatResponse, GroupError> {
         self.heartbeat(ConsumerHeartbeat { owned: owned.cloned(), ..beat(member_id, epoch) })
     }
 
-    pub fn join(&mut self, member_id: &str, topics: &[&str]) -> ConsumerHeartbeatAnswer {
+    pub fn join(&mut self, member_id: &str, topics: &[&str]) -> ConsumerHeartbeatResponse {
         self.heartbeat(join(member_id, topics)).unwrap()
     }
 

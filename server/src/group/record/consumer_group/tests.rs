@@ -45,7 +45,7 @@ fn current(state: MemberState, assigned: &[(i32, i32)], revoking: &[(i32, i32)])
     CurrentAssignment { epoch: 7, previous_epoch: 6, state, assigned: owned(assigned), revoking: owned(revoking) }
 }
 
-/// What Kafka writes, byte by byte.
+/// Returns records with the exact bytes that Kafka writes for them.
 fn written() -> Vec<(ConsumerGroupRecord, &'static str, Option<&'static str>)> {
     use ConsumerGroupRecord as Record;
     let (m, regex): (Arc<str>, _) = ("m".into(), "x.*".to_owned());

@@ -9,7 +9,11 @@ fn synced(disk: &SimDisk) -> (Story, super::super::super::LogEnd) {
     for round in 0..50_u8 {
         let value = (round % 5 != 0).then_some(round);
         let producer = i64::from(round % 3);
-        story.send(&Sent { records: vec![(round % 7, value, 0), (7, Some(round), 3)], codec: round % 5, producer });
+        story.send(&ModelBatch {
+            records: vec![(round % 7, value, 0), (7, Some(round), 3)],
+            codec: round % 5,
+            producer,
+        });
     }
     let capture = story.log.capture().unwrap();
     capture.sync().unwrap();

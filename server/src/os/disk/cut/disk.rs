@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     file::CutFile,
-    lies::{Lie, Lies},
+    lies::{SkippedSync, SkippedSyncs},
     names::{Names, Node},
 };
 use crate::os::{
@@ -22,7 +22,7 @@ pub struct CutDisk {
     names: Arc<Mutex<Names>>,
     root: PathBuf,
     boot_id: String,
-    lies: Lies,
+    lies: SkippedSyncs,
 }
 
 impl CutDisk {
@@ -32,7 +32,7 @@ impl CutDisk {
     /// # Errors
     /// Fails on an I/O error.
     pub fn over(root: &Path, lies: Option<PathBuf>) -> io::Result<Self> {
-        let lies = Lies::told_in(lies);
+        let lies = SkippedSyncs::from_file(lies);
         let names = Arc::new(Mutex::new(Names::load(root, lies.clone())?));
         Ok(Self { names, root: root.to_path_buf(), boot_id: Random::os().uuid().to_string(), lies })
     }
@@ -93,7 +93,7 @@ impl Disk for CutDisk {
         }
         let mut names = self.names();
         let synced = names.dir(path)?;
-        if self.lies.tell(Lie::Names) {
+        if self.lies.skips(SkippedSync::Names) {
             return Ok(());
         }
         names.settle(|dir| dir == synced)
@@ -136,11 +136,11 @@ impl FileSystem for CutFileSystem {
     fn sync(&self) -> io::Result<()> {
         let mut names = self.disk.names();
         let mut files = names.files();
-        if !self.disk.lies.tell(Lie::Names) {
+        if !self.disk.lies.skips(SkippedSync::Names) {
             names.settle(|_| true)?;
         }
         drop(names);
-        files.retain(|_| !self.disk.lies.tell(Lie::Bytes));
+        files.retain(|_| !self.disk.lies.skips(SkippedSync::Bytes));
         files.iter().try_for_each(|file: &Arc<CutFile>| file.settle())?;
         match &self.real {
             Some(real) => real.sync(),

@@ -10,7 +10,7 @@ use std::{
 
 use rustix::fs::{FallocateFlags, fallocate};
 
-use super::lies::{Lie, Lies};
+use super::lies::{SkippedSync, SkippedSyncs};
 use crate::os::{disk::File, random::Random};
 
 const PAGE: u64 = 4096;
@@ -25,7 +25,7 @@ pub(super) struct CutFile {
     /// Held for the whole of a sync, so that a later sync cannot return first.
     syncing: Mutex<()>,
     early: Random,
-    lies: Lies,
+    lies: SkippedSyncs,
 }
 
 /// ```text
@@ -45,7 +45,7 @@ struct State {
 
 impl CutFile {
     /// Wraps a real file, with no unsynced pages.
-    pub(super) fn over(real: fs::File, early: Random, lies: Lies) -> io::Result<Self> {
+    pub(super) fn over(real: fs::File, early: Random, lies: SkippedSyncs) -> io::Result<Self> {
         let len = real.metadata()?.len();
         let state = State { pages: BTreeMap::new(), len, shown: len, real_len: len, reserved: len };
         Ok(Self { real, state: RwLock::new(state), syncing: Mutex::new(()), early, lies })
@@ -151,7 +151,7 @@ impl File for CutFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if self.lies.tell(Lie::Bytes) {
+        if self.lies.skips(SkippedSync::Bytes) {
             return Ok(());
         }
         let _alone = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);

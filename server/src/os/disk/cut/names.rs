@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{file::CutFile, lies::Lies};
+use super::{file::CutFile, lies::SkippedSyncs};
 use crate::os::random::Random;
 
 /// The directory for files and directories without a durable name.
@@ -57,7 +57,7 @@ pub(super) struct Names {
     changes: Vec<(DirId, Change)>,
     next_id: u64,
     early: Random,
-    lies: Lies,
+    lies: SkippedSyncs,
 }
 
 fn not_found<T>() -> io::Result<T> {
@@ -67,7 +67,7 @@ fn not_found<T>() -> io::Result<T> {
 #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 impl Names {
     /// Loads the real tree below `root`, creating `root` if necessary.
-    pub(super) fn load(root: &Path, lies: Lies) -> io::Result<Self> {
+    pub(super) fn load(root: &Path, lies: SkippedSyncs) -> io::Result<Self> {
         let staged = root.join(STAGED);
         if staged.exists() {
             fs::remove_dir_all(&staged)?;
@@ -215,7 +215,7 @@ impl Names {
         Ok(())
     }
 
-    /// Removes a file, or a directory with all in it.
+    /// Removes a file, or a directory with its contents.
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
         let (dir, name) = self.above(path)?;
         let node = self.hide(dir, &name)?;

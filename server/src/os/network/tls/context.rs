@@ -98,7 +98,8 @@ impl TlsContext {
     /// # Errors
     /// `InvalidData` if the peer does not use TLS or the handshake fails; otherwise the socket's error.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
-        // No alert is sent: a Java client without TLS reads its first bytes as a length of 352 MB and runs out of memory.
+        // No alert is sent: a Java client without TLS reads its first bytes as a length of 352 MB and runs out of
+        // memory.
         if !starts_with_handshake(&socket).await? {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the peer sent plain text to a TLS port"));
         }

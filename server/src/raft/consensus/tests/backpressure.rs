@@ -14,7 +14,7 @@ use super::{cluster::*, *};
 use crate::{
     log::{FrameBytes, Log},
     raft::{
-        Condition, ProposalOutcome,
+        AppendCondition, ProposalOutcome,
         consensus::{
             batch_cache::BatchCache,
             entry::{BatchCommand, Entry, Payload, RaftCommand},
@@ -36,14 +36,14 @@ async fn capacity_returns_when_pending_proposals_commit() {
     let header = batch::verify(&one).unwrap();
     let mut on_their_way = Vec::new();
     while replica.has_capacity() {
-        match replica.propose(one.clone(), &header, Condition::default(), 0).unwrap() {
+        match replica.propose(one.clone(), &header, AppendCondition::default(), 0).unwrap() {
             ProposalOutcome::Pending(proposal) => on_their_way.push(proposal),
             ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
         }
     }
     assert!(replica.wait_for_capacity().now_or_never().is_none());
     // Capacity is left for callers that do not check first.
-    assert!(replica.propose(one, &header, Condition::default(), 0).is_ok());
+    assert!(replica.propose(one, &header, AppendCondition::default(), 0).is_ok());
     others().for_each(|broker| cluster.net.hang(broker, leader, false));
     replica.wait_for_capacity().await;
     assert!(replica.has_capacity());
@@ -62,7 +62,7 @@ async fn proposals_without_a_lease_keep_their_order() {
     for round in 0..50 {
         let one = bytes_of(round);
         let header = batch::verify(&one).unwrap();
-        match replica.propose(one, &header, Condition::default(), 0).unwrap() {
+        match replica.propose(one, &header, AppendCondition::default(), 0).unwrap() {
             ProposalOutcome::Pending(proposal) => proposals.push(proposal.committed()),
             ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
         }
@@ -91,7 +91,7 @@ async fn queued_proposals_survive_the_reelection_of_their_leader() {
     until("the lease is over", || !group.has_lease()).await;
     let one = bytes_of(7);
     let header = batch::verify(&one).unwrap();
-    let proposal = match replica.propose(one, &header, Condition::default(), 0).unwrap() {
+    let proposal = match replica.propose(one, &header, AppendCondition::default(), 0).unwrap() {
         ProposalOutcome::Pending(proposal) => proposal,
         ProposalOutcome::Appended(done) => panic!("{done:?} without a majority"),
     };
@@ -102,7 +102,8 @@ async fn queued_proposals_survive_the_reelection_of_their_leader() {
     group_of(candidate).raft.trigger().elect(false).await.unwrap();
     until("its vote request is lost", || cluster.net.lost(candidate, leader) > lost).await;
     assert!(cluster.replica(candidate).role().epoch() > epoch);
-    // The third broker stays away: it does not know the new term, and its answer would renew the lease of the old one.
+    // The third broker stays away: it does not know the new term, and its response would renew the lease of the old
+    // one.
     cluster.net.isolate(leader, &[candidate], false);
     let done = tokio::time::timeout(SOON, proposal.committed()).await;
     assert!(matches!(done, Ok(Ok(_))), "{done:?}");
@@ -120,7 +121,7 @@ async fn requests_are_limited_in_size_but_fit_any_batch() {
         assert!(written.last_offset >= 0);
     };
     let mut store = LogStore(cluster.replica(1).clone());
-    let first = cluster.replica(1).look(|log| log.next_index()).unwrap();
+    let first = cluster.replica(1).with_log(|log| log.next_index()).unwrap();
     for bytes in [100_000, 100_000, 100_000, 1_000_000, 100_000] {
         write(bytes).await;
     }
@@ -135,16 +136,16 @@ async fn requests_are_limited_in_size_but_fit_any_batch() {
 async fn unapplied_batches_are_sent_from_memory() {
     let storage = open_storage(Arc::new(fresh()), 1);
     let replica = make(&storage, ReplicaKind::Voter { node: node(1), voters: &[node(1), node(2)] });
-    let first = replica.look(Log::next_index).unwrap();
+    let first = replica.with_log(Log::next_index).unwrap();
     let orders = (0..3).map(|round| {
         let batch = bytes_of(round);
-        let (header, condition) = (batch::verify(&batch).unwrap(), Condition::default());
+        let (header, condition) = (batch::verify(&batch).unwrap(), AppendCondition::default());
         let (appended, unappended) = (Some(oneshot::channel().0), UnappendedGuard::new(&Arc::default()));
         let order = BatchCommand { batch, header, condition, now_ms: 0, appended, unappended };
         Entry::new(log_id(1, first + round as u64), Payload::RaftCommand(RaftCommand::Batch(Box::new(order))))
     });
     replica.append_entries(orders, Box::new(|_| ())).unwrap();
-    let read = replica.look(|log| log.frames(first, first + 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let read = replica.with_log(|log| log.frames(first, first + 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     let sent = LogStore(replica.clone()).limited_get_log_entries(first, first + 3).await.unwrap();
     assert_eq!((read.len(), sent.len()), (3, 3));
     for (read, entry) in read.into_iter().zip(sent) {

@@ -23,8 +23,8 @@ use crate::{
     log::{FrameBytes, IndexedFrame, Log},
     os::disk::RealDisk,
     raft::{
-        BatchPosition, Carrier, CarrierError, CommitListener, Condition, Lane, ProposalOutcome, RaftGroupTiming,
-        RaftGroups, ReplicaError, Role, VisibleData,
+        AppendCondition, BatchPosition, CommitListener, Lane, ProposalOutcome, RaftGroupTiming, RaftGroups,
+        RaftTransport, RaftTransportError, ReplicaError, Role, VisibleData,
     },
 };
 
@@ -75,14 +75,14 @@ impl Net {
             .max_by_key(|(_, _, replica)| replica.role().epoch());
         let (broker, start, replica) = leader?;
         let header = batch::verify(batch).unwrap();
-        let answer = match replica.propose(batch.clone(), &header, Condition::default(), 0) {
+        let response = match replica.propose(batch.clone(), &header, AppendCondition::default(), 0) {
             Ok(ProposalOutcome::Appended(appended)) => Ok(appended),
             Ok(ProposalOutcome::Pending(proposal)) => {
                 tokio::time::timeout(Duration::from_millis(1500), proposal.committed()).await.ok()?
             }
             Err(error) => Err(error),
         };
-        (self.start_of(broker) == Some(start)).then_some(answer)
+        (self.start_of(broker) == Some(start)).then_some(response)
     }
 
     /// The number of requests dropped on a cut link.
@@ -120,7 +120,7 @@ impl Net {
     }
 }
 
-/// The carrier of one broker.
+/// The transport of one broker.
 struct Wire {
     own: i32,
     /// A killed broker must send nothing, because its later state may be missing from the disk it left behind.
@@ -128,9 +128,9 @@ struct Wire {
     net: Weak<Net>,
 }
 
-impl Carrier for Wire {
-    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
-        let gone = || std::future::ready(Err(CarrierError::Unreachable("cut".to_owned()))).boxed();
+impl RaftTransport for Wire {
+    fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        let gone = || std::future::ready(Err(RaftTransportError::Unreachable("cut".to_owned()))).boxed();
         let (own, to) = (self.own, to.broker());
         let Some(net) = self.net.upgrade() else { return gone() };
         let Some((start, groups, _)) = lock(&net.brokers).get(&to).cloned() else { return gone() };
@@ -144,17 +144,19 @@ impl Carrier for Wire {
         let serving = groups.serve(NodeId::new(own, 0), Bytes::from(body.concat()));
         let mut hung = net.hung.subscribe();
         let answered = async move {
-            let answer = serving.await;
+            let response = serving.await;
             let _ = hung.wait_for(|ways| !ways.contains(&(to, own))).await;
-            answer
+            response
         };
         async move {
-            let answer = tokio::time::timeout(STALL, answered).await.map_err(|_| CarrierError::Timeout)?;
+            let response = tokio::time::timeout(STALL, answered).await.map_err(|_| RaftTransportError::Timeout)?;
             // A killed broker sends no response, even if it processed the request.
             if net.start_of(to) != Some(start) || lock(&net.cut).contains(&(to, own)) {
-                return Err(CarrierError::Lost("cut".to_owned()));
+                return Err(RaftTransportError::Lost("cut".to_owned()));
             }
-            answer.map(|parts| Bytes::from(parts.concat())).map_err(|error| CarrierError::Lost(error.to_string()))
+            response
+                .map(|parts| Bytes::from(parts.concat()))
+                .map_err(|error| RaftTransportError::Lost(error.to_string()))
         }
         .boxed()
     }
@@ -162,12 +164,12 @@ impl Carrier for Wire {
 
 /// The events that a replica has reported to its listener.
 #[derive(Debug)]
-pub struct Heard {
+pub struct RecordingListener {
     pub high_watermark: watch::Sender<i64>,
     pub roles: Mutex<Vec<Role>>,
 }
 
-impl CommitListener for Heard {
+impl CommitListener for RecordingListener {
     fn on_commit(&self, high_watermark: i64, _: VisibleData) {
         self.high_watermark.send_modify(|known| *known = (*known).max(high_watermark));
     }
@@ -183,7 +185,7 @@ pub struct Broker {
     pub storage: Arc<Storage>,
     pub groups: RaftGroups,
     pub replica: Arc<Replica>,
-    pub heard: Arc<Heard>,
+    pub heard: Arc<RecordingListener>,
 }
 
 /// Brokers 1, 2, 3, … of one partition.
@@ -246,7 +248,8 @@ impl Cluster {
         let alive = Arc::new(AtomicBool::new(true));
         let wire = Arc::new(Wire { own: broker, alive: Arc::clone(&alive), net: Arc::downgrade(&self.net) });
         let groups = RaftGroups::new(wire, TIMING).unwrap();
-        let heard = Heard { high_watermark: watch::Sender::new(replica.high_watermark()), roles: Mutex::default() };
+        let heard =
+            RecordingListener { high_watermark: watch::Sender::new(replica.high_watermark()), roles: Mutex::default() };
         let heard = Arc::new(heard);
         replica.listen(heard.clone());
         replica.configure(log_config(), i64::MAX, i64::MAX);
@@ -309,7 +312,7 @@ impl Cluster {
     pub async fn write(&self, broker: i32, round: i64) -> Result<BatchPosition, ReplicaError> {
         let bytes = bytes_of(round);
         let header = batch::verify(&bytes).unwrap();
-        match self.replica(broker).propose(bytes, &header, Condition::default(), 0)? {
+        match self.replica(broker).propose(bytes, &header, AppendCondition::default(), 0)? {
             ProposalOutcome::Appended(appended) => Ok(appended),
             ProposalOutcome::Pending(proposal) => proposal.committed().await,
         }
@@ -341,16 +344,17 @@ impl Cluster {
         let disk_of = |broker: &i32| open_storage(Arc::new(self.disks[broker].process_killed()), *broker);
         let stored: Vec<_> = self.running.keys().map(disk_of).collect();
         let logs = stored.iter().map(|storage| storage.replicas().pop().unwrap().1).collect::<Vec<_>>();
-        let end = logs.iter().filter_map(|replica| replica.look(Log::next_index).ok()).min().unwrap();
-        let told = |(running, replica): (&Broker, &Arc<Replica>)| {
+        let end = logs.iter().filter_map(|replica| replica.with_log(Log::next_index).ok()).min().unwrap();
+        let reported = |(running, replica): (&Broker, &Arc<Replica>)| {
             let failure = running.groups.status(&running.replica).ok().and_then(|status| status.failure);
-            let frames = replica.look(|log| log.frames(end.saturating_sub(12), end + 4, FrameBytes::Headers).unwrap());
+            let frames =
+                replica.with_log(|log| log.frames(end.saturating_sub(12), end + 4, FrameBytes::Headers).unwrap());
             let frames = frames.unwrap_or_default().into_iter().map(|IndexedFrame { index, header, .. }| {
                 (index, header.partition_leader_epoch, header.base_offset, header.next_offset())
             });
             format!("\n{failure:?} {:?}", frames.collect::<Vec<_>>())
         };
-        self.running.values().zip(&logs).map(told).collect()
+        self.running.values().zip(&logs).map(reported).collect()
     }
 }
 
@@ -363,10 +367,10 @@ pub fn bytes_of(round: i64) -> Bytes {
 /// All batches from the log start offset to the high watermark.
 pub fn batches(replica: &Replica) -> Vec<Vec<u8>> {
     let end = replica.high_watermark();
-    let mut offset = replica.look(|log| log.log_start_offset()).unwrap();
+    let mut offset = replica.with_log(|log| log.log_start_offset()).unwrap();
     let mut batches = Vec::new();
     while offset < end {
-        let read = replica.look(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
+        let read = replica.with_log(|log| log.read(offset, 1, true, end)).unwrap().unwrap();
         let mut bytes = Vec::new();
         for slice in &read.slices {
             let mut piece = vec![0; slice.len];

@@ -18,7 +18,7 @@ fn newest_file(disk: &SimDisk) -> PathBuf {
 }
 
 /// The disk of a killed process, with the last journal record corrupted.
-fn rotten(disk: &SimDisk) -> SimDisk {
+fn corrupted(disk: &SimDisk) -> SimDisk {
     let (left, file) = (disk.process_killed(), newest_file(disk));
     let (at, _, len) = *records(&left, &file).last().unwrap();
     left.corrupt(&file, at + 72 + len / 2, 1);
@@ -62,8 +62,8 @@ async fn a_torn_tail_is_known_until_it_is_confirmed() {
     let follower = leader % 3 + 1;
     let disk = &cluster.disks[&follower];
     assert!(!is_unconfirmed(&open_storage(Arc::new(disk.process_killed()), follower)), "nothing was torn");
-    for spoilt in [rotten(disk), torn(disk)] {
-        let mut left = spoilt;
+    for damaged in [corrupted(disk), torn(disk)] {
+        let mut left = damaged;
         for start in 0..2 {
             left = left.process_killed();
             assert!(is_unconfirmed(&open_storage(Arc::new(left.clone()), follower)), "start {start}");
@@ -145,7 +145,7 @@ async fn a_leader_confirms_and_refills_a_torn_member() {
         let end = cluster.write_somewhere(round).await.last_offset + 1;
         let follower = leader % 3 + 1;
         cluster.committed(follower, end).await;
-        cluster.kill(follower, if round % 2 == 0 { rotten } else { torn }).await;
+        cluster.kill(follower, if round % 2 == 0 { corrupted } else { torn }).await;
         cluster.start(follower).await;
         all_confirmed(&cluster).await;
     }
@@ -164,7 +164,7 @@ async fn corruption_that_looks_like_a_torn_write_loses_nothing() {
     agree(&cluster, end).await;
     cluster.net.isolate(third, &[1, 2, 3], true);
     cluster.write(leader, 1).await.unwrap();
-    cluster.kill(second, rotten).await;
+    cluster.kill(second, corrupted).await;
     cluster.kill(leader, SimDisk::process_killed).await;
     cluster.net.isolate(third, &[1, 2, 3], false);
     cluster.start(second).await;
@@ -182,14 +182,14 @@ async fn corruption_that_looks_like_a_torn_write_loses_nothing() {
 /// All journals are torn, and one has lost its last entry to corruption. The entry survives on the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_of_all_is_followed_by_an_election() {
-    for spoilt in 1..=3 {
+    for damaged in 1..=3 {
         let mut cluster = Cluster::of(3).await;
         let leader = cluster.leader().await;
         cluster.write(leader, 0).await.unwrap();
         let end = cluster.write(leader, 1).await.unwrap().last_offset + 1;
         agree(&cluster, end).await;
         for broker in 1..=3 {
-            cluster.kill(broker, if broker == spoilt { rotten } else { torn }).await;
+            cluster.kill(broker, if broker == damaged { corrupted } else { torn }).await;
         }
         for broker in 1..=3 {
             cluster.start(broker).await;
@@ -231,7 +231,7 @@ async fn a_torn_learner_is_confirmed_by_the_member_that_contacts_it() {
     first.groups.learn(&first.replica, again).await.unwrap();
     let end = cluster.write(1, 0).await.unwrap().last_offset + 1;
     cluster.committed(2, end).await;
-    cluster.kill(2, rotten).await;
+    cluster.kill(2, corrupted).await;
     cluster.start(2).await;
     assert!(cluster.replica(2).is_unconfirmed() && matches!(cluster.replica(2).role(), Role::Follower { .. }));
     all_confirmed(&cluster).await;

@@ -6,7 +6,7 @@ use crate::{
     log::{Extent, FrameBytes, Log, segments_in},
     os::disk::sim::Fault,
     raft::{
-        Condition, Durability, ReplicaError, Role, StorageError,
+        AppendCondition, Durability, ReplicaError, Role, StorageError,
         consensus::{
             config::{LogId, Vote},
             entry::{Entry, Payload},
@@ -25,7 +25,7 @@ pub fn open_inline(disk: &SimDisk) -> Result<Arc<Storage>, StorageError> {
 
 /// The frames of a log up to this index.
 pub fn frames(replica: &Replica, end: u64) -> Vec<bytes::Bytes> {
-    let frames = replica.look(|log| log.frames(0, end, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let frames = replica.with_log(|log| log.frames(0, end, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     frames.into_iter().map(|frame| frame.bytes).collect()
 }
 
@@ -45,7 +45,7 @@ fn install(disk: &SimDisk, source: &Arc<Replica>) -> bool {
     let Ok(replica) = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Learner { node: node(1) }) else {
         return false;
     };
-    let first = source.look(|log| log.frames(0, 5, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let first = source.with_log(|log| log.frames(0, 5, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     let entries: Vec<Entry> = first.into_iter().map(Entry::stored).collect();
     let applied: Vec<_> = entries.iter().map(|entry| entry.log_id()).collect();
     if replica.append_entries(entries, Box::new(|_| ())).is_err() || storage.sync().is_err() {
@@ -62,7 +62,7 @@ fn install(disk: &SimDisk, source: &Arc<Replica>) -> bool {
 fn check(disk: &SimDisk, source: &Arc<Replica>, about: &str) -> bool {
     let storage = open_inline(disk).unwrap_or_else(|error| panic!("{about}: {error}"));
     let Some((_, replica)) = storage.replicas().pop() else { return false };
-    let next = replica.look(Log::next_index).unwrap_or_else(|error| panic!("{about}: {error}"));
+    let next = replica.with_log(Log::next_index).unwrap_or_else(|error| panic!("{about}: {error}"));
     let whole = source.take_snapshot().unwrap().meta.last_log_id.unwrap();
     let held = replica.read();
     let member = held.member.as_ref().unwrap();
@@ -74,7 +74,7 @@ fn check(disk: &SimDisk, source: &Arc<Replica>, about: &str) -> bool {
     }
     drop(held);
     let bytes = |replica: &Replica| {
-        let frames = replica.look(|log| log.frames(0, next, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+        let frames = replica.with_log(|log| log.frames(0, next, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
         frames.into_iter().map(|frame| (frame.index, frame.bytes)).collect::<Vec<_>>()
     };
     let (found, expected) = (bytes(&replica), bytes(source));
@@ -117,7 +117,7 @@ async fn an_earlier_replica_does_not_affect_its_successor() {
         let disk = fresh();
         let storage = open_inline(&disk).unwrap();
         let before = make(&storage, ReplicaKind::Learner { node: node(1) });
-        let first = source.look(|log| log.frames(0, 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+        let first = source.with_log(|log| log.frames(0, 3, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
         before.append_entries(first.into_iter().map(Entry::stored), Box::new(|_| ())).unwrap();
         if checkpointed {
             storage.checkpoint().unwrap();
@@ -155,7 +155,7 @@ async fn a_member_whose_votes_may_be_lost_does_not_come_back() {
     for _ in 0..3 {
         let storage = open_inline(&disk).unwrap();
         let (_, replica) = storage.replicas().pop().unwrap();
-        let error = replica.look(|_| ()).unwrap_err().to_string();
+        let error = replica.with_log(|_| ()).unwrap_err().to_string();
         assert!(error.contains("must be replaced"), "{error}");
         assert!(!replica.role().leads());
         storage.close().unwrap();
@@ -175,7 +175,7 @@ async fn truncated_frames_do_not_reappear() {
     replica.truncate_frames(3).await.unwrap();
     let ends = |disk: &SimDisk| {
         let (_, replica) = open_inline(disk).unwrap().replicas().pop().unwrap();
-        replica.look(|log| (log.next_index(), log.last_leader_epoch())).unwrap()
+        replica.with_log(|log| (log.next_index(), log.last_leader_epoch())).unwrap()
     };
     assert_eq!(ends(&disk.process_killed()), (3, 1));
     storage.sync().unwrap();
@@ -189,7 +189,7 @@ async fn truncated_frames_do_not_reappear() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_recovers_after_truncating_checkpointed_frames() {
     let cluster = source().await;
-    let all = cluster.replica(9).look(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let all = cluster.replica(9).with_log(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     for (kept, appended) in [(60, 0), (60, 5), (33, 0), (33, 5), (33, 80), (3, 40)] {
         let disk = fresh();
         let storage = open_inline(&disk).unwrap();
@@ -208,7 +208,7 @@ async fn a_member_recovers_after_truncating_checkpointed_frames() {
                 let about = format!("{kept} kept, {appended} appended, {about}, start {start}");
                 let (_, found) = open_inline(disk).unwrap().replicas().pop().unwrap();
                 assert!(!found.has_failed() && !found.is_damaged(), "{about}");
-                let next = found.look(Log::next_index).unwrap();
+                let next = found.with_log(Log::next_index).unwrap();
                 assert!((least..=end).contains(&next), "{about}: it ends at {next}");
                 assert!(frames(&found, next) == frames(&replica, next), "{about}: other bytes");
             }
@@ -226,7 +226,7 @@ async fn other_voters_are_known_without_reading_batches() {
     let cluster = source().await;
     cluster.running[&9].storage.sync().unwrap();
     let (disk, dir) = (cluster.disks[&9].process_killed(), Path::new("/data/broker/t-0"));
-    let identity = cluster.replica(9).look(Log::identity).unwrap();
+    let identity = cluster.replica(9).with_log(Log::identity).unwrap();
     let opened = Log::open(Arc::new(disk.clone()), dir, identity, LogConfig::default(), Extent::AllSegments);
     let mut log = opened.unwrap().0;
     // Make the first batch after a segment header unreadable.
@@ -243,7 +243,7 @@ async fn a_member_that_lacks_a_part_of_its_log_does_not_come_back() {
     let disk = fresh();
     let storage = open_inline(&disk).unwrap();
     let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
-    let all = cluster.replica(9).look(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let all = cluster.replica(9).with_log(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     replica.append_entries(all.into_iter().map(Entry::stored), Box::new(|_| ())).unwrap();
     assert!(!replica.is_damaged());
     storage.close().unwrap();
@@ -300,11 +300,11 @@ async fn journal_damage_gives_up_only_the_affected_members() {
     // Skip the first record, which marks the startup, and the last, which no later record shows to be synced.
     for (at, replica, len) in &records[1..records.len() - 1] {
         for (place, whole) in [(at + 20, false), (at + 72 + len / 2, true)] {
-            let rotten = disk.process_killed();
-            rotten.corrupt(journal, place, 0x10);
+            let corrupted = disk.process_killed();
+            corrupted.corrupt(journal, place, 0x10);
             for start in 0..2 {
                 let about = format!("record at {at} of {replica}, byte {}, start {start}", place - at);
-                let storage = open_inline(&rotten).unwrap();
+                let storage = open_inline(&corrupted).unwrap();
                 let mut failed: Vec<i32> = Vec::new();
                 for ((_, partition), replica) in storage.replicas() {
                     assert!(matches!(replica.role(), Role::Follower { .. }) || replica.has_failed(), "{about}");
@@ -321,8 +321,8 @@ async fn journal_damage_gives_up_only_the_affected_members() {
                     (true, replica) => assert_eq!(failed, [replica as i32], "{about}"),
                     // The record could belong to any replica that existed at that point.
                     (false, _) => {
-                        let made = |of: &i32| records.iter().any(|(place, id, _)| *id == *of as u64 && place <= at);
-                        assert_eq!(failed, (0..2).filter(made).collect::<Vec<_>>(), "{about}");
+                        let created = |of: &i32| records.iter().any(|(place, id, _)| *id == *of as u64 && place <= at);
+                        assert_eq!(failed, (0..2).filter(created).collect::<Vec<_>>(), "{about}");
                     }
                 }
                 if whole { one += 1 } else { all += 1 }
@@ -351,7 +351,7 @@ async fn a_vote_outlives_the_journal_files_that_held_it() {
         let left = open_inline(&disk.power_cut(seed)).unwrap();
         let (_, replica) = left.replicas().pop().unwrap();
         assert_eq!(replica.read().member.as_ref().unwrap().vote, Some(vote));
-        assert_eq!(replica.look(Log::next_index).unwrap(), 400);
+        assert_eq!(replica.with_log(Log::next_index).unwrap(), 400);
         assert_eq!(replica.role().epoch(), 5);
     }
 }
@@ -380,7 +380,7 @@ async fn a_replica_joins_a_group_whole_or_not_at_all() {
         for seed in 0..3 {
             let storage = open_inline(&disk.power_cut(seed * 7919 + step)).unwrap();
             let Some((_, replica)) = storage.replicas().pop() else { continue };
-            let end = replica.look(Log::log_end_offset).unwrap();
+            let end = replica.with_log(Log::log_end_offset).unwrap();
             match replica.role() {
                 Role::Solo { .. } => alone += 1,
                 role => {
@@ -414,9 +414,9 @@ async fn a_write_caching_group_survives_kills_and_truncations() {
         let lost = cluster.replica(old).clone();
         let header = tidemark_record::batch::verify(&bytes_of(7)).unwrap();
         for _ in 0..5 {
-            drop(lost.propose(bytes_of(7), &header, Condition::default(), 0));
+            drop(lost.propose(bytes_of(7), &header, AppendCondition::default(), 0));
         }
-        until("appended alone", || lost.look(Log::log_end_offset).unwrap() > lost.high_watermark()).await;
+        until("appended alone", || lost.with_log(Log::log_end_offset).unwrap() > lost.high_watermark()).await;
         cluster.running[&old].storage.checkpoint().unwrap();
         until("another leader", || (1..=3).any(|other| other != old && cluster.replica(other).role().leads())).await;
         cluster.net.isolate(old, &[1, 2, 3], false);

@@ -15,7 +15,7 @@ use crate::{
 
 const EMFILE: i32 = 24;
 
-fn goes_on(storage: &Storage) {
+fn continues(storage: &Storage) {
     assert!(storage.failed().now_or_never().is_none(), "the broker has failed");
 }
 
@@ -28,7 +28,7 @@ async fn old_segments_go_once_there_are_descriptors_again() {
     }
     agree(&cluster, 300).await;
     // Find the segment in which the log will start.
-    let bases = cluster.replica(leader).look(|log| log.sealed_segments().map(|(base, _)| base).collect::<Vec<_>>());
+    let bases = cluster.replica(leader).with_log(|log| log.sealed_segments().map(|(base, _)| base).collect::<Vec<_>>());
     let first = bases.unwrap().into_iter().rfind(|base| *base <= 150).unwrap();
     let name: &'static str = format!("{first:020}.log").leak();
     // Use a follower, because the leader reads that segment for replication.
@@ -39,15 +39,15 @@ async fn old_segments_go_once_there_are_descriptors_again() {
     cluster.disks[&follower].fail(Fault::Open(name, EMFILE));
     let (_, durable) = cluster.replica(leader).move_log_start(150).unwrap();
     tokio::time::timeout(SOON, durable).await.unwrap().unwrap();
-    until("log start", || replica.look(|log| log.log_start_offset()).unwrap() == 150).await;
+    until("log start", || replica.with_log(|log| log.log_start_offset()).unwrap() == 150).await;
     // The purge that the new log start offset triggered fails in the same way.
     assert!(replica.purgeable().is_err(), "it has no descriptor for it");
-    goes_on(storage);
-    cluster.disks[&follower].mend();
+    continues(storage);
+    cluster.disks[&follower].clear_faults();
     move_start(&cluster, 200).await;
     let end = cluster.write_somewhere(100).await.last_offset + 1;
     agree(&cluster, end).await;
-    cluster.running.values().for_each(|running| goes_on(&running.storage));
+    cluster.running.values().for_each(|running| continues(&running.storage));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,8 +72,8 @@ async fn a_log_is_replaced_once_there_are_descriptors_again() {
         let (meta, log) = received();
         disk.fail(Fault::Open(end, EMFILE));
         let refused = replica.install_snapshot(&meta, Snapshot::Received(Box::new(log)));
-        disk.mend();
-        goes_on(&storage);
+        disk.clear_faults();
+        continues(&storage);
         if refused.is_err() {
             install().unwrap_or_else(|error| panic!("{end}: {error}"));
         }
@@ -91,6 +91,6 @@ async fn a_snapshot_for_which_descriptors_lack_does_not_end_the_group() {
     (0..2).for_each(|_| broker.storage.checkpoint().unwrap());
     source.disks[&9].fail(Fault::Open(".log", EMFILE));
     assert!(broker.replica.take_snapshot().is_ok(), "what it stands for is known without a file");
-    source.disks[&9].mend();
-    goes_on(&broker.storage);
+    source.disks[&9].clear_faults();
+    continues(&broker.storage);
 }

@@ -53,7 +53,8 @@ async fn hostile_requests_change_nothing() {
     assert_eq!(refused(Bytes::from(topic)), ServeError::NoSuchMember);
 
     // Send an append with too high a count, and frames with each byte corrupted in turn.
-    let frames = broker.replica.look(|log| log.frames(2, 3, crate::log::FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let frames =
+        broker.replica.with_log(|log| log.frames(2, 3, crate::log::FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     let append = |count: u32, frame: &[u8]| {
         let request = openraft::raft::AppendEntriesRequest {
             vote: Vote::new_committed(20, other),
@@ -80,7 +81,7 @@ async fn hostile_requests_change_nothing() {
         assert!(of_the_log || at < HEADER_LEN && matches!(refused, ServeError::Malformed(_)), "byte {at}: {refused}");
     }
     // Replace a leader's blank entry with a valid frame of an unknown kind.
-    let blank = broker.replica.look(|log| log.internal_frame(crate::log::InternalKind::Blank, b"", 1)).unwrap();
+    let blank = broker.replica.with_log(|log| log.internal_frame(crate::log::InternalKind::Blank, b"", 1)).unwrap();
     let mut newer = blank.to_vec();
     newer[HEADER_LEN] = 99;
     let crc = crate::os::checksum::crc32c(&newer[21..]);

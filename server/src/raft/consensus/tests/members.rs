@@ -11,7 +11,7 @@ use crate::{
     log::SequenceError,
     os::disk::sim::Fault,
     raft::{
-        BatchPosition, Condition, ProposalOutcome, ReplicaError, Role, SpreadError,
+        AppendCondition, BatchPosition, ProposalOutcome, ReplicaError, Role, SpreadError,
         consensus::{
             entry::{Entry, Payload},
             member::log_id,
@@ -81,14 +81,14 @@ async fn a_leader_whose_broker_is_gone_is_succeeded_at_once() {
         broker.replica.group.load_full().unwrap().raft.runtime_config().elect(false);
     }
     cluster.kill(leader, SimDisk::process_killed).await;
-    let told = cluster.running.values().map(|broker| async {
+    let reported = cluster.running.values().map(|broker| async {
         // A loaded machine may need more attempts than one call makes.
         while !cluster.running.values().any(|broker| broker.replica.role().leads()) {
-            broker.groups.succeed(leader).await;
+            broker.groups.elect_successors(leader).await;
             tokio::task::yield_now().await;
         }
     });
-    let elected = tokio::time::timeout(SOON, futures_util::future::join_all(told)).await;
+    let elected = tokio::time::timeout(SOON, futures_util::future::join_all(reported)).await;
     assert!(elected.is_ok(), "nobody leads");
     assert_eq!(cluster.write_somewhere(2).await.base_offset, end);
 }
@@ -239,7 +239,7 @@ async fn a_member_has_the_same_segments_after_a_crash() {
     let broker = &cluster.running[&1];
     broker.groups.stop(&broker.replica).await.unwrap();
     broker.storage.sync().unwrap();
-    let segments = |replica: &Replica| replica.look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
+    let segments = |replica: &Replica| replica.with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
     let before = segments(&broker.replica);
     assert!(before.len() > 2, "{before:?}");
     for after in [cluster.disks[&1].process_killed(), cluster.disks[&1].power_cut(3)] {
@@ -259,7 +259,7 @@ async fn a_leader_without_descriptors_steps_down_and_its_broker_continues() {
     }
     assert!(!cluster.replica(old).role().leads(), "it cannot have begun a second segment");
     assert!(cluster.running[&old].storage.failed().now_or_never().is_none());
-    cluster.disks[&old].mend();
+    cluster.disks[&old].clear_faults();
     cluster.kill(old, SimDisk::process_killed).await;
     cluster.start(old).await;
     let mut found = agree(&cluster, end).await;
@@ -274,9 +274,9 @@ pub async fn move_start(cluster: &Cluster, to: i64) {
     assert_eq!(start, to);
     tokio::time::timeout(SOON, durable).await.unwrap().unwrap();
     for broker in cluster.running.values() {
-        until("log start", || broker.replica.look(|log| log.log_start_offset()).unwrap() == to).await;
+        until("log start", || broker.replica.with_log(|log| log.log_start_offset()).unwrap() == to).await;
         // A segment holds about twenty batches.
-        until("old segments", || broker.replica.look(|log| log.first_offset()).unwrap() > to - 100).await;
+        until("old segments", || broker.replica.with_log(|log| log.first_offset()).unwrap() > to - 100).await;
     }
 }
 
@@ -294,7 +294,7 @@ async fn every_member_advances_its_log_start_and_purges() {
     }
     for broker in 1..=3 {
         cluster.start(broker).await;
-        assert_eq!(cluster.replica(broker).look(|log| log.log_start_offset()).unwrap(), 150);
+        assert_eq!(cluster.replica(broker).with_log(|log| log.log_start_offset()).unwrap(), 150);
     }
     let end = cluster.write_somewhere(100).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=100).collect::<Vec<_>>());
@@ -331,7 +331,7 @@ async fn a_member_that_is_too_far_behind_gets_a_snapshot() {
         }
         cluster.kill(late, |disk| disk.power_cut(seed)).await;
         cluster.start(late).await;
-        assert_eq!(cluster.replica(late).look(|log| log.log_start_offset()).unwrap(), 150);
+        assert_eq!(cluster.replica(late).with_log(|log| log.log_start_offset()).unwrap(), 150);
     }
     let end = cluster.write_somewhere(101).await.last_offset + 1;
     assert_eq!(agree(&cluster, end).await, (50..=101).collect::<Vec<_>>());
@@ -389,7 +389,7 @@ async fn an_unknown_producer_that_does_not_begin_at_0_is_sent_back_once() {
         builder.append_plain(0, None, Some(b"value"));
         cluster.net.propose(&builder.build().unwrap()).await.unwrap()
     };
-    let is_sent_back = |answer| matches!(answer, Err(ReplicaError::Sequence(SequenceError::Unknown { .. })));
+    let is_sent_back = |response| matches!(response, Err(ReplicaError::Sequence(SequenceError::Unknown { .. })));
     assert!(is_sent_back(propose(7, 1).await));
     assert!(propose(7, 0).await.is_ok() && propose(7, 1).await.is_ok() && propose(7, 2).await.is_ok());
     // This producer's state has expired.
@@ -406,7 +406,7 @@ async fn a_write_can_wait_for_more_than_a_majority() {
     let commit = async |round| {
         let bytes = bytes_of(round);
         let header = tidemark_record::batch::verify(&bytes).unwrap();
-        match leader.replica.propose(bytes, &header, Condition::default(), 0).unwrap() {
+        match leader.replica.propose(bytes, &header, AppendCondition::default(), 0).unwrap() {
             ProposalOutcome::Pending(proposal) => proposal.committed_at().await.unwrap().1,
             ProposalOutcome::Appended(_) => panic!("a Raft group must consult its other members"),
         }
@@ -463,7 +463,7 @@ async fn an_installed_snapshot_may_be_purged_before_a_checkpoint() {
             seed => cluster.kill(late, |disk| disk.power_cut(seed)).await,
         }
         cluster.start(late).await;
-        assert_eq!(cluster.replica(late).look(|log| log.log_start_offset()).unwrap(), 450);
+        assert_eq!(cluster.replica(late).with_log(|log| log.log_start_offset()).unwrap(), 450);
         assert_eq!(agree(&cluster, 600).await, (150..200).collect::<Vec<_>>());
     }
 }

@@ -23,7 +23,7 @@ fn finder(bug: Bug) -> &'static str {
             "raft::consensus::tests::crash::a_member_whose_votes_may_be_lost_does_not_come_back"
         }
         Bug::LeaderRestored => "raft::consensus::tests::traps::a_leader_that_restarts_does_not_continue_in_its_term",
-        Bug::LostEntriesNotMended => {
+        Bug::LostEntriesNotRepaired => {
             "raft::consensus::tests::traps::a_follower_that_lost_what_it_acknowledged_is_repaired"
         }
         Bug::SnapshotNotSynced => {
@@ -56,8 +56,8 @@ fn run(test: &str, bug: Option<Bug>) -> Output {
 
 /// The start of the panic message.
 fn reason(output: &Output) -> String {
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    let mut lines = said.lines().skip_while(|line| !line.contains("panicked at"));
+    let message = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    let mut lines = message.lines().skip_while(|line| !line.contains("panicked at"));
     lines.nth(1).unwrap_or("the test did not finish").chars().take(70).collect()
 }
 

@@ -16,7 +16,7 @@ use crate::{
     log::{FrameBytes, Log},
     os::disk::OpenMode,
     raft::{
-        Carrier, CarrierError, Lane,
+        Lane, RaftTransport, RaftTransportError,
         consensus::{
             config::Vote,
             entry::{Entry, Payload},
@@ -30,7 +30,7 @@ use crate::{
 fn follower(disk: &SimDisk, source: &Replica) -> (Arc<Storage>, Arc<Replica>) {
     let storage = open_storage(Arc::new(disk.clone()), 1);
     let replica = make(&storage, ReplicaKind::Learner { node: node(1) });
-    let frames = source.look(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let frames = source.with_log(|log| log.frames(0, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     replica.append_entries(frames.into_iter().map(Entry::stored), Box::new(|_| ())).unwrap();
     (storage, replica)
 }
@@ -43,16 +43,16 @@ async fn a_log_that_extends_past_a_snapshot_keeps_its_entries() {
     for round in 60..70 {
         source.write(9, round).await.unwrap();
     }
-    let (disk, end) = (fresh(), source.replica(9).look(Log::next_index).unwrap());
+    let (disk, end) = (fresh(), source.replica(9).with_log(Log::next_index).unwrap());
     let (storage, replica) = follower(&disk, source.replica(9));
     replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
-    assert_eq!((replica.look(Log::next_index).unwrap(), replica.high_watermark()), (end, 180));
+    assert_eq!((replica.with_log(Log::next_index).unwrap(), replica.high_watermark()), (end, 180));
     assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
     let applied = replica.read().member.as_ref().unwrap().applied;
     assert_eq!(applied, sent.meta.last_log_id);
     storage.sync().unwrap();
     let after = open_storage(Arc::new(disk.power_cut(1)), 1);
-    assert_eq!(after.replicas()[0].1.look(Log::next_index).unwrap(), end);
+    assert_eq!(after.replicas()[0].1.with_log(Log::next_index).unwrap(), end);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,18 +67,18 @@ async fn a_log_of_another_history_is_replaced_by_the_snapshot() {
     replica.append_entries([other], Box::new(|_| ())).unwrap();
     sent.meta.last_log_id = Some(last);
     replica.install_snapshot(&sent.meta, sent.snapshot).unwrap();
-    assert_eq!(replica.look(|log| (log.next_index(), log.last_leader_epoch())).unwrap(), (last.index + 1, 1));
+    assert_eq!(replica.with_log(|log| (log.next_index(), log.last_leader_epoch())).unwrap(), (last.index + 1, 1));
     assert_eq!(rounds(&replica), (0..60).collect::<Vec<_>>());
 }
 
 /// Counts calls.
 #[derive(Default)]
-struct Counted(AtomicU32);
+struct CountingTransport(AtomicU32);
 
-impl Carrier for Counted {
-    fn call(&self, _: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for CountingTransport {
+    fn call(&self, _: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        std::future::ready(Err(CarrierError::Timeout)).boxed()
+        std::future::ready(Err(RaftTransportError::Timeout)).boxed()
     }
 }
 
@@ -87,12 +87,12 @@ impl Carrier for Counted {
 async fn a_log_with_a_damaged_range_is_not_sent() {
     let source = source().await;
     source.replica(9).write().state.log_mut().unwrap().quarantine(30, 33);
-    let carrier = Arc::new(Counted::default());
-    let mut network = Network { carrier: carrier.clone(), key: KEY, own: node(9), copies: Arc::default() };
+    let transport = Arc::new(CountingTransport::default());
+    let mut network = Network { transport: transport.clone(), key: KEY, own: node(9), copies: Arc::default() };
     let peer = network.new_client(node(1), &EmptyNode {}).await;
     let snapshot = source.replica(9).take_snapshot().unwrap();
     assert!(peer.send_snapshot(Vote::new_committed(1, node(9)), snapshot, pending()).await.is_err());
-    assert_eq!(carrier.0.load(Ordering::Relaxed), 0);
+    assert_eq!(transport.0.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -103,7 +103,7 @@ async fn corruption_found_by_a_new_member_is_quarantined_at_the_source() {
     }
     // After this, a new member needs a snapshot.
     move_start(&cluster, 90).await;
-    let sealed = cluster.replica(1).look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
+    let sealed = cluster.replica(1).with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
     let (base, size) = sealed[sealed.len() - 1];
     let path = PathBuf::from(format!("/data/broker/t-0/{base:020}.log"));
     let file = cluster.disks[&1].open(&path, OpenMode::ReadWrite).unwrap();
@@ -111,7 +111,7 @@ async fn corruption_found_by_a_new_member_is_quarantined_at_the_source() {
     cluster.add(2, ReplicaKind::Learner { node: node(2) }).await;
     let leader = &cluster.running[&1];
     leader.groups.learn(&leader.replica, node(2)).await.unwrap();
-    let damaged = || leader.replica.look(|log| !log.quarantined().is_empty()).unwrap();
+    let damaged = || leader.replica.with_log(|log| !log.quarantined().is_empty()).unwrap();
     until("the leader knows of the damage", damaged).await;
     assert!(leader.replica.role().leads(), "nobody else could");
 }

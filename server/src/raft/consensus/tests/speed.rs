@@ -7,7 +7,7 @@ use tidemark_record::{BatchBuilder, batch};
 use tokio::time::Instant;
 
 use super::cluster::*;
-use crate::raft::{Condition, ProposalOutcome};
+use crate::raft::{AppendCondition, ProposalOutcome};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
@@ -28,7 +28,7 @@ async fn proposals_per_second() {
             .map(|_: u64| {
                 let (one, began) = (one.clone(), Instant::now());
                 async move {
-                    match replica.propose(one, &header, Condition::default(), 0).unwrap() {
+                    match replica.propose(one, &header, AppendCondition::default(), 0).unwrap() {
                         ProposalOutcome::Pending(proposal) => drop(proposal.committed().await.unwrap()),
                         ProposalOutcome::Appended(_) => {}
                     }

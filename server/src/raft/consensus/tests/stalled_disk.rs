@@ -59,7 +59,7 @@ async fn wait_for_the_disk(caching: bool) {
         gate.open();
         wait.await.unwrap();
     }
-    assert_eq!(replica.look(Log::next_index).unwrap(), 8);
+    assert_eq!(replica.with_log(Log::next_index).unwrap(), 8);
     storage.close().unwrap();
 }
 
@@ -83,7 +83,7 @@ async fn a_checkpoint_may_come_while_a_truncation_waits() {
     for after in [disk.process_killed(), disk.power_cut(1)] {
         let (_, found) = open_storage(Arc::new(after), 1).replicas().pop().unwrap();
         assert!(!found.has_failed());
-        assert_eq!(found.look(Log::next_index).unwrap(), 4);
+        assert_eq!(found.with_log(Log::next_index).unwrap(), 4);
     }
     storage.close().unwrap();
 }

@@ -40,8 +40,8 @@ async fn write(net: Arc<Net>, writer: i64, over: Arc<AtomicBool>) -> (Acked, i64
     while !over.load(Ordering::SeqCst) {
         let bytes = batch_of(writer, number);
         loop {
-            let answer = net.propose(&bytes).await;
-            match &answer {
+            let response = net.propose(&bytes).await;
+            match &response {
                 Some(Ok(done)) => {
                     acked.insert(number, done.base_offset);
                 }
@@ -138,15 +138,15 @@ async fn story(seed: u64) {
     }
     let healed = Instant::now();
     over.store(true, Ordering::SeqCst);
-    let mut told = BTreeMap::new();
+    let mut reported = BTreeMap::new();
     for (writer, task) in (0..).zip(writers) {
-        told.insert(writer, tokio::time::timeout(SOON, task).await.expect("a writer did not finish").unwrap());
+        reported.insert(writer, tokio::time::timeout(SOON, task).await.expect("a writer did not finish").unwrap());
     }
     let last = cluster.write_somewhere(7).await;
     for broker in 1..=3 {
         cluster.committed(broker, last.last_offset + 1).await;
     }
-    let start = cluster.running.values().map(|broker| broker.replica.look(|log| log.log_start_offset()).unwrap());
+    let start = cluster.running.values().map(|broker| broker.replica.with_log(|log| log.log_start_offset()).unwrap());
     let start = start.max().unwrap();
     let kept = |broker: i32| {
         let all = contents(cluster.replica(broker)).into_iter();
@@ -157,7 +157,7 @@ async fn story(seed: u64) {
         assert_eq!(found, kept(broker), "seed {seed}: brokers 1 and {broker} differ");
     }
     let mut total = 0;
-    for (writer, (acked, sent)) in told {
+    for (writer, (acked, sent)) in reported {
         let own: Vec<(i64, i64)> =
             found.iter().filter(|(_, of, _)| *of == writer).map(|(base, _, number)| (*number, *base)).collect();
         let numbers: Vec<i64> = own.iter().map(|(number, _)| *number).collect();

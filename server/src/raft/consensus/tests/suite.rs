@@ -11,7 +11,7 @@ use super::{
     gated_disk::{Gate, GatedDisk},
     *,
 };
-use crate::raft::consensus::{config::RaftTypes, machine::Machine, store::LogStore};
+use crate::raft::consensus::{config::RaftTypes, state_machine::MemberStateMachine, store::LogStore};
 
 struct Builder(Duration);
 
@@ -24,12 +24,12 @@ impl Drop for Guard {
     }
 }
 
-impl StoreBuilder<RaftTypes, LogStore, Machine, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, LogStore, Machine), StorageError<RaftTypes>> {
+impl StoreBuilder<RaftTypes, LogStore, MemberStateMachine, Guard> for Builder {
+    async fn build(&self) -> Result<(Guard, LogStore, MemberStateMachine), StorageError<RaftTypes>> {
         let gate = Gate::new(self.0);
         let storage = open_storage(Arc::new(GatedDisk { disk: fresh(), gate }), 0);
         let replica = make(&storage, ReplicaKind::Learner { node: NodeId::from(0) });
-        Ok((Guard(storage), LogStore(Arc::clone(&replica)), Machine(replica)))
+        Ok((Guard(storage), LogStore(Arc::clone(&replica)), MemberStateMachine(replica)))
     }
 }
 

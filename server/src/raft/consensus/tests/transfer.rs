@@ -17,7 +17,7 @@ use openraft::{
 
 use super::{cluster::*, crash::source, gated_disk::Gate, *};
 use crate::raft::{
-    Carrier, CarrierError, Lane, RaftGroups,
+    Lane, RaftGroups, RaftTransport, RaftTransportError,
     consensus::{
         catch_up_limits::{APPENDS_AT_ONCE, AT_ONCE, CatchUpLimits},
         config::{LogId, Vote},
@@ -44,8 +44,8 @@ struct Link {
     loses: bool,
 }
 
-impl Carrier for Link {
-    fn call(&self, _: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for Link {
+    fn call(&self, _: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         let body = Bytes::from(body.concat());
         let is_end = body[20] == Kind::SnapshotEnd as u8;
         let before = self.ends.fetch_add(is_end.into(), Ordering::Relaxed);
@@ -56,18 +56,20 @@ impl Carrier for Link {
         }
         let serving = self.groups.serve(node(9), body);
         if is_end && before == 0 && self.loses {
-            return std::future::ready(Err(CarrierError::Timeout)).boxed();
+            return std::future::ready(Err(RaftTransportError::Timeout)).boxed();
         }
         async move {
-            let answer = tokio::time::timeout(CALL_WITHIN, serving).await.map_err(|_| CarrierError::Timeout)?;
-            answer.map(|parts| Bytes::from(parts.concat())).map_err(|error| CarrierError::Lost(error.to_string()))
+            let response = tokio::time::timeout(CALL_WITHIN, serving).await.map_err(|_| RaftTransportError::Timeout)?;
+            response
+                .map(|parts| Bytes::from(parts.concat()))
+                .map_err(|error| RaftTransportError::Lost(error.to_string()))
         }
         .boxed()
     }
 }
 
-async fn peer(carrier: Arc<dyn Carrier>, copies: &Arc<CatchUpLimits>, to: i32) -> Peer {
-    let mut network = Network { carrier, key: KEY, own: node(9), copies: Arc::clone(copies) };
+async fn peer(transport: Arc<dyn RaftTransport>, copies: &Arc<CatchUpLimits>, to: i32) -> Peer {
+    let mut network = Network { transport, key: KEY, own: node(9), copies: Arc::clone(copies) };
     network.new_client(node(to), &EmptyNode {}).await
 }
 
@@ -91,12 +93,12 @@ async fn a_member_with_a_slow_disk_still_catches_up() {
     }
 }
 
-/// A carrier that records the recipients and never responds.
+/// A transport that records the recipients and never responds.
 #[derive(Default)]
-struct Silent(Mutex<Vec<i32>>);
+struct SilentTransport(Mutex<Vec<i32>>);
 
-impl Carrier for Silent {
-    fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
+impl RaftTransport for SilentTransport {
+    fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         self.0.lock().unwrap().push(to.broker());
         pending().boxed()
     }
@@ -113,7 +115,7 @@ fn copying(peer: &Peer) -> BoxFuture<'_, ()> {
 
 #[tokio::test]
 async fn concurrent_catch_ups_per_broker_are_limited() {
-    let (silent, copies) = (Arc::new(Silent::default()), Arc::default());
+    let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
     let (one, other) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 2).await);
     let begun = || silent.0.lock().unwrap().len();
     let mut all: Vec<_> = (0..AT_ONCE + 2).map(|_| copying(&one)).collect();
@@ -140,15 +142,15 @@ fn append(index: u64, committed: u64) -> AppendEntriesRequest<super::super::conf
 
 #[tokio::test]
 async fn old_entries_take_turns_and_new_ones_do_not_wait_for_them() {
-    let (silent, copies) = (Arc::new(Silent::default()), Arc::default());
+    let (silent, copies) = (Arc::new(SilentTransport::default()), Arc::default());
     let sent = || silent.0.lock().unwrap().len();
-    let (mut behind, mut abreast) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 1).await);
+    let (mut behind, mut caught_up) = (peer(silent.clone(), &copies, 1).await, peer(silent.clone(), &copies, 1).await);
     let option = || RPCOption::new(Duration::from_secs(1));
     let old = stream::iter((1..).map(|index| append(index, 1000)));
-    let mut answers = behind.stream_append(old, option()).await.unwrap();
-    assert!(answers.next().now_or_never().is_none());
+    let mut responses = behind.stream_append(old, option()).await.unwrap();
+    assert!(responses.next().now_or_never().is_none());
     assert_eq!(sent(), APPENDS_AT_ONCE);
     let new = stream::iter([append(1001, 1000)]).chain(stream::pending());
-    assert!(abreast.stream_append(new, option()).await.unwrap().next().now_or_never().is_none());
+    assert!(caught_up.stream_append(new, option()).await.unwrap().next().now_or_never().is_none());
     assert_eq!(sent(), APPENDS_AT_ONCE + 1);
 }

@@ -28,7 +28,7 @@ fn blank(term: u64, index: u64) -> Entry {
 }
 
 fn first_offset(cluster: &Cluster, broker: i32) -> i64 {
-    cluster.replica(broker).look(Log::first_offset).unwrap()
+    cluster.replica(broker).with_log(Log::first_offset).unwrap()
 }
 
 /// Pitfall 1: a leader must not reuse the index of an entry that its followers committed but its own disk lost.
@@ -61,11 +61,11 @@ async fn a_vote_does_not_overtake_an_entry() {
         let order = Arc::new(Mutex::new(Vec::new()));
         for index in 0..20 {
             let order = order.clone();
-            let told = Box::new(move |result: std::io::Result<()>| {
+            let on_synced = Box::new(move |result: std::io::Result<()>| {
                 result.unwrap();
                 order.lock().unwrap().push(index);
             });
-            replica.append_entries([blank(1, index)], told).unwrap();
+            replica.append_entries([blank(1, index)], on_synced).unwrap();
         }
         let mut store = LogStore(replica.clone());
         let vote = Vote::new(2, node(2));
@@ -77,7 +77,7 @@ async fn a_vote_does_not_overtake_an_entry() {
         let left = open_storage(Arc::new(disk.power_cut(seed)), 1);
         if let Some((_, replica)) = left.replicas().pop() {
             let voted = replica.read().member.as_ref().and_then(|member| member.vote);
-            let entries = replica.look(Log::next_index).unwrap();
+            let entries = replica.with_log(Log::next_index).unwrap();
             assert!(voted.is_none() || entries == 20, "seed {seed}: {voted:?}, {entries} entries");
         }
         gate.open();

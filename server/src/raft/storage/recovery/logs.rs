@@ -17,7 +17,7 @@ use crate::{
         error::StorageError,
         node_id::NodeId,
         replica::State,
-        storage::{captured::CapturedState, directory::ReplicaKey},
+        storage::{captured_state::CapturedState, directory::ReplicaKey},
     },
 };
 

@@ -74,39 +74,39 @@ struct Story {
     compactions: u64,
 }
 
-struct Crashed;
+struct PowerCut;
 
 impl Story {
-    fn step(&mut self, storage: &Storage, replica: &Arc<Replica>) -> Result<(), Crashed> {
+    fn step(&mut self, storage: &Storage, replica: &Arc<Replica>) -> Result<(), PowerCut> {
         self.now_ms += 10;
         match self.random.below(30) {
             0..=1 => {
-                storage.sync().map_err(|_| Crashed)?;
+                storage.sync().map_err(|_| PowerCut)?;
                 self.synced = self.written;
             }
             2 => {
-                storage.checkpoint().map_err(|_| Crashed)?;
+                storage.checkpoint().map_err(|_| PowerCut)?;
                 self.synced = self.written;
             }
             3..=4 => {
                 let map_bytes = if self.random.below(3) == 0 { 0 } else { 1 << 20 };
                 self.compactions +=
-                    u64::from(compact(storage, replica, &order(self.now_ms, map_bytes)).map_err(|_| Crashed)?);
+                    u64::from(compact(storage, replica, &order(self.now_ms, map_bytes)).map_err(|_| PowerCut)?);
             }
             5 => {
                 let to = self.random.below(self.written as u64 / 4 + 1) as i64;
                 self.starts.1 = self.starts.1.max(to);
-                replica.move_log_start(to).map_err(|_| Crashed)?;
-                storage.sync().map_err(|_| Crashed)?;
+                replica.move_log_start(to).map_err(|_| PowerCut)?;
+                storage.sync().map_err(|_| PowerCut)?;
                 (self.synced, self.starts.0) = (self.written, self.starts.1);
-                replica.delete_old_segments().map_err(|_| Crashed)?;
+                replica.delete_old_segments().map_err(|_| PowerCut)?;
             }
             _ => self.append(replica)?,
         }
         Ok(())
     }
 
-    fn append(&mut self, replica: &Arc<Replica>) -> Result<(), Crashed> {
+    fn append(&mut self, replica: &Arc<Replica>) -> Result<(), PowerCut> {
         let (count, idempotent) = (1 + self.random.below(4), self.random.below(2) == 0);
         let codec = Compression::from_id(self.random.below(5) as u8).unwrap();
         let mut builder = BatchBuilder::new().compression(codec, None);
@@ -121,7 +121,7 @@ impl Story {
             self.model.insert(self.written + place as i64, (key, value));
         }
         let bytes = builder.build().unwrap();
-        replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).map_err(|_| Crashed)?;
+        replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).map_err(|_| PowerCut)?;
         self.written += count as i64;
         self.sequence += if idempotent { count as i32 } else { 0 };
         Ok(())
@@ -129,7 +129,7 @@ impl Story {
 
     fn check(&mut self, replica: &Replica, killed: bool, about: &str) {
         replica
-            .look(|log| {
+            .with_log(|log| {
                 let (end, start) = (log.log_end_offset(), log.log_start_offset());
                 let least = if killed { self.written } else { self.synced };
                 assert!(end >= least, "{about}: ends at {end}, before {least}");
@@ -203,11 +203,11 @@ fn a_damaged_segment_is_set_aside_and_not_compacted() {
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
-    let (segment, size) = replica.look(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
+    let (segment, size) = replica.with_log(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
     disk.corrupt(&Path::new(DIR).join(format!("t-0/{segment:020}.log")), size as usize - 9, 1);
     let failed = compact(&storage, &replica, &order(0, 1 << 20)).unwrap_err();
     assert!(matches!(failed, CompactionError::Damaged { .. }), "{failed}");
-    let aside = replica.look(|log| log.quarantined().to_vec()).unwrap();
+    let aside = replica.with_log(|log| log.quarantined().to_vec()).unwrap();
     assert!(aside.len() == 1 && aside[0].0 >= segment, "{aside:?}");
     assert!(!compact(&storage, &replica, &order(0, 1 << 20)).unwrap(), "a log that lacks a part is left alone");
 }
@@ -224,7 +224,7 @@ fn a_full_disk_puts_compaction_off() {
     let failed = compact(&storage, &replica, &order(0, 1 << 20)).unwrap_err();
     assert!(matches!(failed, CompactionError::Log(ref error) if error.is_shortage()), "{failed}");
     assert!(append(&replica, 60).is_ok(), "the broker keeps running");
-    disk.mend();
+    disk.clear_faults();
     assert!(compact(&storage, &replica, &order(0, 1 << 20)).unwrap());
     let totals = storage.compaction_totals();
     assert!(totals.bytes_read > totals.bytes_written && totals.logs == 1, "{totals:?}");
@@ -237,7 +237,7 @@ fn a_pass_is_throttled_and_stops_with_the_storage() {
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..60).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.sync().unwrap();
-    let sealed: u64 = replica.look(|log| log.sealed_segments().map(|(_, size)| u64::from(size)).sum()).unwrap();
+    let sealed: u64 = replica.with_log(|log| log.sealed_segments().map(|(_, size)| u64::from(size)).sum()).unwrap();
     let started = tokio::time::Instant::now();
     let bytes_per_second = sealed as f64 * 5.0;
     assert!(compact(&storage, &replica, &CompactionOrder { bytes_per_second, ..order(0, 1 << 20) }).unwrap());

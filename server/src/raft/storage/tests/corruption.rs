@@ -14,7 +14,7 @@ const SEEDS: u64 = 1000;
 
 /// The model of one replica: its batches by base offset, and how many of them must not be lost silently.
 #[derive(Default)]
-struct Known {
+struct ReplicaModel {
     sent: Vec<(i64, Vec<u8>)>,
     end: i64,
     start: i64,
@@ -28,7 +28,7 @@ struct Known {
 
 struct Story {
     random: Random,
-    known: Vec<(ReplicaKey, Known)>,
+    known: Vec<(ReplicaKey, ReplicaModel)>,
 }
 
 impl Story {
@@ -66,7 +66,7 @@ impl Story {
         let key = (Uuid::from_u128(number as u128 + 1), 0);
         self.wrote();
         storage.create_replica(key, &format!("t{number}-0"), log_config(), ReplicaKind::Solo).unwrap();
-        self.known.push((key, Known::default()));
+        self.known.push((key, ReplicaModel::default()));
     }
 
     fn append(&mut self, storage: &Arc<Storage>, place: usize) {
@@ -105,7 +105,7 @@ impl Story {
             };
             let least = if in_journal { known.provable } else { known.sent.len() };
             // A failed replica is acceptable, because it reports the damage.
-            let _ = replica.look(|log| check_log(log, known, least, about));
+            let _ = replica.with_log(|log| check_log(log, known, least, about));
         }
     }
 }
@@ -114,7 +114,7 @@ fn replica_of(storage: &Storage, key: ReplicaKey) -> Option<Arc<Replica>> {
     storage.replicas().into_iter().find(|(found, _)| *found == key).map(|(_, replica)| replica)
 }
 
-fn check_log(log: &Log, known: &Known, least: usize, about: &str) {
+fn check_log(log: &Log, known: &ReplicaModel, least: usize, about: &str) {
     let end = log.log_end_offset();
     assert!(end <= known.end, "{about}: end {end}, {} were sent", known.end);
     let least_end = known.sent.get(least).map_or(known.end, |(base, _)| *base);
@@ -158,7 +158,7 @@ fn files(disk: &SimDisk, dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Corrupts one file. Returns `None` if there is nothing to corrupt.
-fn spoil(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
+fn corrupt(disk: &SimDisk, random: &Random) -> Option<(PathBuf, String)> {
     let mut files = files(disk, Path::new(DIR));
     if random.below(2) == 0 {
         files.retain(|path| path.extension().is_some_and(|extension| extension == "journal"));
@@ -193,7 +193,7 @@ fn corruption_anywhere_is_repaired_or_reported() {
             story.wrote();
         }
         let disk = disk.process_killed();
-        let Some((victim, what)) = spoil(&disk, &story.random) else { continue };
+        let Some((victim, what)) = corrupt(&disk, &story.random) else { continue };
         let in_journal = victim.starts_with(Path::new(DIR).join("journal"));
         for start in 0..2 {
             let about = format!("seed {seed} start {start}: {what}");
@@ -255,12 +255,12 @@ fn a_lost_block_stops_neither_the_start_nor_later_writes() {
                         continue;
                     }
                     served += 1;
-                    let end = replica.look(Log::log_end_offset).unwrap();
+                    let end = replica.with_log(Log::log_end_offset).unwrap();
                     for round in 0..100 {
                         append(&replica, round).unwrap_or_else(|error| panic!("{about}: {error}"));
                     }
                     storage.checkpoint().unwrap_or_else(|error| panic!("{about}: {error}"));
-                    assert_eq!((end, replica.look(Log::log_end_offset).unwrap()), (390, 690), "{about}");
+                    assert_eq!((end, replica.with_log(Log::log_end_offset).unwrap()), (390, 690), "{about}");
                 }
             }
         }

@@ -18,13 +18,13 @@ fn a_segment_that_cannot_be_opened_refuses_one_request() {
     (0..2).for_each(|_| storage.checkpoint().unwrap());
     for end in [".log", ".index", ".snapshot"] {
         disk.fail(Fault::Open(end, EMFILE));
-        let (appended, read) = (append(&replica, 99), replica.look(|log| log.read(0, 1, true, 3).map(|_| ())));
+        let (appended, read) = (append(&replica, 99), replica.with_log(|log| log.read(0, 1, true, 3).map(|_| ())));
         if end == ".log" {
             assert!(appended.unwrap_err().to_string().contains("nothing was written"));
             assert!(matches!(read, Ok(Err(ReadError::Log(_)))), "{read:?}");
         }
         storage.checkpoint().unwrap();
-        disk.mend();
+        disk.clear_faults();
         still_runs(&storage);
         (0..2).for_each(|_| storage.checkpoint().unwrap());
     }
@@ -42,7 +42,7 @@ fn a_log_that_is_written_without_a_pause_keeps_one_segment_open() {
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
     storage.checkpoint().unwrap();
     disk.fail(Fault::Open(".log", EMFILE));
-    let read = |offset| replica.look(|log| log.read(offset, 1, true, 120).map(|_| ())).unwrap();
+    let read = |offset| replica.with_log(|log| log.read(offset, 1, true, 120).map(|_| ())).unwrap();
     assert!(matches!(read(0), Err(ReadError::Log(_))), "a sealed segment's file is open");
     assert!(read(119).is_ok());
 }
@@ -63,7 +63,7 @@ fn a_roll_without_descriptors_is_refused_until_there_are_some() {
         if append(&replica, round).is_ok() {
             taken.push(round);
         }
-        disk.mend();
+        disk.clear_faults();
         still_runs(&storage);
     }
     assert!(taken.len() > 60 && taken.len() < 110, "{} were taken", taken.len());
@@ -95,7 +95,7 @@ fn a_checkpoint_without_descriptors_marks_nothing_as_synced() {
             Ok(()) => assert_eq!(end, "t-0"),
             Err(error) => assert!(error.lacks_descriptors() && end != "t-0", "{end}: {error}"),
         }
-        disk.mend();
+        disk.clear_faults();
         still_runs(&storage);
         storage.checkpoint().unwrap();
         for seed in 0..20 {
@@ -114,7 +114,7 @@ fn a_flush_without_descriptors_fails_and_marks_nothing_as_synced() {
     (0..9).for_each(|round| assert!(append(&replica, round).is_ok()));
     disk.fail(Fault::Open("t-0", EMFILE));
     assert!(replica.flush().unwrap_err().to_string().contains("not flushed yet"));
-    disk.mend();
+    disk.clear_faults();
     still_runs(&storage);
     replica.flush().unwrap();
     for seed in 0..20 {
@@ -130,7 +130,7 @@ fn a_member_that_could_not_be_created_leaves_nothing_behind() {
         let storage = open(&disk).unwrap();
         disk.fail(Fault::Open("t-0/00000000000000000000.log", EMFILE));
         assert!(storage.create_replica(KEY, "t-0", log_config(), kind).unwrap_err().lacks_descriptors());
-        disk.mend();
+        disk.clear_faults();
         storage.create_replica(KEY, "t-0", log_config(), kind).unwrap();
         storage.sync().unwrap();
         for after in [disk.process_killed(), disk.power_cut(1)] {

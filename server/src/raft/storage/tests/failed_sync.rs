@@ -62,9 +62,9 @@ fn segments_that_replace_a_damaged_journal_are_synced_before_they_are_served() {
         disk.fail(Fault::Sync(nth));
         assert!(storage.checkpoint().is_err(), "sync {nth}");
         for place in (900..3500).step_by(500) {
-            let rotten = disk.process_killed();
-            rotten.corrupt(&journal, place, 0x40);
-            assert_eq!(found_and_left(&rotten, &format!("sync {nth}, byte {place}")).len(), 30);
+            let corrupted = disk.process_killed();
+            corrupted.corrupt(&journal, place, 0x40);
+            assert_eq!(found_and_left(&corrupted, &format!("sync {nth}, byte {place}")).len(), 30);
         }
     }
 }

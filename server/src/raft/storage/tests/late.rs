@@ -29,7 +29,7 @@ fn written(disk: &SimDisk) {
 }
 
 /// A fault that makes the log unavailable, and its repair.
-struct Trouble {
+struct LogFault {
     name: &'static str,
     begin: fn(&SimDisk),
     end: fn(&SimDisk),
@@ -40,24 +40,28 @@ fn rename(disk: &SimDisk, from: &str, to: &str) {
     disk.sync_dir(Path::new(DIR)).unwrap();
 }
 
-const TROUBLES: [Trouble; 4] = [
-    Trouble {
+const TROUBLES: [LogFault; 4] = [
+    LogFault {
         name: "not mounted",
         begin: |disk| rename(disk, "t-0", "elsewhere"),
         end: |disk| rename(disk, "elsewhere", "t-0"),
     },
-    Trouble { name: "of another owner", begin: |disk| disk.fail(Fault::Open(SEGMENT, EACCES)), end: SimDisk::mend },
-    Trouble { name: "unreadable", begin: |disk| disk.fail(Fault::Open(SEGMENT, EIO)), end: SimDisk::mend },
-    Trouble {
+    LogFault {
+        name: "of another owner",
+        begin: |disk| disk.fail(Fault::Open(SEGMENT, EACCES)),
+        end: SimDisk::clear_faults,
+    },
+    LogFault { name: "unreadable", begin: |disk| disk.fail(Fault::Open(SEGMENT, EIO)), end: SimDisk::clear_faults },
+    LogFault {
         name: "a bad sector",
         begin: |disk| disk.fail(Fault::Read(Path::new(DIR).join(SEGMENT), 0)),
-        end: SimDisk::mend,
+        end: SimDisk::clear_faults,
     },
 ];
 
 #[test]
 fn an_unavailable_log_fails_alone_and_returns_with_all_records() {
-    for Trouble { name, begin, end } in TROUBLES {
+    for LogFault { name, begin, end } in TROUBLES {
         for (ending, starts) in [(0, 1), (1, 1), (2, 3), (3, 2)] {
             let disk = fresh();
             written(&disk);
@@ -119,7 +123,7 @@ fn a_machine_without_descriptors_refuses_the_start() {
     disk.fail(Fault::Open(SEGMENT, EMFILE));
     let error = open(&disk).unwrap_err();
     assert!(matches!(&error, StorageError::Unreadable { path, .. } if path.ends_with(SEGMENT)), "{error}");
-    disk.mend();
+    disk.clear_faults();
     let disk = disk.process_killed();
     assert_eq!(rounds(&of(&open(&disk).unwrap(), 0)).len(), 30);
 }

@@ -16,7 +16,7 @@ const GENERATIONS: u64 = 4;
 
 /// One batch that was sent.
 #[derive(Debug, Clone)]
-struct Sent {
+struct SentBatch {
     base: i64,
     next: i64,
     epoch: i32,
@@ -25,13 +25,13 @@ struct Sent {
 
 /// The progress of an operation: attempted, in the page cache, or on disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-struct Reach<T> {
+struct Progress<T> {
     tried: T,
     written: T,
     synced: T,
 }
 
-impl<T: Copy> Reach<T> {
+impl<T: Copy> Progress<T> {
     fn all(value: T) -> Self {
         Self { tried: value, written: value, synced: value }
     }
@@ -39,30 +39,30 @@ impl<T: Copy> Reach<T> {
 
 /// The model of one replica.
 #[derive(Debug, Default)]
-struct Known {
+struct ReplicaModel {
     name: String,
-    sent: Vec<Sent>,
-    batches: Reach<usize>,
+    sent: Vec<SentBatch>,
+    batches: Progress<usize>,
     /// Batches that were synced before the last sync.
     before_last_sync: usize,
-    start: Reach<i64>,
-    made: Reach<bool>,
-    gone: Reach<bool>,
-    /// Its entries bypass the journal.
+    start: Progress<i64>,
+    created: Progress<bool>,
+    gone: Progress<bool>,
+    /// Whether the replica's entries bypass the journal.
     cached: bool,
     /// A power cut lost unsynced batches below a durable log start offset, along with their producer state.
     emptied: bool,
     replica: Option<Arc<Replica>>,
 }
 
-impl Known {
+impl ReplicaModel {
     fn end(&self) -> i64 {
         self.sent.last().map_or(0, |sent| sent.next).max(self.start.written)
     }
 
     /// Everything written through the journal is on the disk.
     fn synced(&mut self, segments_too: bool) {
-        self.made.synced = self.made.written;
+        self.created.synced = self.created.written;
         self.gone.synced = self.gone.written;
         self.start.synced = self.start.written;
         if segments_too || !self.cached {
@@ -75,12 +75,12 @@ impl Known {
 struct Story {
     seed: u64,
     random: Random,
-    known: BTreeMap<u128, Known>,
+    known: BTreeMap<u128, ReplicaModel>,
     sequences: BTreeMap<i64, i32>,
 }
 
 /// Stands for any error after the simulated power cut.
-struct Crashed;
+struct PowerCut;
 
 impl Story {
     fn new(seed: u64) -> Self {
@@ -109,19 +109,19 @@ impl Story {
         self.known.values_mut().for_each(|known| known.replica = None);
     }
 
-    fn step(&mut self, storage: &Arc<Storage>) -> Result<(), Crashed> {
+    fn step(&mut self, storage: &Arc<Storage>) -> Result<(), PowerCut> {
         let living = self.living();
         let any = living.get(self.random.below(living.len() as u64) as usize).copied();
         match (self.random.below(40), any) {
             (0..=1, _) | (_, None) => self.make(storage),
             (2, Some(key)) => self.delete(storage, key),
             (3..=6, _) => {
-                storage.sync().map_err(|_| Crashed)?;
+                storage.sync().map_err(|_| PowerCut)?;
                 self.known.values_mut().for_each(|known| known.synced(false));
                 Ok(())
             }
             (7..=8, _) => {
-                storage.checkpoint().map_err(|_| Crashed)?;
+                storage.checkpoint().map_err(|_| PowerCut)?;
                 self.known.values_mut().for_each(|known| known.synced(true));
                 Ok(())
             }
@@ -131,7 +131,7 @@ impl Story {
         }
     }
 
-    fn make(&mut self, storage: &Arc<Storage>) -> Result<(), Crashed> {
+    fn make(&mut self, storage: &Arc<Storage>) -> Result<(), PowerCut> {
         let key = self.known.len() as u128 + 1;
         // The name of a deleted topic can be reused with a new id.
         let name = format!("t{}-0", self.random.below(3));
@@ -140,52 +140,52 @@ impl Story {
         }
         let known = self.known.entry(key).or_default();
         known.name.clone_from(&name);
-        known.made.tried = true;
-        let made = storage
+        known.created.tried = true;
+        let created = storage
             .create_replica((Uuid::from_u128(key), 0), &name, log_config(), ReplicaKind::Solo)
-            .map_err(|_| Crashed)?;
-        known.made.written = true;
-        known.replica = Some(made);
+            .map_err(|_| PowerCut)?;
+        known.created.written = true;
+        known.replica = Some(created);
         Ok(())
     }
 
-    fn delete(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), Crashed> {
+    fn delete(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), PowerCut> {
         let known = self.known.get_mut(&key).unwrap();
         known.gone.tried = true;
         let replica = known.replica.take().unwrap();
-        storage.delete_replica(&replica).map_err(|_| Crashed)?;
+        storage.delete_replica(&replica).map_err(|_| PowerCut)?;
         known.gone.written = true;
         Ok(())
     }
 
-    fn move_start(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), Crashed> {
+    fn move_start(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), PowerCut> {
         let known = self.known.get_mut(&key).unwrap();
         let to = self.random.below(known.end() as u64 + 1) as i64;
         let replica = known.replica.clone().unwrap();
         known.start.tried = known.start.tried.max(to);
-        let (start, _) = replica.move_log_start(to).map_err(|_| Crashed)?;
+        let (start, _) = replica.move_log_start(to).map_err(|_| PowerCut)?;
         assert_eq!(start, to.max(known.start.written));
         known.start.written = start;
-        storage.sync().map_err(|_| Crashed)?;
+        storage.sync().map_err(|_| PowerCut)?;
         self.known.values_mut().for_each(|known| known.synced(false));
-        replica.delete_old_segments().map(drop).map_err(|_| Crashed)
+        replica.delete_old_segments().map(drop).map_err(|_| PowerCut)
     }
 
-    fn switch(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), Crashed> {
+    fn switch(&mut self, storage: &Arc<Storage>, key: u128) -> Result<(), PowerCut> {
         let known = self.known.get_mut(&key).unwrap();
         let (replica, on) = (known.replica.clone().unwrap(), !known.cached);
         if !on && self.random.below(2) == 0 {
-            replica.flush().map_err(|_| Crashed)?;
+            replica.flush().map_err(|_| PowerCut)?;
             known.batches.synced = known.batches.written;
             return Ok(());
         }
-        storage.set_write_caching(&[replica], on).map_err(|_| Crashed)?;
+        storage.set_write_caching(&[replica], on).map_err(|_| PowerCut)?;
         known.cached = on;
         known.batches.synced = known.batches.written;
         Ok(())
     }
 
-    fn append(&mut self, key: u128) -> Result<(), Crashed> {
+    fn append(&mut self, key: u128) -> Result<(), PowerCut> {
         let known = self.known.get_mut(&key).unwrap();
         let producer = self.random.below(3) as i64;
         let count = 1 + self.random.below(4);
@@ -201,9 +201,9 @@ impl Story {
         let bytes = builder.build().unwrap().to_vec();
         let replica = known.replica.clone().unwrap();
         let (base, next) = (known.end(), known.end() + count as i64);
-        known.sent.push(Sent { base, next, epoch: replica.leader_epoch(), bytes: bytes.clone() });
+        known.sent.push(SentBatch { base, next, epoch: replica.leader_epoch(), bytes: bytes.clone() });
         known.batches.tried = known.sent.len();
-        let appended = replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).map_err(|_| Crashed)?;
+        let appended = replica.append(&bytes, &batch::verify(&bytes).unwrap(), 0).map_err(|_| PowerCut)?;
         assert_eq!((appended.base_offset, appended.duplicate_of), (base, None));
         known.batches.written = known.sent.len();
         *sequence += count as i32;
@@ -219,36 +219,36 @@ impl Story {
             let found: BTreeMap<u128, Arc<Replica>> =
                 storage.replicas().into_iter().map(|(key, replica)| (key.0.as_u128(), replica)).collect();
             for (key, known) in &mut self.known {
-                let reached = |reach: Reach<bool>| if killed { reach.written } else { reach.synced };
-                let (made, gone) = (reached(known.made), reached(known.gone));
+                let reached = |reach: Progress<bool>| if killed { reach.written } else { reach.synced };
+                let (created, gone) = (reached(known.created), reached(known.gone));
                 let about = format!("seed {} replica {key} killed {killed}", self.seed);
                 match found.get(key) {
                     None => {
-                        assert!(!made || known.gone.tried, "{about}: the replica is lost");
-                        known.gone = Reach::all(true);
+                        assert!(!created || known.gone.tried, "{about}: the replica is lost");
+                        known.gone = Progress::all(true);
                         continue;
                     }
                     Some(_) if gone => panic!("{about}: a deleted replica came back"),
-                    Some(_) if !known.made.tried => panic!("{about}: the replica was never created"),
+                    Some(_) if !known.created.tried => panic!("{about}: the replica was never created"),
                     // The files were deleted, but the deletion record was lost. The metadata, which was synced earlier,
                     // knows that the replica is gone. Replay may recreate it with gaps, or empty if another replica
                     // owns its directory.
-                    Some(replica) if known.gone.tried && replica.look(has_lost_all_or_some).unwrap_or(true) => {
+                    Some(replica) if known.gone.tried && replica.with_log(has_lost_all_or_some).unwrap_or(true) => {
                         storage.abandon_replica(replica).unwrap();
                         storage.sync().unwrap();
-                        known.gone = Reach::all(true);
+                        known.gone = Progress::all(true);
                     }
                     Some(replica) => {
-                        known.made = Reach::all(true);
-                        known.gone = Reach::default();
+                        known.created = Progress::all(true);
+                        known.gone = Progress::default();
                         // Until the next checkpoint a start does not know that write caching was switched off.
                         known.cached = replica.durability() == Durability::WriteCaching;
-                        replica.look(|log| check_log(log, known, killed, &about)).unwrap();
+                        replica.with_log(|log| check_log(log, known, killed, &about)).unwrap();
                     }
                 }
             }
             for (key, replica) in &found {
-                for info in replica.look(Log::producers).unwrap_or_default() {
+                for info in replica.with_log(Log::producers).unwrap_or_default() {
                     self.sequences.insert((*key as i64) << 8 | info.producer_id, info.last_sequence + 1);
                 }
             }
@@ -272,7 +272,7 @@ fn bytes_at(log: &Log, offset: i64) -> Result<Vec<u8>, ReadError> {
     Ok(bytes)
 }
 
-fn check_log(log: &Log, known: &mut Known, killed: bool, about: &str) {
+fn check_log(log: &Log, known: &mut ReplicaModel, killed: bool, about: &str) {
     let end = log.log_end_offset();
     let count = known.sent.iter().position(|sent| sent.next > end).unwrap_or(known.sent.len());
     let least = if killed { known.batches.written } else { known.batches.synced };
@@ -285,8 +285,8 @@ fn check_log(log: &Log, known: &mut Known, killed: bool, about: &str) {
     assert_eq!(log.quarantined(), [], "{about}");
     known.sent.truncate(count);
     // Recovery syncs everything that it serves.
-    known.batches = Reach::all(count);
-    known.start = Reach::all(start);
+    known.batches = Progress::all(count);
+    known.start = Progress::all(start);
     for sent in known.sent.iter().filter(|sent| sent.next > start) {
         let bytes = bytes_at(log, sent.base.max(start)).unwrap_or_else(|error| panic!("{about}: {error}"));
         let header = batch::verify(&bytes).unwrap();

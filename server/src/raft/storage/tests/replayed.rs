@@ -67,22 +67,22 @@ fn stale_bytes_after_a_sealed_segment_are_truncated() {
         Path::new(DIR).join("t-0").join(name.replace("log", suffix))
     };
     for index_too in [true, false] {
-        let rotten = disk.process_killed();
+        let corrupted = disk.process_killed();
         // Plant a valid batch from a lost history at the offset where the next segment begins.
         let (header, batch) = before[2].1.split_at(104);
         assert_eq!(batch::verify(header).unwrap().size_in_bytes(), 104);
         let len = BatchHeader::parse(batch).unwrap().size_in_bytes();
-        let file = rotten.open(&path(1, "log"), OpenMode::ReadWrite).unwrap();
+        let file = corrupted.open(&path(1, "log"), OpenMode::ReadWrite).unwrap();
         file.write_all_at(&[std::io::IoSlice::new(&batch[..len])], before[1].1.len() as u64).unwrap();
         if !index_too {
-            rotten.remove_file(&path(1, "index")).unwrap();
+            corrupted.remove_file(&path(1, "index")).unwrap();
         }
         for _ in 0..2 {
-            let storage = open(&rotten).unwrap();
+            let storage = open(&corrupted).unwrap();
             let replica = only_replica(&storage);
             assert_eq!(scrub::served(&replica, usize::MAX, 90), (0..90).collect::<Vec<_>>());
-            assert_eq!(replica.look(|log| log.quarantined().to_vec()).unwrap(), []);
-            assert!(segments(&rotten) == before, "index {index_too}");
+            assert_eq!(replica.with_log(|log| log.quarantined().to_vec()).unwrap(), []);
+            assert!(segments(&corrupted) == before, "index {index_too}");
         }
     }
 }
@@ -178,7 +178,7 @@ fn unjournaled_producer_state_survives_a_log_start_change() {
         let kept = segments(&disk).len();
         let ended = [Some(disk.process_killed()), switched_off.then(|| disk.power_cut(3))];
         for after in ended.into_iter().flatten() {
-            let known = only_replica(&open(&after).unwrap()).look(Log::producers).unwrap();
+            let known = only_replica(&open(&after).unwrap()).with_log(Log::producers).unwrap();
             let last: Vec<_> = known.iter().map(|info| (info.producer_id, info.last_sequence)).collect();
             assert_eq!(last, [(7, 19)], "switched off {switched_off}");
         }

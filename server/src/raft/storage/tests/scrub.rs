@@ -16,7 +16,7 @@ pub(super) fn scrub(storage: &Storage) {
 }
 
 fn quarantined(replica: &Replica) -> Vec<(i64, i64)> {
-    replica.look(|log| log.quarantined().to_vec()).unwrap()
+    replica.with_log(|log| log.quarantined().to_vec()).unwrap()
 }
 
 /// The offsets at which a read returns the original batch. Reads at other offsets must fail.
@@ -47,7 +47,7 @@ pub(super) fn served(replica: &Replica, max_bytes: usize, end: i64) -> Vec<i64> 
         }
         Some(offset)
     };
-    replica.look(|log| (0..end).filter_map(|offset| read_at(log, offset)).collect()).unwrap()
+    replica.with_log(|log| (0..end).filter_map(|offset| read_at(log, offset)).collect()).unwrap()
 }
 
 #[test]
@@ -60,17 +60,17 @@ fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
     storage.checkpoint().unwrap();
     scrub(&storage);
     assert_eq!((quarantined(&replica), storage.damage_count()), (vec![], 0));
-    let sealed = replica.look(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
+    let sealed = replica.with_log(|log| log.sealed_segments().collect::<Vec<_>>()).unwrap();
     assert!(sealed.len() > 2);
     assert_eq!(storage.scrubbed_bytes(), sealed.iter().map(|(_, size)| u64::from(*size)).sum::<u64>());
     drop((replica, storage));
     let (base, size) = sealed[1];
     let path = Path::new(DIR).join(format!("t-0/{base:020}.log"));
     for place in 0..size as usize {
-        let rotten = disk.process_killed();
-        let storage = open(&rotten).unwrap();
+        let corrupted = disk.process_killed();
+        let storage = open(&corrupted).unwrap();
         let replica = only_replica(&storage);
-        rotten.corrupt(&path, place, 0x10);
+        corrupted.corrupt(&path, place, 0x10);
         scrub(&storage);
         let found = quarantined(&replica);
         let [(from, to)] = found[..] else { panic!("byte {place}: {found:?}") };
@@ -81,7 +81,7 @@ fn any_corrupt_byte_of_a_sealed_segment_is_found_and_served_around() {
         assert_eq!(quarantined(&replica), found, "found twice, told once");
         if place % 50 == 0 {
             storage.checkpoint().unwrap();
-            let again = open(&rotten.power_cut(1)).unwrap();
+            let again = open(&corrupted.power_cut(1)).unwrap();
             assert_eq!(quarantined(&only_replica(&again)), found, "the damage is remembered after a restart");
         }
     }
@@ -93,11 +93,11 @@ fn a_segment_that_changed_under_the_scrub_is_not_taken_for_corruption() {
     let storage = open(&disk).unwrap();
     let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
     (0..40).for_each(|round| assert!(append(&replica, round).is_ok()));
-    let (base, _) = replica.look(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
+    let (base, _) = replica.with_log(|log| log.sealed_segments().nth(1)).unwrap().unwrap();
     let path = Path::new(DIR).join(format!("t-0/{base:020}.log"));
     disk.corrupt(&path, 300, 1);
     let mark = crate::log::ScrubMark::start(base);
-    let scrub = replica.look(|log| log.scrub(mark)).unwrap().unwrap().unwrap();
+    let scrub = replica.with_log(|log| log.scrub(mark)).unwrap().unwrap().unwrap();
     let found = scrub.read_on(u64::MAX).unwrap();
     assert!(found.bad.len() == 1 && found.rest.is_none());
     // Undo the corruption before the second check, as if the segment had been rewritten.
@@ -114,10 +114,10 @@ fn a_read_detects_corruption_outside_the_batch_checksum() {
         .create_replica(KEY, "t-0", LogConfig { index_interval_bytes: 600, ..log_config() }, ReplicaKind::Solo)
         .unwrap();
     (0..21).for_each(|round| assert!(append(&replica, round).is_ok()));
-    assert_eq!(replica.look(|log| log.segment_count()).unwrap(), 3);
+    assert_eq!(replica.with_log(|log| log.segment_count()).unwrap(), 3);
     let whole = (0..63).collect::<Vec<_>>();
     assert_eq!(served(&replica, 1, 63), whole);
-    let mut rotten_bytes = 0;
+    let mut corrupted_bytes = 0;
     for base in crate::log::segments_in(&disk, &Path::new(DIR).join("t-0")).unwrap() {
         let path = Path::new(DIR).join(format!("t-0/{base:020}.log"));
         let mut scan = crate::log::FrameScan::open(&disk, &path).unwrap();
@@ -135,10 +135,10 @@ fn a_read_detects_corruption_outside_the_batch_checksum() {
                     "{about}"
                 );
                 disk.corrupt(&path, position as usize + byte, 1 << bit);
-                rotten_bytes += 1;
+                corrupted_bytes += 1;
             }
         }
     }
-    assert!(rotten_bytes > 2000);
+    assert!(corrupted_bytes > 2000);
     assert_eq!(served(&replica, 1, 63), whole);
 }

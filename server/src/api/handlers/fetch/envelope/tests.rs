@@ -32,7 +32,7 @@ struct ReportedState {
     records: Vec<Vec<u8>>,
 }
 
-fn told() -> impl Strategy<Value = ReportedState> {
+fn reported() -> impl Strategy<Value = ReportedState> {
     let errors = prop::option::of(prop::sample::select(vec![
         ResponseError::OffsetOutOfRange,
         ResponseError::UnknownTopicId,
@@ -62,7 +62,7 @@ fn id(topic: u8) -> Uuid {
 }
 
 /// Puts the first piece into a file at a nonzero position, and the others into memory.
-fn records_of(told: &ReportedState, disk: &MemoryDisk) -> FetchedRecords {
+fn records_of(reported: &ReportedState, disk: &MemoryDisk) -> FetchedRecords {
     let file = |bytes: &[u8]| -> SharedFile {
         let file = disk.open(Path::new("segment"), OpenMode::Create).unwrap();
         file.write_all_at(&[std::io::IoSlice::new(b"before"), std::io::IoSlice::new(bytes)], 0).unwrap();
@@ -72,33 +72,33 @@ fn records_of(told: &ReportedState, disk: &MemoryDisk) -> FetchedRecords {
         0 => RecordSlice::File { file: file(bytes), position: 6, len: bytes.len() },
         _ => RecordSlice::Memory(Bytes::from(bytes.clone())),
     };
-    let slices = told.records.iter().enumerate().map(piece).collect();
-    FetchedRecords { slices, bytes: told.records.iter().map(Vec::len).sum() }
+    let slices = reported.records.iter().enumerate().map(piece).collect();
+    FetchedRecords { slices, bytes: reported.records.iter().map(Vec::len).sum() }
 }
 
-fn by_hand(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
+fn by_hand(reported: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
     let disk = MemoryDisk::new();
-    let answers: Vec<_> = told
+    let responses: Vec<_> = reported
         .iter()
-        .map(|told| PartitionResult {
+        .map(|reported| PartitionResult {
             topic: if version >= TOPIC_IDS_SINCE {
-                TopicKey::Id(id(told.topic))
+                TopicKey::Id(id(reported.topic))
             } else {
-                TopicKey::Name(Arc::from(format!("topic-{}", told.topic)))
+                TopicKey::Name(Arc::from(format!("topic-{}", reported.topic)))
             },
-            partition: told.partition,
-            error: told.error,
-            high_watermark: told.offsets[0],
-            last_stable_offset: told.offsets[1],
-            log_start_offset: told.offsets[2],
-            aborted: told.aborted.clone(),
-            diverging_epoch: told.diverging,
-            leader: told.leader.map(|(id, epoch)| Leader { id: BrokerId(id), epoch }),
-            preferred_replica: told.preferred,
-            records: records_of(told, &disk),
+            partition: reported.partition,
+            error: reported.error,
+            high_watermark: reported.offsets[0],
+            last_stable_offset: reported.offsets[1],
+            log_start_offset: reported.offsets[2],
+            aborted: reported.aborted.clone(),
+            diverging_epoch: reported.diverging,
+            leader: reported.leader.map(|(id, epoch)| Leader { id: BrokerId(id), epoch }),
+            preferred_replica: reported.preferred,
+            records: records_of(reported, &disk),
         })
         .collect();
-    let partitions: Vec<_> = answers.iter().collect();
+    let partitions: Vec<_> = responses.iter().collect();
     let error = (version >= SESSION_SINCE).then_some(ResponseError::InvalidFetchSessionEpoch);
     let session_id = if version >= SESSION_SINCE { 77 } else { 0 };
     let reply = Envelope { error, session_id, partitions: &partitions, endpoints }.encode(version);
@@ -116,39 +116,39 @@ fn by_hand(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<
     out
 }
 
-fn by_crate(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
-    let partition = |told: &ReportedState| {
-        let aborted = told.aborted.as_ref().map(|all| {
+fn by_crate(reported: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec<u8> {
+    let partition = |reported: &ReportedState| {
+        let aborted = reported.aborted.as_ref().map(|all| {
             let one = |(id, first): &(i64, i64)| {
                 AbortedTransaction::default().with_producer_id(ProducerId(*id)).with_first_offset(*first)
             };
             all.iter().map(one).collect()
         });
         let mut data = PartitionData::default()
-            .with_partition_index(told.partition)
-            .with_error_code(code(told.error))
-            .with_high_watermark(told.offsets[0])
-            .with_last_stable_offset(told.offsets[1])
-            .with_log_start_offset(told.offsets[2])
+            .with_partition_index(reported.partition)
+            .with_error_code(code(reported.error))
+            .with_high_watermark(reported.offsets[0])
+            .with_last_stable_offset(reported.offsets[1])
+            .with_log_start_offset(reported.offsets[2])
             .with_aborted_transactions(aborted)
-            .with_records(Some(Bytes::from(told.records.concat())));
-        if let Some((epoch, end)) = told.diverging {
+            .with_records(Some(Bytes::from(reported.records.concat())));
+        if let Some((epoch, end)) = reported.diverging {
             data.diverging_epoch = EpochEndOffset::default().with_epoch(epoch).with_end_offset(end);
         }
-        if let Some((id, epoch)) = told.leader {
+        if let Some((id, epoch)) = reported.leader {
             data.current_leader = LeaderIdAndEpoch::default().with_leader_id(BrokerId(id)).with_leader_epoch(epoch);
         }
         if version >= PREFERRED_REPLICA_SINCE {
-            data.preferred_read_replica = BrokerId(told.preferred.unwrap_or(NO_REPLICA));
+            data.preferred_read_replica = BrokerId(reported.preferred.unwrap_or(NO_REPLICA));
         }
         data
     };
-    let topic = |told: &[ReportedState]| {
-        let topic = FetchableTopicResponse::default().with_partitions(told.iter().map(partition).collect());
+    let topic = |reported: &[ReportedState]| {
+        let topic = FetchableTopicResponse::default().with_partitions(reported.iter().map(partition).collect());
         if version >= TOPIC_IDS_SINCE {
-            topic.with_topic_id(id(told[0].topic))
+            topic.with_topic_id(id(reported[0].topic))
         } else {
-            topic.with_topic(TopicName(StrBytes::from_string(format!("topic-{}", told[0].topic))))
+            topic.with_topic(TopicName(StrBytes::from_string(format!("topic-{}", reported[0].topic))))
         }
     };
     let endpoint = |endpoint: &Endpoint| {
@@ -159,7 +159,7 @@ fn by_crate(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec
             .with_rack(endpoint.rack.clone())
     };
     let mut response = FetchResponse::default()
-        .with_responses(told.chunk_by(|one, next| one.topic == next.topic).map(topic).collect())
+        .with_responses(reported.chunk_by(|one, next| one.topic == next.topic).map(topic).collect())
         .with_node_endpoints(endpoints.iter().map(endpoint).collect());
     if version >= SESSION_SINCE {
         response.error_code = ResponseError::InvalidFetchSessionEpoch.code();
@@ -173,14 +173,14 @@ fn by_crate(told: &[ReportedState], version: i16, endpoints: &[Endpoint]) -> Vec
 proptest! {
     #[test]
     fn every_version_is_what_kafka_protocol_writes(
-        drawn in prop::collection::vec(told(), 0..5),
+        drawn in prop::collection::vec(reported(), 0..5),
         racks in prop::collection::vec(prop::option::of("[a-z]{0,200}"), 0..3),
     ) {
         for version in 4..=18 {
-            let mut told = drawn.clone();
+            let mut reported = drawn.clone();
             if version < FLEXIBLE_SINCE {
                 // No handler sets these fields in such versions, and kafka-protocol drops them.
-                told.iter_mut().for_each(|told| (told.diverging, told.leader) = (None, None));
+                reported.iter_mut().for_each(|reported| (reported.diverging, reported.leader) = (None, None));
             }
             let endpoint = |(place, rack): (i32, &Option<String>)| Endpoint {
                 id: BrokerId(place),
@@ -189,14 +189,14 @@ proptest! {
                 rack: rack.clone().map(StrBytes::from_string),
             };
             let endpoints: Vec<_> = (1..).zip(&racks).map(endpoint).collect();
-            prop_assert_eq!(by_hand(&told, version, &endpoints), by_crate(&told, version, &endpoints), "version {}", version);
+            prop_assert_eq!(by_hand(&reported, version, &endpoints), by_crate(&reported, version, &endpoints), "version {}", version);
         }
     }
 }
 
 #[test]
 fn records_are_not_copied() {
-    let told = ReportedState {
+    let reported = ReportedState {
         topic: 1,
         partition: 0,
         error: None,
@@ -207,12 +207,12 @@ fn records_are_not_copied() {
         preferred: None,
         records: vec![vec![7; 100], vec![8; 50]],
     };
-    let records = records_of(&told, &MemoryDisk::new());
+    let records = records_of(&reported, &MemoryDisk::new());
     let memory = match &records.slices[1] {
         RecordSlice::Memory(bytes) => bytes.as_ptr(),
         RecordSlice::File { .. } => unreachable!(),
     };
-    let answer = PartitionResult {
+    let response = PartitionResult {
         topic: TopicKey::Id(id(1)),
         partition: 0,
         error: None,
@@ -225,7 +225,7 @@ fn records_are_not_copied() {
         preferred_replica: None,
         records,
     };
-    let reply = Envelope { error: None, session_id: 0, partitions: &[&answer], endpoints: &[] }.encode(17);
+    let reply = Envelope { error: None, session_id: 0, partitions: &[&response], endpoints: &[] }.encode(17);
     assert!(matches!(&reply.parts[1], Part::File { position: 6, len: 100, .. }));
     assert!(matches!(&reply.parts[2], Part::Bytes(bytes) if bytes.as_ptr() == memory));
 }

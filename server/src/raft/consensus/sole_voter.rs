@@ -1,6 +1,6 @@
 //! The writes that make a member the only voter while its Raft group is stopped.
 //!
-//! The callers, `remaining` and `node::recover`, decide whether that is safe and sync the writes.
+//! The callers, `last_voter` and `node::recover`, decide whether that is safe and sync the writes.
 
 use std::{io, sync::Arc};
 
@@ -39,7 +39,7 @@ pub fn vote_for_itself(replica: &Replica, epoch: i32) -> io::Result<SyncReceiver
 
 /// Appends the membership that makes this member the only voter, followed by an optional batch.
 pub fn append_sole(replica: &Arc<Replica>, epoch: i32, batch: Option<&[u8]>) -> io::Result<()> {
-    let (index, end) = replica.look(|log| (log.next_index(), log.log_end_offset())).map_err(io::Error::other)?;
+    let (index, end) = replica.with_log(|log| (log.next_index(), log.log_end_offset())).map_err(io::Error::other)?;
     let members = Payload::Membership(of_voters(&[node_of(replica)?]));
     let mut entries = vec![Entry::new(log_id(epoch, index), members)];
     if let Some(batch) = batch {

@@ -1,4 +1,4 @@
-//! An outbound connection: connects, sends the calls of a line, matches the responses, and detects stalls.
+//! An outbound connection: connects, sends the queued calls, matches the responses, and detects stalls.
 
 use std::{
     collections::VecDeque,
@@ -16,18 +16,18 @@ use tokio::{
 use super::{
     close::Close,
     dial::Wire,
-    error::{CallError, NotAdmitted, REFUSAL_BYTES_MAX},
+    error::{AdmissionError, CallError, REFUSAL_BYTES_MAX},
     frame::{Form, Frame},
-    hello::{Answer, Envelope, Hello},
-    line::{PeerConnection, ResponseSender},
+    hello::{Envelope, Hello, HelloResponse},
     metrics::ConnectionGuard,
+    peer_connection::{PeerConnection, ResponseSender},
     reader::FrameReader,
     shared::IdTaken,
     watchdog::Watchdog,
     writer::FrameWriter,
 };
 
-/// No more calls are taken from the line while this many bytes wait to be written.
+/// No more calls are taken from the queue while this many bytes wait to be written.
 const WRITE_AHEAD_BYTES: usize = 1 << 20;
 /// The lowest throughput that does not count as a stall, 2 Mbit/s. Much of a long call may still be in the kernel's
 /// buffer after its last write.
@@ -35,86 +35,86 @@ const LINE_BYTES_PER_MS: usize = 256;
 /// The correlation id of frames other than calls.
 const NO_CALL: u64 = u64::MAX;
 
-/// Runs one connection of a line, from connecting until it closes.
-pub(super) async fn run(line: Arc<PeerConnection>) {
-    let mut unfinished = TaskGuard(Some(line.clone()));
-    match open(&line).await {
-        Err(error) => line.not_opened(&error),
+/// Connects to the peer and runs the connection until it closes.
+pub(super) async fn run(peer: Arc<PeerConnection>) {
+    let mut unfinished = TaskGuard(Some(peer.clone()));
+    match open(&peer).await {
+        Err(error) => peer.on_connect_failed(&error),
         Ok(stream) => {
-            line.opened();
-            let open = ConnectionGuard::new(&line.shared.metrics.calling);
-            let mut calling = OutboundConnection::new(line.clone(), stream);
+            peer.opened();
+            let open = ConnectionGuard::new(&peer.shared.metrics.calling);
+            let mut calling = OutboundConnection::new(peer.clone(), stream);
             let close = poll_fn(|cx| calling.poll(cx)).await;
-            line.shared.metrics.closed(close.reason());
-            line.shared.note_end(line.to, &close);
-            line.cut(&close, calling.waiting.into_iter().filter_map(|waiting| waiting.answered));
+            peer.shared.metrics.closed(close.reason());
+            peer.shared.note_end(peer.to, &close);
+            peer.cut(&close, calling.waiting.into_iter().filter_map(|waiting| waiting.answered));
             drop(open);
         }
     }
     unfinished.0 = None;
 }
 
-/// Makes the line usable again if its task panics or is cancelled.
+/// Allows a new connection attempt if the task panics or is cancelled.
 struct TaskGuard(Option<Arc<PeerConnection>>);
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {
-        if let Some(line) = &self.0 {
-            line.not_opened(&CallError::Unreachable { broker_id: line.to, why: "its task ended".to_owned() });
+        if let Some(peer) = &self.0 {
+            peer.on_connect_failed(&CallError::Unreachable { broker_id: peer.to, why: "its task ended".to_owned() });
         }
     }
 }
 
-async fn open(line: &PeerConnection) -> Result<Box<dyn Wire>, CallError> {
-    let unreachable = |why: String| CallError::Unreachable { broker_id: line.to, why };
-    let handshake_max = line.shared.config.handshake_max;
+async fn open(peer: &PeerConnection) -> Result<Box<dyn Wire>, CallError> {
+    let unreachable = |why: String| CallError::Unreachable { broker_id: peer.to, why };
+    let handshake_max = peer.shared.config.handshake_max;
     let opening = async {
-        let dial = line.shared.connect(line.to, &line.host, line.port);
+        let dial = peer.shared.connect(peer.to, &peer.host, peer.port);
         let dialled = timeout(handshake_max, dial)
             .await
             .map_err(|_| unreachable("the connection attempt timed out".to_owned()))?;
         let mut stream = dialled.map_err(|error| unreachable(error.to_string()))?;
-        let greeted = timeout(handshake_max, greet(line, &mut stream)).await;
-        greeted.map_err(|_| unreachable(Close::SlowHello.to_string()))?.map(|()| stream)
+        let handshake_done = timeout(handshake_max, handshake(peer, &mut stream)).await;
+        handshake_done.map_err(|_| unreachable(Close::SlowHello.to_string()))?.map(|()| stream)
     };
     tokio::select! {
         opened = opening => opened,
-        () = poll_fn(|cx| if line.is_ended(cx) { Poll::Ready(()) } else { Poll::Pending }) => {
+        () = poll_fn(|cx| if peer.is_ended(cx) { Poll::Ready(()) } else { Poll::Pending }) => {
             Err(unreachable(Close::Forgotten.to_string()))
         }
     }
 }
 
 /// Sends the handshake and checks the response.
-async fn greet(line: &PeerConnection, stream: &mut Box<dyn Wire>) -> Result<(), CallError> {
-    let unreachable = |close: Close| CallError::Unreachable { broker_id: line.to, why: close.to_string() };
-    let us = line.shared.us();
+async fn handshake(peer: &PeerConnection, stream: &mut Box<dyn Wire>) -> Result<(), CallError> {
+    let unreachable = |close: Close| CallError::Unreachable { broker_id: peer.to, why: close.to_string() };
+    let us = peer.shared.us();
     let hello = Hello {
-        lane: line.lane,
+        lane: peer.lane,
         from: us.broker_id,
-        to: line.to,
+        to: peer.to,
         incarnation: us.incarnation,
-        process: line.shared.process,
+        process: peer.shared.process,
         cluster_id: us.cluster_id.clone(),
     };
     stream.write_all(&hello.encode()).await.map_err(|error| unreachable(error.into()))?;
     stream.flush().await.map_err(|error| unreachable(error.into()))?;
     let envelope = Envelope::read(stream).await.map_err(unreachable)?;
-    let result = Answer::decode(&envelope).map_err(unreachable)?.validate(&envelope, &us, line.to);
+    let result = HelloResponse::decode(&envelope).map_err(unreachable)?.validate(&envelope, &us, peer.to);
     match result {
         Ok(_) => Ok(()),
         Err(why) => {
-            if why == NotAdmitted::DuplicateId {
-                line.shared.id_taken.send_replace(Some(IdTaken { reported_by: line.to }));
+            if why == AdmissionError::DuplicateId {
+                peer.shared.id_taken.send_replace(Some(IdTaken { reported_by: peer.to }));
             }
-            Err(CallError::NotAdmitted { broker_id: line.to, why })
+            Err(CallError::NotAdmitted { broker_id: peer.to, why })
         }
     }
 }
 
 /// A connection and its pending calls.
 struct OutboundConnection<S> {
-    line: Arc<PeerConnection>,
+    peer: Arc<PeerConnection>,
     stream: S,
     reader: FrameReader,
     writer: FrameWriter,
@@ -135,11 +135,11 @@ struct PendingCall {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
-    fn new(line: Arc<PeerConnection>, stream: S) -> Self {
-        let reader = FrameReader::new(line.shared.budget.clone(), line.shared.config.frame_bytes_max);
+    fn new(peer: Arc<PeerConnection>, stream: S) -> Self {
+        let reader = FrameReader::new(peer.shared.budget.clone(), peer.shared.config.frame_bytes_max);
         let (writer, watchdog) = (FrameWriter::default(), Watchdog::default());
         let (waiting, first_since) = (VecDeque::new(), Instant::now());
-        Self { line, stream, reader, writer, watchdog, waiting, first_id: 0, first_since }
+        Self { peer, stream, reader, writer, watchdog, waiting, first_id: 0, first_since }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Close> {
@@ -150,9 +150,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
     fn read(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
         while let Poll::Ready(frame) = self.reader.poll_next(cx, &mut self.stream) {
             let frame = frame?.ok_or(Close::Peer)?;
-            self.line.shared.metrics.received(&frame);
+            self.peer.shared.metrics.received(&frame);
             match frame.header.form {
-                Form::Answer | Form::Refusal => self.answer(frame)?,
+                Form::Response | Form::Refusal => self.response(frame)?,
                 // A peer that does not read gets no further pongs.
                 Form::Ping if self.writer.bytes() >= WRITE_AHEAD_BYTES => {}
                 Form::Ping => self.writer.push(Form::Pong, 0, NO_CALL, Vec::new()),
@@ -162,15 +162,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
         Ok(())
     }
 
-    fn answer(&mut self, frame: Frame) -> Result<(), Close> {
+    fn response(&mut self, frame: Frame) -> Result<(), Close> {
         let place =
-            usize::try_from(frame.header.id.wrapping_sub(self.first_id)).map_err(|_| Close::UnexpectedAnswer)?;
+            usize::try_from(frame.header.id.wrapping_sub(self.first_id)).map_err(|_| Close::UnexpectedResponse)?;
         let waiting = self.waiting.get_mut(place).filter(|waiting| waiting.sent_at.is_some());
-        let answered = waiting.and_then(|waiting| waiting.answered.take()).ok_or(Close::UnexpectedAnswer)?;
+        let answered = waiting.and_then(|waiting| waiting.answered.take()).ok_or(Close::UnexpectedResponse)?;
         let result = match frame.header.form {
-            Form::Answer => Ok(frame.body),
+            Form::Response => Ok(frame.body),
             _ => {
-                self.line.shared.metrics.failed("refused");
+                self.peer.shared.metrics.failed("refused");
                 let text = &frame.body[..frame.body.len().min(REFUSAL_BYTES_MAX)];
                 Err(CallError::Refused(String::from_utf8_lossy(text).into_owned()))
             }
@@ -182,7 +182,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
             self.waiting.drain(..done);
             self.first_id += done as u64;
             self.first_since = Instant::now();
-            self.line.answered(done);
+            self.peer.record_responses(done);
         }
         Ok(())
     }
@@ -205,8 +205,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
                     bytes += len;
                 }
             });
-            self.line.shared.metrics.bytes_out.add(bytes as u64);
-            self.line.sent(frames, bytes);
+            self.peer.shared.metrics.bytes_out.add(bytes as u64);
+            self.peer.sent(frames, bytes);
             match written {
                 Poll::Ready(written) => written?,
                 Poll::Pending => return Ok(()),
@@ -215,8 +215,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
     }
 
     fn take(&mut self, cx: &Context<'_>) -> Result<(), Close> {
-        let Self { line, writer, waiting, first_id, .. } = self;
-        line.take(cx, WRITE_AHEAD_BYTES.saturating_sub(writer.bytes()), |call| {
+        let Self { peer, writer, waiting, first_id, .. } = self;
+        peer.take(cx, WRITE_AHEAD_BYTES.saturating_sub(writer.bytes()), |call| {
             let id = *first_id + waiting.len() as u64;
             writer.push(Form::Call, call.kind, id, call.body);
             waiting.push_back(PendingCall { answered: Some(call.answered), sent_at: None, len: 0 });
@@ -224,22 +224,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
     }
 
     fn watch(&mut self, cx: &mut Context<'_>) -> Result<(), Close> {
-        let stall_max = self.line.shared.config.stall_max(self.line.lane);
-        let frame = self.reader.deadline(self.line.shared.config.frame_max);
+        let stall_max = self.peer.shared.config.stall_max(self.peer.lane);
+        let frame = self.reader.deadline(self.peer.shared.config.frame_max);
         let write = self.writer.deadline(stall_max);
-        let answer = self.waiting.front().and_then(|oldest| {
+        let response = self.waiting.front().and_then(|oldest| {
             // Time spent on earlier calls, or on a long response that is still arriving, does not count.
             let since = oldest.sent_at?.max(self.first_since);
             let since = self.reader.long_since().map_or(since, |moved| moved.max(since));
             Some(since + stall_max + Duration::from_millis((oldest.len / LINE_BYTES_PER_MS) as u64))
         });
-        let next = [frame, write, answer].into_iter().flatten().min();
+        let next = [frame, write, response].into_iter().flatten().min();
         if !self.watchdog.poll_expired(cx, next) {
             return Ok(());
         }
         Err(match next {
             next if next == write => Close::SlowReader,
-            next if next == answer => Close::NoAnswer,
+            next if next == response => Close::NoResponse,
             _ => Close::SlowFrame,
         })
     }

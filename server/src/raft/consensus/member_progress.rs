@@ -35,7 +35,7 @@ impl RaftGroups {
                 Some(index) => log.header_at(index).ok().flatten().map(|header| header.next_offset()),
                 None => None,
             };
-            replica.look(offset).ok().flatten()
+            replica.with_log(offset).ok().flatten()
         };
         let of = |node: &NodeId| {
             let known = status.followers.iter().find(|follower| follower.node == *node);

@@ -21,14 +21,14 @@ pub struct Marker {
 
 /// Partitions that do not have a marker yet.
 #[derive(Debug, Default)]
-pub struct MarkersLeft {
+pub struct PendingMarkers {
     /// The partitions that were unreachable or failed to write the marker.
     pub unwritten: TopicPartitions,
     /// The partitions that are missing from this broker's metadata, because they are deleted or not known yet.
     pub unknown: TopicPartitions,
 }
 
-/// Another coordinator has taken over: a marker was refused for good.
+/// Another coordinator has taken over: a marker was refused permanently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("another coordinator has taken over")]
 pub struct CoordinatorFenced;
@@ -44,5 +44,5 @@ pub trait TxnServices: fmt::Debug + Send + Sync {
         &self,
         marker: Marker,
         partitions: TopicPartitions,
-    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>>;
+    ) -> BoxFuture<'_, Result<PendingMarkers, CoordinatorFenced>>;
 }

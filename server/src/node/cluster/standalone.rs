@@ -14,20 +14,21 @@ use crate::{
     node::StartError,
     os::random::Random,
     partition::{FetchWaiter, Partitions},
-    raft::{Carrier, CarrierError, Lane, NodeId, RaftGroupTiming, RaftGroups, Role, Storage, random_id},
+    raft::{Lane, NodeId, RaftGroupTiming, RaftGroups, RaftTransport, RaftTransportError, Role, Storage, random_id},
     tasks::{self, TaskKind},
 };
 
 /// The timeout for the only member of a Raft group to become its leader.
 const LEAD_WITHIN: Duration = Duration::from_secs(10);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The network of a Raft group that has no other members.
 struct NoPeers;
 
-impl Carrier for NoPeers {
-    fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>> {
-        std::future::ready(Err(CarrierError::Unreachable(format!("a single broker cannot reach member {to}")))).boxed()
+impl RaftTransport for NoPeers {
+    fn call(&self, to: NodeId, _: Lane, _: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        std::future::ready(Err(RaftTransportError::Unreachable(format!("a single broker cannot reach member {to}"))))
+            .boxed()
     }
 }
 
@@ -64,7 +65,7 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
         }
         let waiter = FetchWaiter::new(1);
         log.watch(&waiter, seen);
-        waiter.wait(Instant::now() + LOOK_EVERY).await;
+        waiter.wait(Instant::now() + POLL_INTERVAL).await;
     }
 }
 

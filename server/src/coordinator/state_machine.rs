@@ -8,7 +8,7 @@ use super::{error::CoordinatorError, fields::RecordError, shard_log::ShardLog};
 
 /// The state of one partition of an internal topic while this broker leads it. All methods run under the shard's lock
 /// and must not block. The state is dropped when the leadership is lost, which should fail all waiting requests.
-pub trait Machine: Sized + Send + 'static {
+pub trait StateMachine: Sized + Send + 'static {
     /// The name used in log messages, such as `groups`.
     const NAME: &'static str;
     /// The coordinator's settings.
@@ -36,7 +36,7 @@ pub trait Machine: Sized + Send + 'static {
     /// need not implement it.
     fn refused(&mut self, _written: Self::WriteContent, _error: Self::Error, _at: OperationContext<'_, Self::Config>) {}
 
-    /// The next deadline in [`Now::mono_ms`], or [`u64::MAX`] if there is none.
+    /// The next deadline in [`CurrentTime::mono_ms`], or [`u64::MAX`] if there is none.
     fn due_ms(&self) -> u64;
 
     /// Handles expired deadlines. `expiry_ms` is the wall time, or a time in the distant past while expiry is suspended
@@ -47,7 +47,7 @@ pub trait Machine: Sized + Send + 'static {
 /// The context of an operation.
 pub struct OperationContext<'a, C> {
     /// The time.
-    pub now: Now,
+    pub now: CurrentTime,
     /// The settings.
     pub config: &'a C,
 }
@@ -62,7 +62,7 @@ impl<C> Copy for OperationContext<'_, C> {}
 
 /// The current time on the monotonic clock, which deadlines use, and on the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Now {
+pub struct CurrentTime {
     /// Monotonic milliseconds since an arbitrary point.
     pub mono_ms: u64,
     /// Milliseconds since 1970.

@@ -1,11 +1,11 @@
-//! A line is the ordered queue of calls to one broker on one lane. `calling` runs its connection.
+//! The ordered queue of calls to one broker on one lane. `outbound` runs its connection.
 //!
 //! ```text
 //!   idle --call--> connecting --> open --close, stall--> backing off --call after the backoff--> connecting
 //!                      '-----------failed-------------------^
 //! ```
-//! A line has a task only while it is connecting or open. During the backoff, calls fail at once, unless the broker has
-//! connected to this one in the meantime.
+//! A task runs only while the connection is connecting or open. During the backoff, calls fail at once, unless the
+//! broker has connected to this one in the meantime.
 
 use std::{
     collections::VecDeque,
@@ -20,7 +20,7 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     close::Close,
-    error::{CallError, NotAdmitted},
+    error::{AdmissionError, CallError},
     frame::HEADER_BYTES,
     identity::Lane,
     shared::Shared,
@@ -67,7 +67,7 @@ struct LineState {
     back_off: Duration,
     last: Option<CallError>,
     /// The kind of failure that was logged last, which is not logged again.
-    said: Option<&'static str>,
+    last_logged: Option<&'static str>,
     ended: Option<CallError>,
 }
 
@@ -82,7 +82,7 @@ impl PeerConnection {
             failed_at: Instant::now(),
             back_off: shared.config.back_off_min,
             last: None,
-            said: None,
+            last_logged: None,
             ended: None,
         };
         Self { shared, to, lane, host, port, state: Mutex::new(state), waker: AtomicWaker::new() }
@@ -153,7 +153,7 @@ impl PeerConnection {
         self.state().bytes -= bytes + frames * (CALL_BYTES - HEADER_BYTES);
     }
 
-    pub(super) fn answered(&self, calls: usize) {
+    pub(super) fn record_responses(&self, calls: usize) {
         self.state().calls -= calls;
     }
 
@@ -161,13 +161,13 @@ impl PeerConnection {
     pub(super) fn opened(&self) {
         let mut state = self.state();
         state.back_off = self.shared.config.back_off_min;
-        if state.said.take().is_some() {
+        if state.last_logged.take().is_some() {
             tracing::info!(broker = self.to, lane = self.lane.name(), "the broker is reachable again");
         }
     }
 
     /// Fails all queued calls and starts the backoff.
-    pub(super) fn not_opened(&self, error: &CallError) {
+    pub(super) fn on_connect_failed(&self, error: &CallError) {
         self.log_once(error);
         let calls = self.back_off(error);
         self.fail(calls, error);
@@ -196,7 +196,7 @@ impl PeerConnection {
         self.fail(calls, &unsent);
     }
 
-    /// Closes the line permanently.
+    /// Closes the connection permanently.
     pub(super) fn end(&self, error: &CallError) {
         let calls = {
             let mut state = self.state();
@@ -207,7 +207,7 @@ impl PeerConnection {
         self.fail(calls, error);
     }
 
-    /// Returns whether the line is closed, and registers the task to be woken when it closes.
+    /// Returns whether the connection is permanently closed, and registers the task to be woken when that happens.
     pub(super) fn is_ended(&self, cx: &Context<'_>) -> bool {
         self.waker.register(cx.waker());
         self.state().ended.is_some()
@@ -243,19 +243,19 @@ impl PeerConnection {
     }
 
     fn log_once(&self, error: &CallError) {
-        let said = match error {
+        let last_logged = match error {
             CallError::NotAdmitted { why, .. } => why.reason(),
             error => error.reason(),
         };
-        if self.state().said.replace(said) == Some(said) {
+        if self.state().last_logged.replace(last_logged) == Some(last_logged) {
             return;
         }
         let (broker, lane, host, port) = (self.to, self.lane.name(), &self.host, self.port);
         match error {
-            CallError::NotAdmitted { why: why @ NotAdmitted::DuplicateId, .. } => {
+            CallError::NotAdmitted { why: why @ AdmissionError::DuplicateId, .. } => {
                 tracing::error!(broker, lane, %host, port, %why, next_step = why.next_step(), "a broker rejects calls from this broker");
             }
-            CallError::NotAdmitted { why, .. } if *why != NotAdmitted::NoCluster => {
+            CallError::NotAdmitted { why, .. } if *why != AdmissionError::NoCluster => {
                 tracing::warn!(broker, lane, %host, port, %why, next_step = why.next_step(), "a broker rejects calls from this broker");
             }
             error => tracing::info!(broker, lane, %host, port, %error, "cannot connect to a broker"),

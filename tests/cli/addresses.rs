@@ -27,9 +27,9 @@ fn a_closed_connection_is_reported_before_the_retry() {
     });
     let mut command = crate::command(&["topic", "list", "--bootstrap", &address]);
     let mut child = command.spawn().unwrap();
-    let mut told = std::io::BufReader::new(child.stderr.take().unwrap());
+    let mut reported = std::io::BufReader::new(child.stderr.take().unwrap());
     let mut line = String::new();
-    std::io::BufRead::read_line(&mut told, &mut line).unwrap();
+    std::io::BufRead::read_line(&mut reported, &mut line).unwrap();
     child.kill().unwrap();
     child.wait().unwrap();
     assert!(line.contains(&address) && line.contains("trying again for up to 60 s"), "{line}");

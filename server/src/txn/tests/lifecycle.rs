@@ -31,13 +31,13 @@ async fn a_decided_transaction_completes_after_a_power_cut() {
     let (committed, open) = (fixture.take("a").await, fixture.take("b").await);
     fixture.add("a", committed, "t").await.unwrap();
     fixture.add("b", open, "t").await.unwrap();
-    fixture.world.is_deaf.store(true, Ordering::Relaxed);
+    fixture.world.is_unresponsive.store(true, Ordering::Relaxed);
     let next = fixture.end("a", committed, true).await.unwrap();
     assert_eq!(fixture.add("a", next, "t").await, Err(TxnError::ConcurrentTransactions), "the transaction is ending");
     assert_eq!(fixture.init("a", None).await, Err(TxnError::ConcurrentTransactions));
     let again = fixture.after_power_cut().await;
     assert_eq!(again.state("a"), Some(TransactionState::PrepareCommit));
-    again.world.is_deaf.store(false, Ordering::Relaxed);
+    again.world.is_unresponsive.store(false, Ordering::Relaxed);
     again.until(|| again.state("a") == Some(TransactionState::CompleteCommit)).await;
     let marker = again.world.markers.lock().unwrap()[0].0;
     assert!(marker.commit && marker.producer == next);

@@ -11,26 +11,26 @@ async fn become_sole_voter(cluster: &Cluster, broker: i32, gone: &[NodeId]) -> R
 }
 
 /// Writes ten rounds to a group of two. Returns the cluster, the broker to remove and the survivor.
-async fn pair(leader_goes: bool) -> (Cluster, i32, i32) {
+async fn pair(leader_leaves: bool) -> (Cluster, i32, i32) {
     let cluster = Cluster::of(2).await;
     for round in 0..10 {
         cluster.write_somewhere(round).await;
     }
     let leader = cluster.leader().await;
-    let gone = if leader_goes { leader } else { 3 - leader };
+    let gone = if leader_leaves { leader } else { 3 - leader };
     (cluster, gone, 3 - gone)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_survivor_of_two_continues_and_gains_a_new_member() {
-    for leader_goes in [false, true] {
-        let (mut cluster, gone, stays) = pair(leader_goes).await;
+    for leader_leaves in [false, true] {
+        let (mut cluster, gone, stays) = pair(leader_leaves).await;
         assert!(!become_sole_voter(&cluster, stays, &[]).await.unwrap(), "the other may come back");
         assert!(
             !become_sole_voter(&cluster, stays, &[node(1), node(2)]).await.unwrap(),
             "the member itself was removed"
         );
-        if leader_goes {
+        if leader_leaves {
             // The entry that the survivor misses is never acknowledged.
             cluster.net.isolate(stays, &[1, 2], true);
             let unknown = tokio::time::timeout(Duration::from_millis(300), cluster.write(gone, 99)).await;

@@ -96,7 +96,7 @@ async fn a_member_without_descriptors_continues_once_there_are_some() {
     cluster.disks[&follower].fail(Fault::Open(".log", EMFILE));
     let rounds = write_until_down(&cluster, follower, 0).await;
     still_runs(&cluster.running[&follower].storage);
-    cluster.disks[&follower].mend();
+    cluster.disks[&follower].clear_faults();
     until("the member continues", || !cluster.replica(follower).is_down()).await;
     let end = cluster.write_somewhere(rounds).await.last_offset + 1;
     all_have(&cluster, rounds + 1, end).await;
@@ -117,7 +117,7 @@ async fn a_sole_voter_with_unreplicable_damage_is_not_given_up() {
     assert!(store.limited_get_log_entries(0, 99).now_or_never().is_none(), "it is tried again later");
     assert!(!first.replica.is_down() && first.replica.role().leads());
     let end = cluster.write(1, 40).await.unwrap().last_offset + 1;
-    cluster.disks[&1].mend();
+    cluster.disks[&1].clear_faults();
     cluster.committed(2, end).await;
     // Simulate a startup that knows of a damaged range.
     let first = &cluster.running[&1];

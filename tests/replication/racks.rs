@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{Broker, eventually, wait::PATIENCE};
+use harness::{Broker, eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         FetchRequest, TopicName,
@@ -16,7 +16,7 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer},
 };
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 const SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -40,20 +40,20 @@ fn fetch(broker: &Broker, rack: &str, offset: i64) -> PartitionData {
 
 #[test]
 fn a_consumer_reads_from_the_replica_in_its_rack() {
-    let three = Three::start_with(|id, options| {
+    let three = ThreeBrokers::start_with(|id, options| {
         options.http().set("broker.rack", &format!("r{id}")).set("replica.selector.class", SELECTOR)
     });
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..100);
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let near = leader % 3 + 1;
     let rack = format!("r{near}");
-    let told = eventually("the follower has all records", PATIENCE, || {
-        let told = fetch(three.broker(leader), &rack, 100);
-        (told.preferred_read_replica.0 == near as i32).then_some(told)
+    let reported = eventually("the follower has all records", TIMEOUT, || {
+        let reported = fetch(three.broker(leader), &rack, 100);
+        (reported.preferred_read_replica.0 == near as i32).then_some(reported)
     });
     let records = |data: &PartitionData| data.records.as_ref().map_or(0, |records| records.len());
-    assert_eq!((told.error_code, told.high_watermark, records(&told)), (0, 100, 0));
+    assert_eq!((reported.error_code, reported.high_watermark, records(&reported)), (0, 100, 0));
     for other in [format!("r{leader}"), "elsewhere".to_owned(), String::new()] {
         let read = fetch(three.broker(leader), &other, 0);
         assert!(read.preferred_read_replica.0 == -1 && records(&read) > 0, "{other}: {read:?}");
@@ -76,7 +76,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack() {
     list.add_partition_offset("t", 0, Offset::Beginning).unwrap();
     consumer.assign(&list).unwrap();
     let mut read = Vec::new();
-    eventually("all records are read", PATIENCE, || {
+    eventually("all records are read", TIMEOUT, || {
         if let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) {
             read.push(String::from_utf8(message.payload().unwrap().to_vec()).unwrap().parse::<usize>().unwrap());
         }

@@ -7,21 +7,21 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use crate::{raft::RaftGroups, transport::Transport};
 
 /// Never returns.
-pub(in crate::node) async fn succeed(transport: Arc<Transport>, groups: RaftGroups) {
+pub(in crate::node) async fn elect_successors(transport: Arc<Transport>, groups: RaftGroups) {
     let mut losses = transport.losses();
     // The losses that have already been handled, by broker.
-    let mut heeded = losses.borrow_and_update().clone();
+    let mut handled = losses.borrow_and_update().clone();
     let mut running = FuturesUnordered::new();
     let mut under_way = BTreeSet::new();
     loop {
         let now = losses.borrow_and_update().clone();
         for (broker, count) in now {
-            if heeded.get(&broker) != Some(&count) && !under_way.contains(&broker) {
-                heeded.insert(broker, count);
+            if handled.get(&broker) != Some(&count) && !under_way.contains(&broker) {
+                handled.insert(broker, count);
                 under_way.insert(broker);
                 let groups = groups.clone();
                 running.push(async move {
-                    groups.succeed(broker).await;
+                    groups.elect_successors(broker).await;
                     broker
                 });
             }

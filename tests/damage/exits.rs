@@ -4,7 +4,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
 use crate::{
     broker,
-    records::{TOPIC, check_whole, read, write, write_once},
+    records::{TOPIC, check_all, read, write, write_once},
 };
 use tidemark_client::Start;
 
@@ -23,15 +23,15 @@ fn a_failed_write_ends_the_broker_and_loses_nothing() {
     prlimit(Pid::from_raw(first.id().cast_signed()), Resource::Fsize, limit).unwrap();
     write_once(&first).expect_err("nothing can be written");
     let status = first.wait();
-    let said = first.printed();
-    assert_eq!(status.code(), Some(DISK), "{status}: {said}");
+    let output = first.printed();
+    assert_eq!(status.code(), Some(DISK), "{status}: {output}");
     for words in ["journal", "look at the disk", "start again"] {
-        assert!(said.contains(words), "{words:?} is not in:\n{said}");
+        assert!(output.contains(words), "{words:?} is not in:\n{output}");
     }
     let second = broker().data(first.data()).start();
-    check_whole(&second, 20);
+    check_all(&second, 20);
     write(&second, 20, 25);
-    check_whole(&second, 25);
+    check_all(&second, 25);
 }
 
 /// Both signals are sent while the broker is paused, so that the second arrives before the clean shutdown ends.

@@ -15,19 +15,19 @@ pub enum Lane {
 }
 
 /// Carries requests to members on other brokers.
-pub trait Carrier: Send + Sync + 'static {
+pub trait RaftTransport: Send + Sync + 'static {
     /// Sends the concatenated parts of `body` to the broker of `to`, and returns the response of its
     /// `RaftGroups::serve`. The request is queued during this call, before the future is polled. Dropping the future
     /// does not cancel it.
     ///
     /// The call must fail soon if the broker neither reads nor responds, because a hung member would prevent the others
     /// from purging their logs. A slow link is not an error, no matter how much data is queued.
-    fn call(&self, to: NodeId, lane: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, CarrierError>>;
+    fn call(&self, to: NodeId, lane: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>>;
 }
 
 /// Why no response arrived. The peer may still have processed the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CarrierError {
+pub enum RaftTransportError {
     /// There is no connection, so an immediate retry is pointless.
     #[error("broker is not reachable: {0}")]
     Unreachable(String),

@@ -24,23 +24,25 @@ use super::{
 };
 use crate::{
     controller::{ControllerError, ProposeError},
-    txn::{CoordinatorFenced, Marker, MarkersLeft, ProducerIdentity, TopicPartitions, TxnError, TxnServices, add_all},
+    txn::{
+        CoordinatorFenced, Marker, PendingMarkers, ProducerIdentity, TopicPartitions, TxnError, TxnServices, add_all,
+    },
 };
 
 const VERSION: i16 = 1;
 
 /// The coordinator's access to the broker's services. Its calls fail once they have been dropped.
 #[derive(Debug)]
-pub struct TxnOutside(Weak<BrokerServices>);
+pub struct BrokerTxnServices(Weak<BrokerServices>);
 
-impl TxnOutside {
+impl BrokerTxnServices {
     /// Keeps a weak reference to the services.
     pub fn new(broker: &Arc<BrokerServices>) -> Arc<Self> {
         Arc::new(Self(Arc::downgrade(broker)))
     }
 }
 
-impl TxnServices for TxnOutside {
+impl TxnServices for BrokerTxnServices {
     fn new_producer_id(&self) -> BoxFuture<'_, Result<i64, TxnError>> {
         async move {
             let broker = self.0.upgrade().ok_or(TxnError::CoordinatorNotAvailable)?;
@@ -57,9 +59,9 @@ impl TxnServices for TxnOutside {
         &self,
         marker: Marker,
         partitions: TopicPartitions,
-    ) -> BoxFuture<'_, Result<MarkersLeft, CoordinatorFenced>> {
+    ) -> BoxFuture<'_, Result<PendingMarkers, CoordinatorFenced>> {
         async move {
-            let mut left = MarkersLeft::default();
+            let mut left = PendingMarkers::default();
             let Some(broker) = self.0.upgrade() else {
                 left.unwritten = partitions;
                 return Ok(left);
@@ -79,7 +81,7 @@ impl TxnServices for TxnOutside {
 fn sort(
     broker: &BrokerServices,
     partitions: TopicPartitions,
-    left: &mut MarkersLeft,
+    left: &mut PendingMarkers,
 ) -> BTreeMap<i32, TopicPartitions> {
     let image = broker.controller.image();
     let mut by_leader: BTreeMap<i32, TopicPartitions> = BTreeMap::new();
@@ -121,15 +123,15 @@ async fn write(
         .with_coordinator_epoch(marker.coordinator_epoch)
         .with_topics(topics.collect());
     let requested = write_txn_markers::with_version(requested, marker.version);
-    let answer = ask(broker, leader, &WriteTxnMarkersRequest::default().with_markers(vec![requested]), VERSION).await;
-    let answer = match answer {
-        Ok(answer) => answer,
+    let response = ask(broker, leader, &WriteTxnMarkersRequest::default().with_markers(vec![requested]), VERSION).await;
+    let response = match response {
+        Ok(response) => response,
         Err(error) => {
             tracing::debug!(producer_id = id, leader, %error, "could not write markers; retrying");
             return Ok(partitions);
         }
     };
-    for topic in answer.markers.into_iter().flat_map(|marker| marker.topics) {
+    for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
         for partition in topic.partitions {
             let index = partition.partition_index;
             let is_written = match ResponseError::try_from_code(partition.error_code) {

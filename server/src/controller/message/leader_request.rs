@@ -7,7 +7,7 @@ use crate::metadata::{FieldReader, FieldWriter, Replica};
 
 /// A request from the controller to a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Order {
+pub enum LeaderRequest {
     /// Transfers the leadership to another member.
     Transfer {
         /// The topic.
@@ -21,7 +21,7 @@ pub enum Order {
 
 /// The response to an order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OrderAnswer {
+pub enum LeaderResponse {
     /// The order was executed.
     Done,
     /// The broker does not lead the partition.
@@ -30,7 +30,7 @@ pub enum OrderAnswer {
     Failed(String),
 }
 
-impl Order {
+impl LeaderRequest {
     /// Encodes the order.
     pub fn encode(&self) -> Vec<u8> {
         let Self::Transfer { topic_id, partition, to } = self;
@@ -53,14 +53,14 @@ impl Order {
     }
 }
 
-fn read_order(body: &mut FieldReader) -> Option<Order> {
+fn read_order(body: &mut FieldReader) -> Option<LeaderRequest> {
     if (body.byte()?, body.byte()?) != (VERSION, 1) {
         return None;
     }
-    Some(Order::Transfer { topic_id: body.uuid()?, partition: body.int()?, to: read_replica(body)? })
+    Some(LeaderRequest::Transfer { topic_id: body.uuid()?, partition: body.int()?, to: read_replica(body)? })
 }
 
-impl OrderAnswer {
+impl LeaderResponse {
     /// Encodes the response.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
@@ -82,18 +82,18 @@ impl OrderAnswer {
     /// The bytes are not exactly one response of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let mut body = FieldReader::new(bytes);
-        read_answer(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)
+        read_response(&mut body).filter(|_| body.is_empty()).ok_or(MessageError)
     }
 }
 
-fn read_answer(body: &mut FieldReader) -> Option<OrderAnswer> {
+fn read_response(body: &mut FieldReader) -> Option<LeaderResponse> {
     if body.byte()? != VERSION {
         return None;
     }
     Some(match body.byte()? {
-        1 => OrderAnswer::Done,
-        2 => OrderAnswer::NotLeader,
-        3 => OrderAnswer::Failed(body.text()?),
+        1 => LeaderResponse::Done,
+        2 => LeaderResponse::NotLeader,
+        3 => LeaderResponse::Failed(body.text()?),
         _ => return None,
     })
 }

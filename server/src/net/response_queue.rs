@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A response that is ready or still pending.
-pub(super) struct Answer {
+pub(super) struct QueuedResponse {
     pub(super) header: ReplyHeader,
     pub(super) api: usize,
     /// The time at which the request was completely received.
@@ -42,17 +42,17 @@ impl State {
 const HELD_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]
-pub(super) struct Answers {
+pub(super) struct ResponseQueue {
     /// Each entry has the size of the response if it was ready when it was queued, and otherwise 0.
-    queue: VecDeque<(usize, Answer)>,
+    queue: VecDeque<(usize, QueuedResponse)>,
     held_bytes: usize,
 }
 
-impl Answers {
-    pub(super) fn push(&mut self, answer: Answer) {
-        let held_bytes = answer.state.held_bytes();
+impl ResponseQueue {
+    pub(super) fn push(&mut self, response: QueuedResponse) {
+        let held_bytes = response.state.held_bytes();
         self.held_bytes += held_bytes;
-        self.queue.push_back((held_bytes, answer));
+        self.queue.push_back((held_bytes, response));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -66,7 +66,7 @@ impl Answers {
 
     /// Returns whether a pending request blocks further reads.
     pub(super) fn is_exclusive(&self) -> bool {
-        matches!(self.queue.back(), Some((_, Answer { state: State::Waiting { exclusive: true, .. }, .. })))
+        matches!(self.queue.back(), Some((_, QueuedResponse { state: State::Waiting { exclusive: true, .. }, .. })))
     }
 
     /// Waits until the first response is ready.
@@ -75,11 +75,11 @@ impl Answers {
     }
 
     fn poll_first(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Close>> {
-        let Some((_, answer)) = self.queue.front_mut() else { return Poll::Pending };
-        let State::Waiting { waiting, .. } = &mut answer.state else { return Poll::Ready(Ok(())) };
+        let Some((_, response)) = self.queue.front_mut() else { return Poll::Pending };
+        let State::Waiting { waiting, .. } = &mut response.state else { return Poll::Ready(Ok(())) };
         match waiting.as_mut().poll(context) {
             Poll::Ready(Ok(reply)) => {
-                answer.state = State::Ready(reply);
+                response.state = State::Ready(reply);
                 Poll::Ready(Ok(()))
             }
             Poll::Ready(Err(why)) => Poll::Ready(Err(Close::Handler(why))),
@@ -88,7 +88,7 @@ impl Answers {
     }
 
     /// Removes the first response if it is ready. Later responses are not polled, because they cannot be sent earlier.
-    pub(super) async fn pop_ready(&mut self) -> Result<Option<(Answer, Reply)>, Close> {
+    pub(super) async fn pop_ready(&mut self) -> Result<Option<(QueuedResponse, Reply)>, Close> {
         let ready = poll_fn(|context| Poll::Ready(self.poll_first(context))).await;
         match ready {
             Poll::Pending => Ok(None),
@@ -97,13 +97,13 @@ impl Answers {
         }
     }
 
-    fn pop(&mut self) -> Option<(Answer, Reply)> {
-        let (held_bytes, mut answer) = self.queue.pop_front()?;
+    fn pop(&mut self) -> Option<(QueuedResponse, Reply)> {
+        let (held_bytes, mut response) = self.queue.pop_front()?;
         self.held_bytes -= held_bytes;
-        match &mut answer.state {
+        match &mut response.state {
             State::Ready(reply) => {
                 let reply = std::mem::take(reply);
-                Some((answer, reply))
+                Some((response, reply))
             }
             State::Waiting { .. } => None,
         }

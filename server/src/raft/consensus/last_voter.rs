@@ -1,5 +1,5 @@
 //! Lets the survivor of a two-voter Raft group become the only voter after the metadata has removed the other one
-//! permanently. The group then grows again from the survivor. `sole` writes the change.
+//! permanently. The group then grows again from the survivor. `sole_voter` writes the change.
 //!
 //! This loses no acknowledged record and cannot split the group:
 //!
@@ -26,7 +26,7 @@ use super::{
     config::RaftMembership,
     convert::written,
     groups::{RaftGroup, RaftGroupError, RaftGroups},
-    sole,
+    sole_voter,
 };
 use crate::raft::{
     node_id::NodeId,
@@ -110,8 +110,8 @@ impl Replica {
         );
         self.flush_unjournaled().await.map_err(storage)?;
         // Write the vote first, because a frame is invalid without a vote in its epoch.
-        written(sole::vote_for_itself(self, epoch).map_err(storage)?).await?;
-        sole::append_sole(self, epoch, None).map_err(storage)
+        written(sole_voter::vote_for_itself(self, epoch).map_err(storage)?).await?;
+        sole_voter::append_sole(self, epoch, None).map_err(storage)
     }
 }
 
@@ -122,12 +122,12 @@ fn remains<'a>(
     is_gone: impl Fn(NodeId) -> bool,
 ) -> bool {
     let mut in_force = in_force.peekable();
-    let has_company = in_force.peek().is_some_and(|newest| newest.voter_ids().any(|voter| voter != own));
+    let has_other_voters = in_force.peek().is_some_and(|newest| newest.voter_ids().any(|voter| voter != own));
     let mut lists = in_force.flat_map(RaftMembership::get_joint_config);
     let needs_only_it = |voters: &BTreeSet<NodeId>| {
         voters.len() <= 2 && voters.contains(&own) && voters.iter().all(|voter| *voter == own || is_gone(*voter))
     };
-    has_company && !is_gone(own) && lists.all(needs_only_it)
+    has_other_voters && !is_gone(own) && lists.all(needs_only_it)
 }
 
 #[cfg(test)]
@@ -141,24 +141,24 @@ mod tests {
         let joint = |lists: &[&[i32]]| {
             RaftMembership::new_with_defaults(lists.iter().map(|brokers| list(brokers)).collect(), [])
         };
-        let judge = |in_force: &[RaftMembership], gone: &[i32]| {
+        let evaluate = |in_force: &[RaftMembership], gone: &[i32]| {
             remains(node(1), in_force.iter(), |node| gone.contains(&node.broker()))
         };
         let pair = of_voters(&[node(1), node(2)]);
         let learner = RaftMembership::new_with_defaults(vec![list(&[1, 2])], list(&[3]));
-        assert!(judge(std::slice::from_ref(&pair), &[2]) && judge(&[learner], &[2]), "a learner does not count");
+        assert!(evaluate(std::slice::from_ref(&pair), &[2]) && evaluate(&[learner], &[2]), "a learner does not count");
         assert!(
-            !judge(std::slice::from_ref(&pair), &[]) && !judge(std::slice::from_ref(&pair), &[1, 2]),
+            !evaluate(std::slice::from_ref(&pair), &[]) && !evaluate(std::slice::from_ref(&pair), &[1, 2]),
             "the other is there, or nobody is"
         );
-        assert!(!judge(&[joint(&[&[1]])], &[2]), "it is alone already");
-        assert!(!judge(&[joint(&[&[1, 2, 3]])], &[2, 3]), "two others may have committed without it");
-        assert!(!judge(&[joint(&[&[2, 3]])], &[2, 3]), "the member is not a voter");
+        assert!(!evaluate(&[joint(&[&[1]])], &[2]), "it is alone already");
+        assert!(!evaluate(&[joint(&[&[1, 2, 3]])], &[2, 3]), "two others may have committed without it");
+        assert!(!evaluate(&[joint(&[&[2, 3]])], &[2, 3]), "the member is not a voter");
         let replaced = joint(&[&[1, 2], &[1, 3]]);
-        assert!(judge(&[replaced.clone(), pair.clone()], &[2, 3]) && !judge(&[replaced, pair.clone()], &[2]));
-        assert!(judge(&[joint(&[&[1], &[1, 2]]), joint(&[&[1]])], &[2]), "the second was never part of a majority");
-        assert!(!judge(&[pair, joint(&[&[2], &[1, 2]])], &[2]), "the other may have been alone still");
-        assert!(!judge(&[joint(&[&[1, 2], &[1, 2, 3]])], &[2]), "two become three");
-        assert!(!judge(&[], &[2]));
+        assert!(evaluate(&[replaced.clone(), pair.clone()], &[2, 3]) && !evaluate(&[replaced, pair.clone()], &[2]));
+        assert!(evaluate(&[joint(&[&[1], &[1, 2]]), joint(&[&[1]])], &[2]), "the second was never part of a majority");
+        assert!(!evaluate(&[pair, joint(&[&[2], &[1, 2]])], &[2]), "the other may have been alone still");
+        assert!(!evaluate(&[joint(&[&[1, 2], &[1, 2, 3]])], &[2]), "two become three");
+        assert!(!evaluate(&[], &[2]));
     }
 }

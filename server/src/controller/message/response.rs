@@ -5,7 +5,7 @@ use crate::metadata::{FieldReader, FieldWriter};
 
 /// The reason why the controller rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum RejectionReason {
     /// NOT_CONTROLLER: another broker is the controller, or there is none yet.
     #[error("the broker is not the controller")]
     NotController {
@@ -36,11 +36,11 @@ pub enum Refused {
 
 /// A response of the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum ControllerReply {
     /// The request succeeded.
     Done,
     /// The response to a heartbeat.
-    Heard {
+    Heartbeat {
         /// Whether the broker is fenced.
         fenced: bool,
         /// Whether the broker may shut down, because all leaderships that can move have moved.
@@ -54,19 +54,19 @@ pub enum Answer {
         count: i32,
     },
     /// The request was rejected.
-    Refused(Refused),
+    Refused(RejectionReason),
 }
 
-const NOBODY: i32 = -1;
+const NO_LEADER: i32 = -1;
 
-impl Answer {
+impl ControllerReply {
     /// Encodes the response.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
         out.byte(VERSION);
         match self {
             Self::Done => out.byte(1),
-            Self::Heard { fenced, may_stop } => {
+            Self::Heartbeat { fenced, may_stop } => {
                 out.byte(2);
                 out.flag(*fenced);
                 out.flag(*may_stop);
@@ -76,18 +76,18 @@ impl Answer {
                 out.long(*first);
                 out.int(*count);
             }
-            Self::Refused(Refused::NotController { leader }) => {
+            Self::Refused(RejectionReason::NotController { leader }) => {
                 out.byte(4);
-                out.int(leader.unwrap_or(NOBODY));
+                out.int(leader.unwrap_or(NO_LEADER));
             }
-            Self::Refused(Refused::DuplicateBroker) => out.byte(5),
-            Self::Refused(Refused::OtherCluster { expected, found }) => {
+            Self::Refused(RejectionReason::DuplicateBroker) => out.byte(5),
+            Self::Refused(RejectionReason::OtherCluster { expected, found }) => {
                 out.byte(6);
                 out.text(expected);
                 out.text(found);
             }
-            Self::Refused(Refused::NotRegistered) => out.byte(7),
-            Self::Refused(Refused::Failed(why)) => {
+            Self::Refused(RejectionReason::NotRegistered) => out.byte(7),
+            Self::Refused(RejectionReason::Failed(why)) => {
                 out.byte(8);
                 out.text(why);
             }
@@ -105,22 +105,22 @@ impl Answer {
     }
 }
 
-fn read(body: &mut FieldReader) -> Option<Answer> {
+fn read(body: &mut FieldReader) -> Option<ControllerReply> {
     if body.byte()? != VERSION {
         return None;
     }
     Some(match body.byte()? {
-        1 => Answer::Done,
-        2 => Answer::Heard { fenced: body.flag()?, may_stop: body.flag()? },
-        3 => Answer::ProducerIds { first: body.long()?, count: body.int()? },
+        1 => ControllerReply::Done,
+        2 => ControllerReply::Heartbeat { fenced: body.flag()?, may_stop: body.flag()? },
+        3 => ControllerReply::ProducerIds { first: body.long()?, count: body.int()? },
         4 => {
             let leader = body.int()?;
-            Answer::Refused(Refused::NotController { leader: (leader != NOBODY).then_some(leader) })
+            ControllerReply::Refused(RejectionReason::NotController { leader: (leader != NO_LEADER).then_some(leader) })
         }
-        5 => Answer::Refused(Refused::DuplicateBroker),
-        6 => Answer::Refused(Refused::OtherCluster { expected: body.text()?, found: body.text()? }),
-        7 => Answer::Refused(Refused::NotRegistered),
-        8 => Answer::Refused(Refused::Failed(body.text()?)),
+        5 => ControllerReply::Refused(RejectionReason::DuplicateBroker),
+        6 => ControllerReply::Refused(RejectionReason::OtherCluster { expected: body.text()?, found: body.text()? }),
+        7 => ControllerReply::Refused(RejectionReason::NotRegistered),
+        8 => ControllerReply::Refused(RejectionReason::Failed(body.text()?)),
         _ => return None,
     })
 }

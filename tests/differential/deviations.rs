@@ -25,27 +25,27 @@ use crate::{
 /// The outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// An answer whose error codes are all this one.
+    /// A response whose error codes are all this one.
     Code(i16),
     /// Any response.
     Answered,
     /// The connection was closed.
     Closed,
-    /// Neither an answer nor a close.
+    /// Neither a response nor a close.
     Silence,
 }
 
 /// A request with its expected outcome on each broker.
 pub struct Deviation {
     pub case: &'static str,
-    ask: Ask,
+    ask: Probe,
     pub kafka: Outcome,
     pub ours: Outcome,
     /// The rule that requires Tidemark's outcome.
     pub rule: &'static str,
 }
 
-enum Ask {
+enum Probe {
     /// A Metadata request's version and body.
     Metadata(i16, &'static [u8]),
     /// A whole request's header and body.
@@ -56,20 +56,20 @@ enum Ask {
     Other(fn(&mut Peer, &str)),
 }
 
-use Ask::{Metadata, Other, Produce, Raw};
 use Outcome::{Answered, Closed, Code, Silence};
+use Probe::{Metadata, Other, Produce, Raw};
 
 const UNKNOWN_SERVER_ERROR: Outcome = Code(-1);
 const STORED: Outcome = Code(0);
 const INVALID_RECORD: Outcome = Code(87);
 
 /// A malformed request, on which Tidemark closes the connection (rows K5 and K6).
-const fn malformed(case: &'static str, ask: Ask, rule: &'static str) -> Deviation {
+const fn malformed(case: &'static str, ask: Probe, rule: &'static str) -> Deviation {
     Deviation { case, ask, kafka: Answered, ours: Closed, rule }
 }
 
 /// All deliberate differences.
-pub const APART: &[Deviation] = &[
+pub const DEVIATIONS: &[Deviation] = &[
     malformed(
         "an array count of -2",
         Metadata(1, &[0xff, 0xff, 0xff, 0xfe]),
@@ -162,17 +162,17 @@ pub const APART: &[Deviation] = &[
 ];
 
 /// How long to wait before concluding that no response is coming.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends all requests and returns the deviations from the table.
 pub fn differences(ours: &mut Peer, theirs: &mut Peer) -> Vec<String> {
     let mut out = Vec::new();
-    for row in APART {
+    for row in DEVIATIONS {
         for (peer, broker, expected) in [(&mut *ours, "Tidemark", row.ours), (&mut *theirs, "Kafka", row.kafka)] {
             row.ask(peer);
-            let answer = &peer.answers[row.case];
-            if !expected.fits(answer) {
-                out.push(format!("{}: {broker} should give {expected:?} ({}), but: {answer:#?}", row.case, row.rule));
+            let response = &peer.responses[row.case];
+            if !expected.fits(response) {
+                out.push(format!("{}: {broker} should give {expected:?} ({}), but: {response:#?}", row.case, row.rule));
             }
         }
     }
@@ -192,7 +192,7 @@ impl Deviation {
                 let topic = self.case.replace(' ', "-").replace(',', "");
                 producing::create(peer, &topic, 1, &[("cleanup.policy", policy)]);
                 let records = records();
-                peer.be_patient(if records.is_none() { PATIENCE } else { crate::peer::PATIENCE });
+                peer.set_timeout(if records.is_none() { TIMEOUT } else { crate::peer::TIMEOUT });
                 let request = to_partition(peer, &topic, 0, records);
                 peer.ask(self.case, &request, 9);
             }
@@ -202,9 +202,9 @@ impl Deviation {
 }
 
 impl Outcome {
-    fn fits(self, answer: &Leaves) -> bool {
-        let outcome = answer["outcome"].as_str();
-        let codes = answer.iter().filter(|(path, _)| path.ends_with("error_code")).map(|(_, code)| code.parse());
+    fn fits(self, response: &Leaves) -> bool {
+        let outcome = response["outcome"].as_str();
+        let codes = response.iter().filter(|(path, _)| path.ends_with("error_code")).map(|(_, code)| code.parse());
         let codes: Vec<Option<i16>> = codes.map(Result::ok).collect();
         match self {
             Closed => outcome == "closed",
@@ -261,8 +261,8 @@ mod tests {
         let closed = leaves(&[("outcome", "closed")]);
         let silence = leaves(&[("outcome", "neither an answer nor a close")]);
         for (outcome, fitting) in [(Code(87), code("87")), (Closed, closed.clone()), (Silence, silence.clone())] {
-            for answer in [&code("87"), &code("0"), &code("-87"), &closed, &silence] {
-                assert_eq!(outcome.fits(answer), *answer == fitting, "{outcome:?} {answer:?}");
+            for response in [&code("87"), &code("0"), &code("-87"), &closed, &silence] {
+                assert_eq!(outcome.fits(response), *response == fitting, "{outcome:?} {response:?}");
             }
         }
         assert!(Answered.fits(&code("0")) && !Answered.fits(&closed) && !Answered.fits(&silence));

@@ -15,7 +15,7 @@ use crate::{
 const ENOSPC: i32 = 28;
 
 fn entries(source: &Replica, from: u64) -> Vec<Entry> {
-    let frames = source.look(|log| log.frames(from, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
+    let frames = source.with_log(|log| log.frames(from, u64::MAX, FrameBytes::Whole(1 << 20))).unwrap().unwrap();
     frames.into_iter().map(Entry::stored).collect()
 }
 
@@ -31,17 +31,17 @@ async fn a_member_with_a_full_disk_claims_only_recoverable_frames() {
         let learner = make(&storage, ReplicaKind::Learner { node: node(1) });
         disk.fail(Fault::Write(nth, ENOSPC));
         let appended = learner.append_entries(entries(source, 0), Box::new(|result| result.unwrap()));
-        let claimed = learner.look(Log::next_index).unwrap();
+        let claimed = learner.with_log(Log::next_index).unwrap();
         let found = |disk: &SimDisk| {
             let storage = open_inline(&disk.process_killed()).unwrap();
             let (_, replica) = storage.replicas().pop().unwrap();
-            replica.look(Log::next_index).unwrap()
+            replica.with_log(Log::next_index).unwrap()
         };
         assert!(found(&disk) >= claimed, "write {nth}: {} of {claimed}", found(&disk));
-        disk.mend();
+        disk.clear_faults();
         refused += u32::from(appended.is_err());
         learner.append_entries(entries(source, claimed), Box::new(|result| result.unwrap())).unwrap();
-        assert_eq!((learner.look(Log::next_index).unwrap(), found(&disk)), (last + 1, last + 1), "write {nth}");
+        assert_eq!((learner.with_log(Log::next_index).unwrap(), found(&disk)), (last + 1, last + 1), "write {nth}");
         assert_eq!(frames(&learner, last + 1), frames(source, last + 1), "write {nth}");
     }
     assert!(refused > 5, "{refused} writes for many segments");

@@ -77,11 +77,11 @@ async fn ten_thousand_consumers_share_the_partitions() {
             let beats = (first..).zip(some.iter()).map(|(number, (epoch, owned))| {
                 fixture.coordinator.consumer_heartbeat(consumer(number, *epoch, owned.clone()))
             });
-            let answers = futures_util::future::join_all(beats).await;
-            for ((epoch, owned), answer) in some.iter_mut().zip(answers) {
-                let answer = answer.unwrap();
-                *epoch = answer.member_epoch;
-                *owned = answer.assignment.unwrap_or_else(|| std::mem::take(owned));
+            let responses = futures_util::future::join_all(beats).await;
+            for ((epoch, owned), response) in some.iter_mut().zip(responses) {
+                let response = response.unwrap();
+                *epoch = response.member_epoch;
+                *owned = response.assignment.unwrap_or_else(|| std::mem::take(owned));
             }
         }
         // Let the assignment interval pass.
@@ -96,17 +96,18 @@ async fn ten_thousand_consumers_share_the_partitions() {
 async fn oversized_member_metadata_is_rejected_and_other_members_stay() {
     let fixture = Fixture::new(quick()).await;
     let first = fixture.stable("a").await;
-    let says = |bytes: usize| JoinGroup {
+    let with_metadata = |bytes: usize| JoinGroup {
         protocols: vec![("range".to_owned(), vec![0; bytes].into()), ("other".to_owned(), vec![0; bytes].into())],
         ..join("a", "")
     };
     let record = GroupConfig::default().batch_bytes_max;
-    let refused = fixture.coordinator.join(says(4 * record)).await.unwrap_err();
+    let refused = fixture.coordinator.join(with_metadata(4 * record)).await.unwrap_err();
     assert_eq!(refused.error, GroupError::GroupMaxSizeReached);
-    let again = JoinGroup { member_id: first.member_id.clone(), ..says(4 * record) };
+    let again = JoinGroup { member_id: first.member_id.clone(), ..with_metadata(4 * record) };
     assert_eq!(fixture.coordinator.join(again).await.unwrap_err().error, GroupError::GroupMaxSizeReached);
     assert_eq!(fixture.heartbeat("a", &first), Ok(()), "the rejected requests did not change the group");
     // A member whose metadata fits is admitted.
-    let (other, again) = tokio::join!(fixture.coordinator.join(says(record)), fixture.join("a", &first.member_id));
+    let (other, again) =
+        tokio::join!(fixture.coordinator.join(with_metadata(record)), fixture.join("a", &first.member_id));
     assert_eq!(again.unwrap().generation_id, other.unwrap().generation_id);
 }

@@ -14,15 +14,15 @@ use kafka_protocol::{
 
 use crate::connection::{Connection, decode_response, encode_request};
 
-/// How long one answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for one response.
+const TIMEOUT: Duration = Duration::from_secs(2);
 const METADATA: &str = "__cluster_metadata";
 
 fn ask<R: Request>(address: SocketAddr, request: &R, version: i16) -> Option<R::Response> {
     let mut connection = Connection::try_open(address).ok()?;
-    connection.set_patience(PATIENCE);
-    let answer = connection.exchange(&encode_request(request, version, 1)).ok()??;
-    decode_response::<R>(answer, version).ok().map(|(response, _)| response)
+    connection.set_timeout(TIMEOUT);
+    let result = connection.exchange(&encode_request(request, version, 1)).ok()??;
+    decode_response::<R>(result, version).ok().map(|(response, _)| response)
 }
 
 /// The metadata's log as this broker knows it.
@@ -30,8 +30,8 @@ pub(super) fn quorum(address: SocketAddr) -> Option<describe_quorum_response::Pa
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str(METADATA)))
         .with_partitions(vec![PartitionData::default()]);
-    let mut answer = ask(address, &DescribeQuorumRequest::default().with_topics(vec![topic]), 1)?;
-    answer.topics.pop()?.partitions.pop().filter(|partition| partition.error_code == 0)
+    let mut response = ask(address, &DescribeQuorumRequest::default().with_topics(vec![topic]), 1)?;
+    response.topics.pop()?.partitions.pop().filter(|partition| partition.error_code == 0)
 }
 
 /// Returns the reason why the cluster has not settled, if any. This also works under load.
@@ -69,8 +69,8 @@ pub(super) fn equal(addresses: &[SocketAddr]) -> Result<(), String> {
 
 /// Bytes and lag of every log of a broker.
 fn sizes(address: SocketAddr) -> Option<BTreeMap<(String, i32), (i64, i64)>> {
-    let answer = ask(address, &DescribeLogDirsRequest::default().with_topics(None), 4)?;
-    let topics = answer.results.into_iter().flat_map(|dir| dir.topics);
+    let response = ask(address, &DescribeLogDirsRequest::default().with_topics(None), 4)?;
+    let topics = response.results.into_iter().flat_map(|dir| dir.topics);
     let sized = topics.flat_map(|topic| {
         let name = topic.name.to_string();
         let of = move |index, size, lag| ((name.clone(), index), (size, lag));

@@ -1,6 +1,6 @@
 //! A cluster survives the loss of one broker, and recovers after all have stopped.
 
-use harness::{eventually, wait::PATIENCE};
+use harness::{eventually, wait::TIMEOUT};
 use kafka_protocol::{
     messages::{
         FetchRequest, ProduceRequest, TopicName,
@@ -15,13 +15,13 @@ use rdkafka::{
 };
 use tidemark_record::BatchBuilder;
 
-use crate::brokers::Three;
+use crate::brokers::ThreeBrokers;
 
 #[test]
 fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
-    let mut three = Three::start();
-    let made = three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]);
-    assert!(!made.err.contains("warning") && made.fine().contains("replication factor 3"));
+    let mut three = ThreeBrokers::start();
+    let created = three.run(&["topic", "create", "orders", "-p", "3", "--replication-factor", "3"]);
+    assert!(!created.err.contains("warning") && created.success().contains("replication factor 3"));
     let pair = three.run(&["topic", "create", "pair", "--replication-factor", "2"]);
     assert!(pair.err.contains("topic pair has two replicas: one dead broker stops its writes"), "{pair:?}");
     for broker in 1..=3 {
@@ -36,8 +36,8 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
     three.write(others[0], "orders", 300..400);
     three.write(others[1], "orders", 400..500);
     assert_eq!(three.read(others[0], "orders"), (0..500).collect::<Vec<_>>());
-    eventually("the killed broker is reported as down", PATIENCE, || {
-        let status = three.run(&["cluster", "status"]).fine();
+    eventually("the killed broker is reported as down", TIMEOUT, || {
+        let status = three.run(&["cluster", "status"]).success();
         status.lines().any(|line| line.starts_with(&format!("{leader} ")) && line.contains("fenced")).then_some(())
     });
     others.iter().for_each(|id| three.kill(*id));
@@ -50,8 +50,8 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
 /// With acks=0 the connection closes where a record cannot be taken.
 #[test]
 fn records_with_acks_0_are_delivered() {
-    let three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
         .set("bootstrap.servers", three.broker(1).kafka().to_string())
         .set("acks", "0")
@@ -61,41 +61,41 @@ fn records_with_acks_0_are_delivered() {
     for line in 0..5000 {
         producer.send(BaseRecord::<(), str>::to("t").payload(&line.to_string())).unwrap();
     }
-    producer.flush(PATIENCE).unwrap();
-    eventually("all records have arrived", PATIENCE, || {
+    producer.flush(TIMEOUT).unwrap();
+    eventually("all records have arrived", TIMEOUT, || {
         (three.read(1, "t") == (0..5000).collect::<Vec<_>>()).then_some(())
     });
 }
 
 #[test]
 fn a_follower_serves_what_is_committed() {
-    let three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..10);
     let row = &three.partitions("t")[0];
     let leader = row["leader"].as_u64().unwrap() as usize;
     let topic = TopicName(StrBytes::from_static_str("t"));
     for broker in (1..=3).filter(|broker| *broker != leader) {
         let partition = FetchPartition::default().with_partition(0).with_partition_max_bytes(1 << 20);
-        let asked = FetchTopic::default().with_topic(topic.clone()).with_partitions(vec![partition]);
-        let request = FetchRequest::default().with_topics(vec![asked]).with_max_bytes(1 << 20);
+        let requested = FetchTopic::default().with_topic(topic.clone()).with_partitions(vec![partition]);
+        let request = FetchRequest::default().with_topics(vec![requested]).with_max_bytes(1 << 20);
         let mut connection = three.broker(broker).connect();
-        eventually("a follower has all records", PATIENCE, || {
-            let answer = connection.ask(&request, 11);
-            let found = &answer.responses[0].partitions[0];
+        eventually("a follower has all records", TIMEOUT, || {
+            let response = connection.ask(&request, 11);
+            let found = &response.responses[0].partitions[0];
             (found.error_code == 0
                 && found.high_watermark == 10
                 && found.records.as_ref().is_some_and(|r| !r.is_empty()))
             .then_some(())
         });
         // A client from before KIP-392 is sent to the leader.
-        let answer = connection.ask(&request, 10);
-        assert_eq!(answer.responses[0].partitions[0].error_code, 6, "NOT_LEADER_OR_FOLLOWER");
+        let response = connection.ask(&request, 10);
+        assert_eq!(response.responses[0].partitions[0].error_code, 6, "NOT_LEADER_OR_FOLLOWER");
     }
 }
 
-/// Writes one record to partition 0 at its leader, if it has one that runs; the error it met.
-fn produce(three: &Three, topic: &'static str, timeout_ms: i32) -> Option<i16> {
+/// Produces one record to the leader of partition 0, if it is running, and returns the error code.
+fn produce(three: &ThreeBrokers, topic: &'static str, timeout_ms: i32) -> Option<i16> {
     let leader = three.partitions(topic)[0]["leader"].as_u64()? as usize;
     let mut builder = BatchBuilder::new();
     builder.append_plain(0, None, Some(b"1000"));
@@ -104,29 +104,29 @@ fn produce(three: &Three, topic: &'static str, timeout_ms: i32) -> Option<i16> {
         .with_name(TopicName(StrBytes::from_static_str(topic)))
         .with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms).with_topic_data(vec![topic]);
-    let answer = three.running(leader)?.connect().ask(&request, 9);
-    Some(answer.responses[0].partition_responses[0].error_code)
+    let response = three.running(leader)?.connect().ask(&request, 9);
+    Some(response.responses[0].partition_responses[0].error_code)
 }
 
 #[test]
 fn two_replicas_cannot_acknowledge_when_three_are_required() {
-    let mut three = Three::start();
+    let mut three = ThreeBrokers::start();
     for (topic, min) in [("all", "min.insync.replicas=3"), ("most", "min.insync.replicas=2")] {
-        three.run(&["topic", "create", topic, "--replication-factor", "3", "--config", min]).fine();
-        eventually("all are in sync", PATIENCE, || (produce(&three, topic, 30_000) == Some(0)).then_some(()));
+        three.run(&["topic", "create", topic, "--replication-factor", "3", "--config", min]).success();
+        eventually("all are in sync", TIMEOUT, || (produce(&three, topic, 30_000) == Some(0)).then_some(()));
     }
     let leader = three.partitions("all")[0]["leader"].as_u64().unwrap() as usize;
     let dead = leader % 3 + 1;
     three.kill(dead);
     // The dead broker counts as in sync for a while, but must not count towards acknowledgements.
-    eventually("the replica is out of sync", PATIENCE, || {
+    eventually("the replica is out of sync", TIMEOUT, || {
         let error = produce(&three, "all", 1000);
         assert_ne!(error, Some(0), "only two replicas have the record");
         (error == Some(7)).then_some(())
     });
-    eventually("two are enough", PATIENCE, || (produce(&three, "most", 30_000) == Some(0)).then_some(()));
+    eventually("two are enough", TIMEOUT, || (produce(&three, "most", 30_000) == Some(0)).then_some(()));
     three.start_again(&[dead]);
-    eventually("all three replicas have the record", PATIENCE, || {
+    eventually("all three replicas have the record", TIMEOUT, || {
         (produce(&three, "all", 30_000) == Some(0)).then_some(())
     });
 }
@@ -134,37 +134,37 @@ fn two_replicas_cannot_acknowledge_when_three_are_required() {
 /// As in Kafka, the replication factor counts where it is smaller.
 #[test]
 fn min_insync_replicas_above_the_replication_factor_asks_for_every_replica() {
-    let mut three = Three::start_with(|_, options| options.set("replica.lag.time.max.ms", "1000"));
+    let mut three = ThreeBrokers::start_with(|_, options| options.set("replica.lag.time.max.ms", "1000"));
     let strict = ["topic", "create", "strict", "--replication-factor", "3", "--config", "min.insync.replicas=4"];
-    three.run(&strict).fine();
-    eventually("all three are enough", PATIENCE, || (produce(&three, "strict", 30_000) == Some(0)).then_some(()));
+    three.run(&strict).success();
+    eventually("all three are enough", TIMEOUT, || (produce(&three, "strict", 30_000) == Some(0)).then_some(()));
     let dead = three.leader("strict") % 3 + 1;
     three.kill(dead);
     // NOT_ENOUGH_REPLICAS.
-    eventually("two replicas are not enough", PATIENCE, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
+    eventually("two replicas are not enough", TIMEOUT, || (produce(&three, "strict", 1000) == Some(19)).then_some(()));
 }
 
 #[test]
 fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
-    let mut three = Three::start();
-    three.run(&["topic", "create", "t", "--replication-factor", "3"]).fine();
+    let mut three = ThreeBrokers::start();
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
     three.write(1, "t", 0..10);
-    let lag = |three: &Three, id: usize| three.partitions("t")[0]["lags"][id.to_string()].clone();
+    let lag = |three: &ThreeBrokers, id: usize| three.partitions("t")[0]["lags"][id.to_string()].clone();
     let leader = three.partitions("t")[0]["leader"].as_u64().unwrap() as usize;
     let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    eventually("the replica has all records", PATIENCE, || (lag(&three, dead)["records"] == 0).then_some(()));
+    eventually("the replica has all records", TIMEOUT, || (lag(&three, dead)["records"] == 0).then_some(()));
     three.kill(dead);
     three.write(leader, "t", 10..60);
-    eventually("the replica lags", PATIENCE, || {
+    eventually("the replica lags", TIMEOUT, || {
         let behind = lag(&three, dead);
         (behind["records"] == 50 && behind["caught_up_seconds"].as_f64()? >= 3.0).then_some(())
     });
-    let status = three.run(&["cluster", "status"]).fine();
+    let status = three.run(&["cluster", "status"]).success();
     assert!(status.contains(&format!(" {dead}:50/")), "{status}");
     let fresh = lag(&three, other);
     assert!(fresh["records"] == 0 && fresh["caught_up_seconds"].as_f64().is_some_and(|s| s < 30.0), "{fresh}");
     three.start_again(&[dead]);
-    eventually("the replica has caught up", PATIENCE, || {
+    eventually("the replica has caught up", TIMEOUT, || {
         let row = three.partitions("t").remove(0);
         let others = row["lags"].as_object()?.values().filter(|lag| lag["records"] == 0).count();
         (others == 2).then_some(())
@@ -174,12 +174,12 @@ fn the_status_says_how_far_behind_a_replica_is_in_records_and_in_time() {
 /// The response is sent once the metadata has changed, and the logs are deleted slightly later.
 #[test]
 fn a_topic_that_was_deleted_leaves_nothing_behind_when_all_are_killed_at_once() {
-    let mut three = Three::start();
+    let mut three = ThreeBrokers::start();
     for (name, factor) in [("group", "3"), ("solo", "1")] {
-        three.run(&["topic", "create", name, "-p", "40", "--replication-factor", factor]).fine();
+        three.run(&["topic", "create", name, "-p", "40", "--replication-factor", factor]).success();
     }
     three.write(1, "group", 0..100);
-    three.run(&["topic", "delete", "group", "solo"]).fine();
+    three.run(&["topic", "delete", "group", "solo"]).success();
     (1..=3).for_each(|id| three.kill(id));
     three.start_again(&[1, 2, 3]);
     for id in 1..=3 {

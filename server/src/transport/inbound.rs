@@ -125,7 +125,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
 
     /// Returns whether the queue of responses is below its limit.
     fn may_go_on(&self) -> bool {
-        self.writer.bytes() < self.shared.config.answer_bytes_max
+        self.writer.bytes() < self.shared.config.response_bytes_max
     }
 
     fn may_read(&self) -> bool {
@@ -153,7 +153,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
         let call = self.service.call(self.admitted.caller, header.kind, body);
         let mut running = RunningCall { id: header.id, kind: header.kind, call, _charge: charge };
         match running.poll_unpin(cx) {
-            Poll::Ready(done) => self.answer(done),
+            Poll::Ready(done) => self.response(done),
             Poll::Pending => self.running.push(running),
         }
     }
@@ -163,22 +163,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> InboundConnection<S> {
             && self.ending.is_none()
             && let Poll::Ready(Some(done)) = self.running.poll_next_unpin(cx)
         {
-            self.answer(done);
+            self.response(done);
         }
     }
 
-    fn answer(&mut self, done: CompletedCall) {
+    fn response(&mut self, done: CompletedCall) {
         let CompletedCall { id, kind, result } = done;
         match result {
             Ok(body) => {
                 let (len, max) = (body.iter().map(Bytes::len).sum::<usize>(), self.shared.config.frame_bytes_max);
                 if len <= max {
-                    self.writer.push(Form::Answer, kind, id, body);
+                    self.writer.push(Form::Response, kind, id, body);
                 } else {
                     self.refuse(id, kind, format!("its response of {len} bytes is above the limit of {max}"));
                 }
             }
-            Err(Refusal::Answer(text)) => self.refuse(id, kind, text),
+            Err(Refusal::Response(text)) => self.refuse(id, kind, text),
             Err(Refusal::Close(text)) => {
                 self.refuse(id, kind, text.clone());
                 self.ending.get_or_insert(Close::Hostile(text));

@@ -24,9 +24,9 @@ type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<RaftTypes>;
 
 /// The state machine of one member.
 #[derive(Debug, Clone)]
-pub struct Machine(pub(super) Arc<Replica>);
+pub struct MemberStateMachine(pub(super) Arc<Replica>);
 
-impl RaftStateMachine<RaftTypes> for Machine {
+impl RaftStateMachine<RaftTypes> for MemberStateMachine {
     type SnapshotData = Snapshot;
     type SnapshotBuilder = Self;
 
@@ -81,7 +81,7 @@ impl RaftStateMachine<RaftTypes> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<RaftTypes> for Machine {
+impl RaftSnapshotBuilder<RaftTypes> for MemberStateMachine {
     type SnapshotData = Snapshot;
 
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {

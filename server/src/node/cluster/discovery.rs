@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::{
-    formation::{Hello, Verdict, judge},
+    formation::{Hello, Verdict, decide},
     kind::Kind,
 };
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
     node::StartError,
     os::random::Random,
     raft::{Storage, random_id, random_incarnation},
-    transport::{CallError, Lane, NotAdmitted, PeerTls, Transport},
+    transport::{AdmissionError, CallError, Lane, PeerTls, Transport},
 };
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ pub(in crate::node) async fn discover_cluster(
     let mut last_logged = Instant::now();
     loop {
         let responses = ask(transport, &voters, properties.node_id).await;
-        let (cluster_id, quorum, incarnation) = match judge(properties.node_id, &own, &voters, &responses) {
+        let (cluster_id, quorum, incarnation) = match decide(properties.node_id, &own, &voters, &responses) {
             Verdict::Form(quorum) => (certified_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
             Verdict::Join { cluster_id, quorum } => (cluster_id, quorum, random_incarnation(random)),
@@ -115,11 +115,11 @@ pub(in crate::node) fn hello(storage: &Storage, config: &ClusterConfig) -> Hello
 
 async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> BTreeMap<i32, Hello> {
     let others = voters.iter().copied().filter(|id| *id != node_id);
-    let asked = others.map(|id| {
-        let answer = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
-        async move { Some((id, Hello::decode(&answer.await.ok()?)?)) }
+    let calls = others.map(|id| {
+        let response = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
+        async move { Some((id, Hello::decode(&response.await.ok()?)?)) }
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(calls).await.into_iter().flatten().collect()
 }
 
 /// Resolves if all other voters belong to another cluster, or if one belongs to a recovery that excluded this
@@ -134,10 +134,10 @@ pub(in crate::node) async fn foreign_cluster(
     loop {
         let mut foreign = Vec::new();
         for id in &others {
-            let asked = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
-            match asked.await {
+            let calls = transport.call(*id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
+            match calls.await {
                 // A voter that is still waiting has an empty cluster id.
-                Err(CallError::NotAdmitted { why: NotAdmitted::Cluster { theirs }, .. }) if !theirs.is_empty() => {
+                Err(CallError::NotAdmitted { why: AdmissionError::Cluster { theirs }, .. }) if !theirs.is_empty() => {
                     if own.was_left_out_of(&theirs) {
                         return StartError::Cluster(format!(
                             "the cluster was recovered without this directory, according to broker {id}: join it with an empty directory"

@@ -1,0 +1,76 @@
+//! The cluster commands report promptly and accurately, and their JSON matches their help.
+
+use std::path::Path;
+
+use harness::documented::hold;
+
+use crate::{brokers::BINARY, local::LocalCluster};
+
+#[test]
+fn a_stopped_cluster_is_reported_at_once() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    local.cluster(&["down"]).success();
+    for command in [&["status"][..], &["voters"], &["drain", "1"]] {
+        let output = local.cluster(command).failed();
+        assert!(output.contains("is stopped") && output.contains("tidemark cluster up"), "{output}");
+    }
+    // One voter of three cannot form a quorum.
+    local.cluster(&["start", "2"]).success();
+    let output = local.cluster(&["status"]).failed();
+    assert!(output.contains("it needs 2 running voters, and has 1"), "{output}");
+}
+
+#[test]
+fn new_topics_are_healthy_as_soon_as_they_exist() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    for topic in ["a", "b", "c"] {
+        local.run(&["topic", "create", topic, "-p", "12", "--replication-factor", "3"]).success();
+        let status = local.cluster(&["status"]).success();
+        assert!(status.contains("partitions, 0 not well"), "{status}");
+    }
+}
+
+#[test]
+fn a_move_says_for_which_broker_it_waits() {
+    let local = LocalCluster::new();
+    local.cluster(&["up"]).success();
+    local.run(&["topic", "create", "t", "--replication-factor", "1"]).success();
+    local.run(&["partition", "move", "t", "0", "--to", "1"]).success();
+    local.cluster(&["kill", "3"]).success();
+    let mut command = crate::brokers::command(&["partition", "move", "t", "0", "--to", "3"]);
+    command.env("TIDEMARK_BOOTSTRAP", format!("127.0.0.1:{}", local.nodes()[0]["kafka"]));
+    let mut child = command.spawn().unwrap();
+    let lines = std::io::BufRead::lines(std::io::BufReader::new(child.stdout.take().unwrap()));
+    let output = lines.map_while(Result::ok).find(|line| line.contains("waits for broker 3, which is down"));
+    assert!(output.is_some(), "the command ended without a message");
+    local.cluster(&["start", "3"]).success();
+    assert!(child.wait().unwrap().success());
+}
+
+#[test]
+fn results_for_programs_have_the_shape_that_the_help_shows() {
+    let local = LocalCluster::new();
+    let check = |words: &[&str]| {
+        let output = local.cluster(&[words, &["--json"]].concat()).success();
+        hold(Path::new(BINARY), &["cluster", words[0]], &output);
+        output
+    };
+    assert_eq!(check(&["up"]).lines().count(), 3);
+    check(&["add"]);
+    local.run(&["topic", "create", "t", "-p", "2", "--replication-factor", "2"]).success();
+    local.run(&["partition", "move", "t", "--to", "4,1"]).success();
+    assert!(check(&["drain", "4", "--dry-run"]).contains("\"done\":false"));
+    assert_eq!(check(&["drain", "4"]).matches("\"done\":true").count(), 2);
+    check(&["remove", "4"]);
+    check(&["status", "--all"]);
+    check(&["voters"]);
+    check(&["voters", "1"]);
+    check(&["voters", "1,2,3"]);
+    check(&["kill", "3"]);
+    check(&["start", "3"]);
+    check(&["down"]);
+    let recovered = local.cluster(&["recover", "--all", "--json"]).success();
+    hold(Path::new(BINARY), &["cluster", "recover"], &recovered);
+}
