@@ -69,6 +69,9 @@ run_tidemark() {
   return 1
 }
 
+# Prints the HTTP address of the running Tidemark.
+http_address() { sed -n 's/.*listening.* http=\([0-9.:]*\).*/\1/p' "$scratch/server"; }
+
 crash() {
   kill -KILL "$server"
   wait "$server" 2> /dev/null || true
