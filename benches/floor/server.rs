@@ -356,13 +356,13 @@ fn produce_parts(frame: &[u8], parts: &mut Vec<ProducePart>) -> Option<()> {
 }
 
 /// The partition, offset and byte limit of a fetch.
-type Wanted = (i32, i64, i32);
+type PartitionFetch = (i32, i64, i32);
 
 struct FetchRequest {
     wait: Duration,
     min_bytes: usize,
     max_bytes: usize,
-    topics: Vec<(String, Vec<Wanted>)>,
+    topics: Vec<(String, Vec<PartitionFetch>)>,
 }
 
 impl FetchRequest {

@@ -13,12 +13,12 @@ use crate::Security;
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-type Opening = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
+type ConnectFuture = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
 /// Opens streams to brokers by their `host:port`. Clones share their state.
 #[derive(Clone)]
 pub struct Connector {
-    open: Arc<dyn Fn(String) -> Opening + Send + Sync>,
+    open: Arc<dyn Fn(String) -> ConnectFuture + Send + Sync>,
     /// Applied to each stream by `Connection::open`.
     pub(crate) security: Security,
 }
@@ -55,7 +55,7 @@ impl Connector {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: Stream + 'static,
     {
-        let open = move |address| -> Opening {
+        let open = move |address| -> ConnectFuture {
             let opening = open(address);
             Box::pin(async move { Ok(Box::new(opening.await?) as Box<dyn Stream>) })
         };

@@ -18,7 +18,7 @@ fn scrape(http: &mut Http) -> (BTreeMap<String, f64>, BTreeMap<String, String>) 
         } else {
             let (name, number) = line.rsplit_once(' ').unwrap_or_else(|| panic!("{line:?}"));
             let number = number.parse().unwrap_or_else(|_| panic!("{line:?}"));
-            assert!(numbers.insert(name.to_owned(), number).is_none(), "{name} stands twice");
+            assert!(numbers.insert(name.to_owned(), number).is_none(), "{name} appears twice");
         }
     }
     assert!(helps.keys().eq(types.keys()), "{helps:?} {types:?}");

@@ -15,17 +15,13 @@ pub const ALLOWED: &[AllowedDifference] = &[
         path: "*features*",
         reason: "unsupported features (KRaft, share groups, streams groups) are not listed, and the epoch is an offset in Tidemark's metadata log",
     },
-    AllowedDifference {
-        case: "*",
-        path: "*configs[name=tidemark.*",
-        reason: "topic configs of our own: volatile topics, and checks of compressed records",
-    },
+    AllowedDifference { case: "*", path: "*configs[name=tidemark.*", reason: "Tidemark has topic configs of its own" },
     AllowedDifference {
         case: "*",
         path: "*configs[name=write.caching]*",
         reason: "a topic config of our own: when acks=all waits for the disk",
     },
-    AllowedDifference { case: "*", path: "*configs.len", reason: "the three topic configs of our own are listed too" },
+    AllowedDifference { case: "*", path: "*configs.len", reason: "Tidemark also lists its own topic configs" },
     AllowedDifference {
         case: "*",
         path: "*error_message",

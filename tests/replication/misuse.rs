@@ -32,7 +32,7 @@ fn a_mismatched_broker_cannot_join_a_cluster() {
 fn data_of_another_cluster_do_not_join_one() {
     let (three, home) = (ThreeBrokers::start(), tempfile::tempdir().unwrap());
     let refused = |id: &str, data: &std::path::Path| ended(server(id, data, ANY_PORT, &three.voters)).failed();
-    // The directory of a standasingle broker.
+    // The directory of a standalone broker.
     let standalone = home.path().join("lone");
     BrokerOptions::new(BINARY).data(&standalone).argument("--node-id").argument("4").start().kill();
     let output = refused("4", &standalone);

@@ -71,7 +71,7 @@ impl ConsumerContext for Rebalances {
 }
 
 /// The outcome of a transaction and the client's error message.
-pub(super) type Ending = (Kind, Option<String>);
+pub(super) type TransactionOutcome = (Kind, Option<String>);
 
 /// A producer and a consumer. Dropping it leaves its transaction open, like a crash.
 pub(super) struct Transactional {
@@ -146,7 +146,7 @@ impl Transactional {
         self.producer.context().0.lock().unwrap_or_else(PoisonError::into_inner).get(&value).copied()
     }
 
-    pub(super) fn commit(&self) -> Ending {
+    pub(super) fn commit(&self) -> TransactionOutcome {
         match retried(|| self.producer.commit_transaction(Timeout::After(CALL_TIMEOUT))) {
             Ok(()) => (Kind::Ok, None),
             // It is unknown whether the commit succeeded before the client gave up.
@@ -155,7 +155,7 @@ impl Transactional {
     }
 
     /// Aborts a transaction for which no commit was attempted.
-    pub(super) fn abort(&self) -> Ending {
+    pub(super) fn abort(&self) -> TransactionOutcome {
         if self.stuck.get() {
             return (Kind::Info, None);
         }

@@ -18,7 +18,7 @@ use super::{
     librdkafka::Librdkafka,
     random::Random,
     recorder::Recorder,
-    transactional::{Ending, Transactional, member},
+    transactional::{TransactionOutcome, Transactional, member},
 };
 use crate::checker::{Function, Kind, MicroOp};
 
@@ -190,7 +190,13 @@ impl Process<'_> {
         }
     }
 
-    fn run(&self, steps: &[Option<(Key, u64)>], aborts: bool, crashes: bool, done: &mut CompletedWork) -> Ending {
+    fn run(
+        &self,
+        steps: &[Option<(Key, u64)>],
+        aborts: bool,
+        crashes: bool,
+        done: &mut CompletedWork,
+    ) -> TransactionOutcome {
         if let Err(error) = self.session.begin() {
             return (Kind::Info, Some(error));
         }

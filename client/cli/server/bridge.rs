@@ -27,33 +27,33 @@ const BODIES_TOGETHER: usize = 2;
 
 /// Builds the bridge's settings. `request_bytes_max` is the broker's request size limit.
 pub(super) fn config(settings: &BTreeMap<String, String>, request_bytes_max: usize) -> Result<BridgeConfig, BadValue> {
-    let usual = BridgeConfig::default();
+    let default = BridgeConfig::default();
     let settings = Settings(settings);
     let body_bytes_max =
-        settings.number("tidemark.http.body.bytes.max", usual.body_bytes_max, 1..=request_bytes_max / 2)?;
+        settings.number("tidemark.http.body.bytes.max", default.body_bytes_max, 1..=request_bytes_max / 2)?;
     Ok(BridgeConfig {
-        connections_max: settings.number("tidemark.http.connections.max", usual.connections_max, 1..=1_000_000)?,
+        connections_max: settings.number("tidemark.http.connections.max", default.connections_max, 1..=1_000_000)?,
         body_bytes_max,
-        large_bodies_total_bytes_max: usual.large_bodies_total_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
-        body_timeout: settings.time("tidemark.http.body.timeout.ms", usual.body_timeout)?,
-        idle_timeout: settings.time("tidemark.http.idle.timeout.ms", usual.idle_timeout)?,
+        large_bodies_total_bytes_max: default.large_bodies_total_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
+        body_timeout: settings.time("tidemark.http.body.timeout.ms", default.body_timeout)?,
+        idle_timeout: settings.time("tidemark.http.idle.timeout.ms", default.idle_timeout)?,
         allowed_origins: settings.list("tidemark.http.allowed.origins")?,
         trusted_proxies: settings.list("tidemark.http.trusted.proxies")?,
-        rest_dialect: settings.value("tidemark.http.rest.dialect", usual.rest_dialect)?,
-        consumers_max: settings.number("tidemark.http.consumers.max", usual.consumers_max, 0..=100_000)?,
-        consumer_timeout: settings.time("tidemark.http.consumer.timeout.ms", usual.consumer_timeout)?,
-        ..usual
+        rest_dialect: settings.value("tidemark.http.rest.dialect", default.rest_dialect)?,
+        consumers_max: settings.number("tidemark.http.consumers.max", default.consumers_max, 0..=100_000)?,
+        consumer_timeout: settings.time("tidemark.http.consumer.timeout.ms", default.consumer_timeout)?,
+        ..default
     })
 }
 
 struct Settings<'a>(&'a BTreeMap<String, String>);
 
 impl Settings<'_> {
-    fn number<T>(&self, key: &'static str, usual: T, range: std::ops::RangeInclusive<T>) -> Result<T, BadValue>
+    fn number<T>(&self, key: &'static str, default: T, range: std::ops::RangeInclusive<T>) -> Result<T, BadValue>
     where
         T: FromStr + PartialOrd + Display,
     {
-        let Some(text) = self.0.get(key) else { return Ok(usual) };
+        let Some(text) = self.0.get(key) else { return Ok(default) };
         text.trim().parse().ok().filter(|number| range.contains(number)).ok_or_else(|| BadValue {
             key,
             cause: format!("{key}={text} is not a number from {} to {}", range.start(), range.end()),
@@ -61,9 +61,9 @@ impl Settings<'_> {
     }
 
     /// Reads a duration of at most one day, which is enough for any request and cannot overflow a clock.
-    fn time(&self, key: &'static str, usual: Duration) -> Result<Duration, BadValue> {
-        let usual_ms = u64::try_from(usual.as_millis()).unwrap_or(u64::MAX);
-        self.number(key, usual_ms, 1..=86_400_000).map(Duration::from_millis)
+    fn time(&self, key: &'static str, default: Duration) -> Result<Duration, BadValue> {
+        let default_ms = u64::try_from(default.as_millis()).unwrap_or(u64::MAX);
+        self.number(key, default_ms, 1..=86_400_000).map(Duration::from_millis)
     }
 
     fn value<T: FromStr<Err = String>>(&self, key: &'static str, default: T) -> Result<T, BadValue> {

@@ -92,7 +92,7 @@ pub(super) struct Caller {
 }
 
 /// The correlation ids and callers of the requests that were written, in order.
-type Pending = Mutex<VecDeque<(i32, Caller)>>;
+type PendingCalls = Mutex<VecDeque<(i32, Caller)>>;
 
 pub(super) async fn run(
     address: Arc<str>,
@@ -102,7 +102,7 @@ pub(super) async fn run(
     state: Arc<State>,
 ) {
     let (read, stream) = tokio::io::split(stream);
-    let pending = Pending::default();
+    let pending = PendingCalls::default();
     let mut writer = Writer { address: &address, stream, pending: &pending, correlation_id: 0 };
     // The reason is stored before `pending` is dropped, because that wakes the callers.
     tokio::select! {
@@ -116,7 +116,7 @@ pub(super) async fn run(
 struct Writer<'a> {
     address: &'a str,
     stream: WriteHalf<Box<dyn Stream>>,
-    pending: &'a Pending,
+    pending: &'a PendingCalls,
     correlation_id: i32,
 }
 
@@ -170,7 +170,7 @@ impl Transport for Writer<'_> {
     }
 }
 
-async fn read_responses(mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>, pending: &Pending) -> Closure {
+async fn read_responses(mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>, pending: &PendingCalls) -> Closure {
     loop {
         let mut frame = match frames.next().await {
             Ok(Some(frame)) => frame,

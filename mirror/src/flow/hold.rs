@@ -14,13 +14,14 @@ const ROUNDS_PER_CHECK: usize = 15;
 const HOLD: &str = "tidemark.hold.until.mirrored";
 
 /// The offsets that were last reported for each topic, or `None` for a topic without a hold.
-type Reported = BTreeMap<Uuid, Option<Vec<i64>>>;
+type ReportedOffsets = BTreeMap<Uuid, Option<Vec<i64>>>;
 
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     if let Err(ClientError::UnsupportedVersion { .. }) = session.source.admin.describe_mirrors(&["?"]).await {
         return std::future::pending().await;
     }
-    let (mut schedule, mut reported) = (Schedule::new("release held records at the source", INTERVAL), Reported::new());
+    let (mut schedule, mut reported) =
+        (Schedule::new("release held records at the source", INTERVAL), ReportedOffsets::new());
     loop {
         for _ in 0..ROUNDS_PER_CHECK {
             let mut result = Ok(());
@@ -51,7 +52,7 @@ async fn release(
     session: &Session<'_>,
     (id, topic): (Uuid, &str),
     offsets: Vec<i64>,
-    reported: &mut Reported,
+    reported: &mut ReportedOffsets,
 ) -> Result<(), ClientError> {
     let admin = &session.source.admin;
     let is_held = match reported.get(&id) {

@@ -32,7 +32,7 @@ pub struct BrokerServices {
     pub groups: Arc<GroupCoordinator>,
     /// The transaction coordinator.
     pub transactions: Arc<TxnCoordinator>,
-    /// Sends requests to other brokers. A standasingle broker has none.
+    /// Sends requests to other brokers. A standalone broker has none.
     pub forward: Option<Arc<dyn Forward>>,
     /// The incremental fetch sessions (KIP-227).
     pub fetch_sessions: FetchSessions,

@@ -348,7 +348,7 @@ pub struct DispatchResult {
     /// The header of the response.
     pub header: ReplyHeader,
     /// The response, or the action that replaces it.
-    pub handling: HandlerAction,
+    pub action: HandlerAction,
     /// The row of the API, for [`Dispatcher::answered`].
     pub api: usize,
     /// The milliseconds for which the connection must not be read, because its client exceeds a quota.
@@ -395,19 +395,19 @@ impl Dispatcher {
             && let Some((row, _)) = Api::find(api_key).filter(|(_, api)| !api.serves(api_version))
         {
             let header = ReplyHeader { correlation_id, tagged: false };
-            return Ok(DispatchResult { header, handling: api_versions::unsupported(), api: row, throttle_ms: 0 });
+            return Ok(DispatchResult { header, action: api_versions::unsupported(), api: row, throttle_ms: 0 });
         }
         let ValidRequest { row, api, version, client_id, body } = ValidRequest::of(frame.clone())?;
         let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16
             && incremental_alter_configs::is_about_loggers(body.clone(), version);
-        let (handling, throttle_ms) = throttle::metered(&context, api.key, frame.len(), || {
+        let (action, throttle_ms) = throttle::metered(&context, api.key, frame.len(), || {
             match api.forwarded.zip(self.broker.forward.clone()).filter(|_| !is_own) {
                 None => api.handle(&context, body).map_err(undecodable),
                 Some((timeout_ms, forward)) => {
                     let timeout_ms = timeout_ms(body.clone(), version).map_err(undecodable)?;
-                    Ok(ControllerRequest { api, context: context.clone(), forward, frame, body, timeout_ms }.handling())
+                    Ok(ControllerRequest { api, context: context.clone(), forward, frame, body, timeout_ms }.action())
                 }
             }
         })?;
@@ -417,7 +417,7 @@ impl Dispatcher {
         // Clients read the ApiVersions response before they know the broker's versions, so its header is never
         // flexible.
         let tagged = api.is_flexible(version) && api.key != ApiKey::ApiVersions as i16;
-        Ok(DispatchResult { header: ReplyHeader { correlation_id, tagged }, handling, api: row, throttle_ms })
+        Ok(DispatchResult { header: ReplyHeader { correlation_id, tagged }, action, api: row, throttle_ms })
     }
 
     /// Counts a new connection against the `connection_creation_rate` of its address.

@@ -1,7 +1,7 @@
 //! Forwards requests to the controller, and handles those that other brokers forward.
 //!
 //! A request is handled locally if this broker is the controller. While the controller changes, the request is retried
-//! until its timeout. A standasingle broker never forwards.
+//! until its timeout. A standalone broker never forwards.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -46,7 +46,7 @@ pub(super) struct ControllerRequest {
 
 impl ControllerRequest {
     /// Waits for the controller's response.
-    pub(super) fn handling(self) -> HandlerAction {
+    pub(super) fn action(self) -> HandlerAction {
         HandlerAction::Exclusive(Box::pin(self.response()))
     }
 

@@ -88,7 +88,7 @@ impl LoginRequest {
     /// Returns the ordinary response to ApiVersions.
     pub fn api_versions_response(&self, dispatcher: &Dispatcher, connection: &Arc<ConnectionInfo>) -> ResponseFrame {
         let dispatched = dispatcher.dispatch(connection, self.frame.clone()).map_err(|refusal| refusal.to_string())?;
-        match dispatched.handling {
+        match dispatched.action {
             HandlerAction::Ready(reply) => response_frame(dispatched.header, &reply),
             _ => Err("the ApiVersions response is not ready".to_owned()),
         }

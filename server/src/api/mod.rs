@@ -53,5 +53,5 @@ pub use internal_topic::InternalTopic;
 pub use loggers::{Levels, Loggers, ROOT};
 pub use login_request::{LoginRequest, LoginRequestKind, is_sasl_handshake};
 pub use refusal::Refusal;
-pub use reply::{HandlerAction, Part, Reply, ReplyHeader, Waiting};
+pub use reply::{HandlerAction, Part, Reply, ReplyFuture, ReplyHeader};
 pub use txn_services::BrokerTxnServices;

@@ -97,7 +97,7 @@ impl Reply {
 }
 
 /// A pending response. On an error, the connection closes without a response.
-pub type Waiting = Pin<Box<dyn Future<Output = Result<Reply, String>> + Send>>;
+pub type ReplyFuture = Pin<Box<dyn Future<Output = Result<Reply, String>> + Send>>;
 
 /// The action that the connection must take for a request.
 #[must_use]
@@ -105,9 +105,9 @@ pub enum HandlerAction {
     /// Send this response after all earlier ones.
     Ready(Reply),
     /// Wait for the response while reading further requests.
-    Pipelined(Waiting),
+    Pipelined(ReplyFuture),
     /// Wait for the response before reading the next request.
-    Exclusive(Waiting),
+    Exclusive(ReplyFuture),
     /// Send no response, as for Produce with acks=0.
     Silent,
     /// Close the connection and log this reason.

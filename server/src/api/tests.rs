@@ -76,7 +76,7 @@ impl ImageListener for Follow {
     }
 }
 
-/// The standasingle broker 1 of the cluster `test-cluster`, registered at registered.test:1.
+/// The standalone broker 1 of the cluster `test-cluster`, registered at registered.test:1.
 pub(crate) async fn broker(config: ApiConfig) -> BrokerServices {
     let broker = broker_over(1, Memory::default(), config, |controller| controller);
     broker.controller.register_broker("test-cluster", "registered.test", 1, Some("r1")).await.unwrap();
@@ -170,13 +170,13 @@ impl Client {
 
     /// Dispatches a frame without waiting for the response.
     pub(crate) fn dispatch(&self, frame: Bytes) -> HandlerAction {
-        self.dispatcher.dispatch(&self.connection, frame).unwrap().handling
+        self.dispatcher.dispatch(&self.connection, frame).unwrap().action
     }
 
     /// The bytes of the response, or why there is none.
     pub(crate) async fn response(&self, frame: Bytes) -> Result<Bytes, String> {
         let dispatched = self.dispatcher.dispatch(&self.connection, frame).map_err(|refusal| refusal.to_string())?;
-        let reply = match dispatched.handling {
+        let reply = match dispatched.action {
             HandlerAction::Ready(reply) => reply,
             HandlerAction::Pipelined(waiting) | HandlerAction::Exclusive(waiting) => waiting.await?,
             HandlerAction::Silent => return Err("silent".into()),

@@ -63,11 +63,11 @@ pub(super) fn metered(
         return Ok((handle()?, 0));
     }
     let bytes_ms = if WRITES.contains(&api_key) { context.charge(QuotaKind::Produce, request_len as f64) } else { 0 };
-    let handling = context.timed(handle)?;
+    let action = context.timed(handle)?;
     let throttle_ms = bytes_ms.max(context.throttle_ms(QuotaKind::RequestTime));
     let field = field_position(api_key, context.version);
-    let is_pipelined = matches!(handling, HandlerAction::Pipelined(_));
-    Ok(match handling {
+    let is_pipelined = matches!(action, HandlerAction::Pipelined(_));
+    Ok(match action {
         HandlerAction::Ready(mut reply) => {
             let throttle_ms = raise_field(&mut reply, field, throttle_ms);
             (HandlerAction::Ready(reply), throttle_ms)

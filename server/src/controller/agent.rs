@@ -46,7 +46,7 @@ pub enum Step {
 }
 
 /// The topic id, partition and replica of a damaged log.
-pub type Damaged = (Uuid, i32, Replica);
+pub type DamagedReplica = (Uuid, i32, Replica);
 
 /// The state of one broker process in the controller protocol.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ pub struct Agent {
     /// Accepted reports that the image does not reflect yet, each with the time at which it is repeated.
     reported: Vec<(Leadership, i64)>,
     /// The local replicas that need a replacement.
-    damaged: VecDeque<Damaged>,
+    damaged: VecDeque<DamagedReplica>,
     /// The reason and the time of a rejected registration.
     refused: Option<(RejectionReason, i64)>,
     controller: Option<i32>,
@@ -120,7 +120,7 @@ impl Agent {
     }
 
     /// Sets the replicas to replace. They are requested one at a time, when no other request is due.
-    pub fn replace(&mut self, damaged: impl IntoIterator<Item = Damaged>) {
+    pub fn replace(&mut self, damaged: impl IntoIterator<Item = DamagedReplica>) {
         self.damaged = damaged.into_iter().collect();
     }
 

@@ -43,7 +43,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
-pub use agent::{Agent, Damaged, Step, View};
+pub use agent::{Agent, DamagedReplica, Step, View};
 pub use balance::ElectionKind;
 pub use client_quotas::QuotaChange;
 pub use configs::{ConfigChange, ConfigOp, NewConfigs, Resource, owner_keys};

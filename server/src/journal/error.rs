@@ -71,7 +71,7 @@ pub enum JournalError {
     },
     /// An earlier write or sync failed; nothing is retried.
     #[error(transparent)]
-    Failed(#[from] JournalFailed),
+    Failed(#[from] JournalFailure),
 }
 
 impl JournalError {
@@ -87,7 +87,7 @@ impl JournalError {
 #[error(
     "the journal could not {action}: {cause}; nothing more is acknowledged. Check the disk, then start again: all acknowledged records are recovered"
 )]
-pub struct JournalFailed {
+pub struct JournalFailure {
     /// `write` or `sync`.
     pub action: &'static str,
     /// The operating system's error.

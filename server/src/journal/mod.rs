@@ -36,7 +36,7 @@ mod writer;
 mod tests;
 
 pub use checkpoint::{Checkpoint, LogEnd, MemberCheckpoint, ReplicaCheckpoint};
-pub use error::{JournalError, JournalFailed};
+pub use error::{JournalError, JournalFailure};
 pub use record::{InstalledSnapshot, Lsn, OwnedRecord, Record, ReplicaId, TornTail, fuzz_journal_record};
 pub use recovery::{Recovery, Truncations, recover};
 pub use scan::Damage;

@@ -18,7 +18,7 @@ use std::{
 use super::{
     checkpoint::{self, Checkpoint},
     emergency,
-    error::{JournalError, JournalFailed},
+    error::{JournalError, JournalFailure},
     file::{FILE_HEADER_LEN, FileHeader, JournalFile, at, path_of, temporary_path_of, unless_full},
     record::{Header, Lsn, PAYLOAD_BYTES_MAX, Parts, RECORD_HEADER_LEN, Record},
     unreadable,
@@ -30,7 +30,7 @@ use crate::os::{
 
 /// Called when the record is durable or the sync has failed. It runs on the sync thread, in stream order, and must be
 /// short.
-pub type Completion = Box<dyn FnOnce(Result<(), JournalFailed>) + Send>;
+pub type Completion = Box<dyn FnOnce(Result<(), JournalFailure>) + Send>;
 
 /// The number of files kept for reuse. Two checkpoints free this many of the largest size, so a busy journal never
 /// creates files. Zeroing a new file costs as much as filling it with records.
@@ -114,7 +114,7 @@ struct State {
     before_last: Lsn,
     chains: VecDeque<(Lsn, u32)>,
     generation: u64,
-    failed: Option<JournalFailed>,
+    failed: Option<JournalFailure>,
     closing: bool,
     /// The sync thread is waiting and must be woken. Otherwise it notices new work by itself.
     asleep: bool,
@@ -515,7 +515,7 @@ impl Shared {
             JournalError::Io { cause, .. } => cause,
             other => io::Error::other(other.to_string()),
         };
-        let failed = JournalFailed { action, cause: Arc::new(cause) };
+        let failed = JournalFailure { action, cause: Arc::new(cause) };
         state.failed = Some(failed.clone());
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);

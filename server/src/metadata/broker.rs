@@ -68,7 +68,7 @@ pub struct Broker {
     pub listeners: Vec<ListenerEndpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// The address for other brokers. A standasingle broker has none.
+    /// The address for other brokers. A standalone broker has none.
     pub raft: Option<Endpoint>,
     /// Whether the broker has missed its heartbeats or is shutting down. Clients are not directed to a fenced broker,
     /// and new replicas avoid it if possible.

@@ -37,7 +37,7 @@ pub enum MetadataRecord {
         listeners: Vec<ListenerEndpoint>,
         /// `broker.rack`.
         rack: Option<String>,
-        /// The address for other brokers. A standasingle broker has none.
+        /// The address for other brokers. A standalone broker has none.
         raft: Option<Endpoint>,
         /// The id of the data directory, or nil if unknown.
         directory_id: Uuid,

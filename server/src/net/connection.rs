@@ -191,11 +191,11 @@ impl Connection {
                 return Ok(());
             }
         }
-        let DispatchResult { header, handling, api, throttle_ms } =
+        let DispatchResult { header, action, api, throttle_ms } =
             self.net.dispatcher.dispatch(&self.info, frame.bytes.clone()).map_err(Close::Refused)?;
         let charge = if frame.charge.is_some() { self.reader.reuse(frame, &self.budget) } else { None };
         mute(&mut self.muted_until, throttle_ms, &self.net);
-        let state = match handling {
+        let state = match action {
             HandlerAction::Ready(reply) => State::Ready(reply),
             HandlerAction::Pipelined(waiting) => State::Waiting { waiting, exclusive: false },
             HandlerAction::Exclusive(waiting) => State::Waiting { waiting, exclusive: true },

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::close::Close;
 use crate::{
-    api::{Part, Reply, ReplyHeader, Waiting},
+    api::{Part, Reply, ReplyFuture, ReplyHeader},
     os::budget::Charge,
 };
 
@@ -28,7 +28,7 @@ pub(super) struct QueuedResponse {
 
 pub(super) enum State {
     Ready(Reply),
-    Waiting { waiting: Waiting, exclusive: bool },
+    Waiting { waiting: ReplyFuture, exclusive: bool },
 }
 
 impl State {

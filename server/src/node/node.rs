@@ -5,7 +5,7 @@ use std::{future::Future, sync::Arc};
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    cluster::{Cluster, Follower, be_alone, check_certified_id, end_groups, lead_metadata, until_stopped},
+    cluster::{Cluster, Follower, become_standalone, check_certified_id, end_groups, lead_metadata, until_stopped},
     error::{RunError, StartError},
     local_connector::{BridgeStream, LocalConnector},
     metadata_log::{self, PartitionLog},
@@ -77,7 +77,7 @@ impl Node {
         }
         let (image, applied) = metadata_log::replay(&metadata_log)?;
         if cluster.is_none() {
-            be_alone(&storage, &partitions, &image, &random).await?;
+            become_standalone(&storage, &partitions, &image, &random).await?;
         }
         let links = cluster.as_ref().map(|cluster| cluster.links.clone());
         let groups = GroupCoordinator::new(config.group.clone(), partitions.clone(), clock.clone(), random.clone());

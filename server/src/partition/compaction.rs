@@ -51,7 +51,7 @@ impl CleanerConfig {
 }
 
 /// The logs whose compaction failed, with the time of the next attempt.
-type Failed = HashMap<ReplicaKey, Instant>;
+type FailureTimes = HashMap<ReplicaKey, Instant>;
 
 impl Partitions {
     /// Compacts the logs that are due, every `log.cleaner.backoff.ms`. Never returns while the cleaner is enabled.
@@ -59,7 +59,7 @@ impl Partitions {
         if !self.config.cleaner.enabled {
             return;
         }
-        let mut failed = Failed::new();
+        let mut failed = FailureTimes::new();
         let mut cleaner = self.cleaner.subscribe();
         loop {
             let every = Duration::from_millis(cleaner.borrow_and_update().backoff_ms.max(1));
@@ -72,7 +72,7 @@ impl Partitions {
     }
 
     /// Compacts every partition that is due.
-    pub(super) async fn compact_due(&self, failed: &mut Failed) {
+    pub(super) async fn compact_due(&self, failed: &mut FailureTimes) {
         let now = Instant::now();
         failed.retain(|_, until| *until > now);
         let compacted = |partition: &Arc<Partition>| partition.settings.load().compaction.is_some();

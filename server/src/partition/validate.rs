@@ -217,8 +217,8 @@ fn record_rules(
     let lies =
         header.attributes.timestamp_type() == TimestampType::Create && header.base_timestamp > header.max_timestamp;
     let needs_record_times = bounds.as_ref().is_some_and(|bounds| lies || bounds.before_max_ms != i64::MAX);
-    let is_asked_for = settings.compacted || settings.validates_compressed;
-    if is_asked_for || needs_record_times || settings.compression.differs_from(header.compression()) {
+    let is_required = settings.compacted || settings.validates_compressed;
+    if is_required || needs_record_times || settings.compression.differs_from(header.compression()) {
         let mut records = RecordStream::new(codec, payload, header.records_count, INFLATED_BYTES_MAX)
             .map_err(|error| broken(&error))?;
         let found = walk(header, settings, bounds.as_ref(), || records.next_outline().map_err(|error| broken(&error)))?;

@@ -28,7 +28,7 @@ use super::{
     storage::directory::Shared,
 };
 use crate::{
-    journal::{Completion, JournalError, JournalFailed, Record, ReplicaId},
+    journal::{Completion, JournalError, JournalFailure, Record, ReplicaId},
     log::{AppendError, AppendedFrame, CorruptRange, Log, LogConfig, LogError, ProducerConditions, SequenceCheck},
     os::disk::is_shortage,
 };
@@ -464,7 +464,7 @@ impl Replica {
     }
 
     /// Handles the result of a sync. Runs on the journal's sync thread.
-    fn synced(&self, result: Result<(), JournalFailed>, end: i64, visible: VisibleData) {
+    fn synced(&self, result: Result<(), JournalFailure>, end: i64, visible: VisibleData) {
         match result {
             Ok(()) => self.commit(end, visible),
             Err(failed) => self.sync_failed(&failed),
@@ -472,7 +472,7 @@ impl Replica {
     }
 
     /// Reports that the unsynced entries will never become durable.
-    pub(super) fn sync_failed(&self, failed: &JournalFailed) {
+    pub(super) fn sync_failed(&self, failed: &JournalFailure) {
         self.shared.fail(&failed.to_string());
         if let Some(listener) = self.listener.get() {
             listener.on_failure();
@@ -508,7 +508,7 @@ impl Replica {
             return Ok((start, receiver));
         }
         let record = Record::LogStart { replica: self.id, log_start_offset: start };
-        let on_synced = Box::new(move |result: Result<(), JournalFailed>| {
+        let on_synced = Box::new(move |result: Result<(), JournalFailure>| {
             if result.is_ok() {
                 let _ = sender.send(());
             }

@@ -178,7 +178,7 @@ fn append(
     if waits.is_empty() {
         return HandlerAction::ready(&response(context, responses), context.version);
     }
-    HandlerAction::Pipelined(Box::pin(answered(context.clone(), responses, waits, deadline)))
+    HandlerAction::Pipelined(Box::pin(await_acks(context.clone(), responses, waits, deadline)))
 }
 
 /// Removes duplicate partitions. As in Kafka, the last entry applies.
@@ -244,7 +244,7 @@ async fn await_appended(waits: Vec<Wait>) -> Result<Reply, String> {
     Ok(Reply::default())
 }
 
-async fn answered(
+async fn await_acks(
     context: RequestContext,
     mut responses: Vec<TopicProduceResponse>,
     waits: Vec<Wait>,
@@ -257,7 +257,7 @@ async fn answered(
         };
         match tokio::time::timeout_at(deadline, append.done()).await {
             Ok(Ok(placed)) => place_in(result, &placed),
-            Ok(Err(error)) => failed_later(&context, topic.as_ref(), result, &error),
+            Ok(Err(error)) => record_late_failure(&context, topic.as_ref(), result, &error),
             // The batch may still be committed. As in Kafka, the response keeps its offset.
             Err(_) => result.error_code = ResponseError::RequestTimedOut.code(),
         }
@@ -275,7 +275,7 @@ fn place_in(response: &mut PartitionProduceResponse, placed: &AppendResult) {
 }
 
 /// Records that an append failed after it had started. The result keeps any offset that it already has.
-fn failed_later(
+fn record_late_failure(
     context: &RequestContext,
     topic: Option<&Arc<Topic>>,
     response: &mut PartitionProduceResponse,

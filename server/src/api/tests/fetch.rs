@@ -236,7 +236,7 @@ async fn a_read_continues_into_the_next_segments() {
 /// The wait of a long poll.
 const LONG: Duration = Duration::from_secs(60);
 
-fn waiting(client: &Client, version: i16, request: FetchRequest) -> Waiting {
+fn waiting(client: &Client, version: i16, request: FetchRequest) -> ReplyFuture {
     let HandlerAction::Exclusive(waiting) = client.dispatch(frame(version, 1, &request)) else {
         panic!("did not wait")
     };

@@ -11,7 +11,8 @@ use tokio::{
 use super::{kind::Kind, links::Links};
 use crate::{
     controller::{
-        Agent, Controller, ControllerReply, Damaged, Leadership, Registration, RejectionReason, Request, Step, View,
+        Agent, Controller, ControllerReply, DamagedReplica, Leadership, Registration, RejectionReason, Request, Step,
+        View,
     },
     partition::Partitions,
     transport::Lane,
@@ -137,7 +138,7 @@ impl Member {
     }
 
     /// Returns the local replicas that must be replaced.
-    async fn damaged(&self) -> Vec<Damaged> {
+    async fn damaged(&self) -> Vec<DamagedReplica> {
         let damaged = self.partitions.to_be_replaced(&self.controller.image()).await.into_iter();
         damaged
             .map(|(topic_id, partition, node)| {

@@ -22,4 +22,4 @@ mod standalone;
 
 pub(super) use cluster::{Cluster, Follower, until_stopped};
 pub(super) use discovery::check_certified_id;
-pub(super) use standalone::{be_alone, end_groups, lead_metadata};
+pub(super) use standalone::{become_standalone, end_groups, lead_metadata};

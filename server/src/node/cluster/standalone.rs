@@ -73,7 +73,7 @@ pub(in crate::node) async fn lead_metadata(storage: &Storage, partitions: &Parti
 ///
 /// # Errors
 /// The metadata still refers to another broker, or the disk failed.
-pub(in crate::node) async fn be_alone(
+pub(in crate::node) async fn become_standalone(
     storage: &Storage,
     partitions: &Partitions,
     image: &Image,

@@ -13,7 +13,7 @@ use super::{
     membership,
 };
 use crate::{
-    journal::{Completion, JournalFailed, Record},
+    journal::{Completion, JournalFailure, Record},
     log::InternalKind,
     raft::{
         commit::VisibleData,
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-pub(super) type SyncReceiver = oneshot::Receiver<Result<(), JournalFailed>>;
+pub(super) type SyncReceiver = oneshot::Receiver<Result<(), JournalFailure>>;
 
 impl RaftGroups {
     /// Makes a solo replica the only voter of a new Raft group and starts the group. Committed records stay committed,

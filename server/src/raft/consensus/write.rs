@@ -16,7 +16,7 @@ use super::{
     member::epoch_of,
 };
 use crate::{
-    journal::{Completion, JournalError, JournalFailed, Lsn, Record},
+    journal::{Completion, JournalError, JournalFailure, Lsn, Record},
     log::LogError,
     raft::{
         commit::VisibleData,
@@ -69,7 +69,7 @@ impl Replica {
     /// Writes a vote. The receiver is notified when the vote and all earlier entries are durable, provided that the
     /// caller has run [`Self::flush_unjournaled`]. If the vote ends this member's leadership, it has stepped down when
     /// this returns.
-    pub(super) fn write_vote(&self, vote: &Vote) -> io::Result<oneshot::Receiver<Result<(), JournalFailed>>> {
+    pub(super) fn write_vote(&self, vote: &Vote) -> io::Result<oneshot::Receiver<Result<(), JournalFailure>>> {
         if i32::try_from(vote.leader_id.term).is_err() {
             return Err(io::Error::other("the Raft term exceeds the maximum leader epoch"));
         }
@@ -254,7 +254,7 @@ impl Replica {
         if let Some(offset) = log_start {
             // Callers that wait for a higher offset keep waiting.
             let waiters: Vec<_> = member.log_start_waiters.extract_if(.., |(awaited, _)| *awaited <= offset).collect();
-            let on_synced: Completion = Box::new(move |result: Result<(), JournalFailed>| {
+            let on_synced: Completion = Box::new(move |result: Result<(), JournalFailure>| {
                 if result.is_ok() {
                     // The receivers may have been dropped.
                     for (_, waiter) in waiters {

@@ -28,7 +28,7 @@ pub struct MetaProperties {
     pub node_id: i32,
     /// The id of this directory, as 22 characters of base64url.
     pub directory_id: String,
-    /// The initial voters of the metadata quorum with their directory ids. Empty for a standasingle broker.
+    /// The initial voters of the metadata quorum with their directory ids. Empty for a standalone broker.
     pub quorum: Vec<(i32, String)>,
     /// The incarnation of the local metadata replica: 0 for an initial voter, and higher after a lost disk.
     pub incarnation: u32,
@@ -100,7 +100,7 @@ impl MetaProperties {
         })
     }
 
-    /// Reads the file, or creates it for a standasingle broker or for one that is waiting to join a cluster.
+    /// Reads the file, or creates it for a standalone broker or for one that is waiting to join a cluster.
     ///
     /// # Errors
     /// Fails on an I/O error, for another node's directory, for a newer format, or if a key is missing.
@@ -146,7 +146,7 @@ impl MetaProperties {
             return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: FORMAT });
         }
         let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is not a number".into()))?;
-        // A standasingle broker does not have this key.
+        // A standalone broker does not have this key.
         let quorum = value("tidemark.quorum").unwrap_or_default();
         let quorum =
             parse_quorum(&quorum).ok_or_else(|| damaged("tidemark.quorum is not a list of ID:DIRECTORY".into()))?;

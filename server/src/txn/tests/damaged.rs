@@ -11,9 +11,9 @@ const A: &[u8] = &[0, 0, 0, 1, b'a'];
 const HEAD: [u8; 16] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1];
 
 /// A description, a key, and the bytes after [`HEAD`] in the value. `None` is a tombstone.
-type Damaged = (&'static str, &'static [u8], Option<&'static [u8]>);
+type DamagedRecord = (&'static str, &'static [u8], Option<&'static [u8]>);
 
-const RECORDS: &[Damaged] = &[
+const RECORDS: &[DamagedRecord] = &[
     ("no key", &[], Some(&[0])),
     ("half a version as key", &[0], Some(&[0])),
     ("a key of a future version", &[0, 9, 0, 1, b'a'], Some(&[0])),

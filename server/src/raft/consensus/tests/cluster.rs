@@ -38,13 +38,13 @@ const STALL: Duration = Duration::from_secs(1);
 const TIMING: RaftGroupTiming = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
 
 /// One run of a broker: its unique number, its Raft groups and its replica.
-type Started = (u64, RaftGroups, Arc<Replica>);
+type RunningMember = (u64, RaftGroups, Arc<Replica>);
 
 /// The network of one cluster.
 #[derive(Default)]
 pub struct Net {
     /// The current run of each broker.
-    brokers: Mutex<BTreeMap<i32, Started>>,
+    brokers: Mutex<BTreeMap<i32, RunningMember>>,
     starts: AtomicU64,
     /// The links (from, to) that drop requests.
     cut: Mutex<BTreeSet<(i32, i32)>>,
@@ -67,7 +67,7 @@ impl Net {
     /// Proposes a batch to the leader, if there is one, and waits briefly for the commit. Returns `None` if the outcome
     /// is unknown. Responses from killed brokers are ignored.
     pub async fn propose(&self, batch: &Bytes) -> Option<Result<BatchPosition, ReplicaError>> {
-        let leads = |(_, (_, _, replica)): &(&i32, &Started)| replica.role().leads();
+        let leads = |(_, (_, _, replica)): &(&i32, &RunningMember)| replica.role().leads();
         let leader = lock(&self.brokers)
             .iter()
             .filter(leads)

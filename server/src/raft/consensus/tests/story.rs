@@ -21,7 +21,7 @@ const WRITERS: i64 = 4;
 const STEPS: u64 = 12;
 
 /// The acknowledged base offset of each batch, by batch number.
-type Acked = BTreeMap<i64, i64>;
+type AckedOffsets = BTreeMap<i64, i64>;
 
 fn batch_of(writer: i64, number: i64) -> Bytes {
     let mut builder = BatchBuilder::new();
@@ -35,8 +35,8 @@ fn batch_of(writer: i64, number: i64) -> Bytes {
 
 /// Writes one batch after the other. An idempotent writer sends each until it is acknowledged; the other sends each
 /// once.
-async fn write(net: Arc<Net>, writer: i64, over: Arc<AtomicBool>) -> (Acked, i64) {
-    let (mut acked, mut number) = (Acked::new(), 0);
+async fn write(net: Arc<Net>, writer: i64, over: Arc<AtomicBool>) -> (AckedOffsets, i64) {
+    let (mut acked, mut number) = (AckedOffsets::new(), 0);
     while !over.load(Ordering::SeqCst) {
         let bytes = batch_of(writer, number);
         loop {
