@@ -79,3 +79,13 @@ fn every_metric_has_help_text_and_changes() {
     assert!(after["tidemark_disk_usable_bytes"] > 0.0 && after["tidemark_connections"] > 0.0);
     assert!(after.keys().any(|name| name.starts_with("tidemark_build_info{version=")));
 }
+
+#[test]
+fn only_oversized_batches_are_counted_as_too_large() {
+    let broker = broker().set("message.max.bytes", "1000").start();
+    let mut http = Http::open(&broker);
+    for (bytes, status, count) in [(100, 201, 0.0), (2000, 413, 1.0)] {
+        assert_eq!(http.post("sized", &[], &vec![b'x'; bytes]).status, status);
+        assert_eq!(scrape(&mut http).0["tidemark_produce_batches_too_large_total"], count);
+    }
+}

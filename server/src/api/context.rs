@@ -6,7 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{
     fetch_session::FetchSessions, forward::Forward, internal_topic::InternalTopic, loggers::Loggers,
-    unacknowledged::UnacknowledgedBatches,
+    metrics::HandlerMetrics, unacknowledged::UnacknowledgedBatches,
 };
 use crate::{
     auth::{Authorizer, Principal},
@@ -36,6 +36,8 @@ pub struct BrokerServices {
     pub forward: Option<Arc<dyn Forward>>,
     /// The incremental fetch sessions (KIP-227).
     pub fetch_sessions: FetchSessions,
+    /// The counters of the handlers.
+    pub metrics: HandlerMetrics,
     /// The wall clock.
     pub clock: Clock,
     /// The settings of the handlers.

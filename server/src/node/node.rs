@@ -12,7 +12,7 @@ use super::{
     ports::{Ports, advertised_endpoints, reload_keys},
 };
 use crate::{
-    api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward},
+    api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward, HandlerMetrics},
     config::{ClusterConfig, Config},
     controller::{Controller, ControllerConfig, ImageHandle, Registration},
     group::GroupCoordinator,
@@ -104,6 +104,7 @@ impl Node {
             groups,
             transactions,
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
+            metrics: HandlerMetrics::new(&registry),
             fetch_sessions: FetchSessions::new(random.clone()),
             clock,
             config: config.api.clone(),

@@ -354,6 +354,9 @@ impl Work<'_> {
                     if let Some(batch) = batch {
                         unacknowledged.end(batch, Some(failure.error));
                     }
+                    if failure.error == ResponseError::MessageTooLarge {
+                        self.context.broker.metrics.batches_too_large.increment();
+                    }
                     self.failed(topic, index, failure)
                 }
             });
