@@ -61,7 +61,7 @@ fn run(options: &Options) -> Result<(), Failure> {
     })
 }
 
-/// When each partition was acknowledged, since an origin.
+/// The times of each partition's acknowledgements, measured from `origin`.
 #[derive(Debug)]
 struct Acks {
     origin: Instant,
@@ -145,7 +145,7 @@ fn measure(options: &Options, kind: Kind, series: &mut Series) -> Result<(), Fai
     if failed { Err(format!("{}: a record was not acknowledged", kind.name()).into()) } else { Ok(()) }
 }
 
-/// A record to each partition in turn, evenly.
+/// Produces to the partitions in turn, at a steady rate.
 fn write(producer: &ThreadedProducer<Context>, stop: &AtomicBool) -> Result<(), Failure> {
     let (began, mut sent) = (Instant::now(), 0_u32);
     while !stop.load(Ordering::Relaxed) {

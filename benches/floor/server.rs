@@ -21,7 +21,7 @@ use super::{
 
 const NODE_ID: i32 = 1;
 const UNKNOWN_TOPIC: i16 = 3;
-/// One sendfile call: larger slices cost more CPU per byte.
+/// The most bytes for one sendfile call. Larger slices cost more CPU per byte.
 const SENDFILE_BYTES: usize = 64 * 1024;
 const READ_BYTES: usize = 64 * 1024;
 
@@ -321,7 +321,7 @@ fn frame_len(buf: &[u8]) -> Option<usize> {
     buf.first_chunk::<4>().map(|len| i32::from_be_bytes(*len).max(0) as usize)
 }
 
-/// API key, version, correlation id.
+/// Parses the API key, the version and the correlation id.
 fn fixed_header(frame: &[u8]) -> Option<(i16, i16, i32)> {
     let mut reader = Reader::new(frame);
     Some((reader.i16()?, reader.i16()?, reader.i32()?))

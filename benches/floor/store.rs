@@ -48,7 +48,7 @@ pub struct Topic {
     pub partitions: Vec<Mutex<Partition>>,
 }
 
-/// One partition: where its batches lie.
+/// The positions of one partition's batches.
 #[derive(Debug)]
 pub struct Partition {
     file: Arc<File>,

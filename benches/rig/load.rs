@@ -21,15 +21,15 @@ pub struct Shape {
     pub name: &'static str,
     /// Bytes of one value.
     pub value_bytes: usize,
-    /// Bytes that a batch may have.
+    /// The maximum size of a batch.
     pub batch_bytes: usize,
-    /// Partitions, written in turn.
+    /// The number of partitions, which are written in turn.
     pub partitions: i32,
     /// Megabytes (1e6) of values in one repetition.
     pub mb: usize,
 }
 
-/// A topic's name that was not used before in this run.
+/// Returns a topic name that this run has not used yet.
 pub fn fresh_name(what: &str) -> String {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     format!("{what}-{}", NUMBER.fetch_add(1, Ordering::Relaxed))

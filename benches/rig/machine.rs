@@ -17,7 +17,7 @@ const FREE_KIB: u64 = 700 * 1024;
 const SPARSE_BYTES: u64 = 1 << 40;
 const STEP: u64 = 4 << 20;
 
-/// One line about the machine.
+/// Describes the machine in one line.
 pub fn description() -> String {
     let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpuinfo.lines().find_map(|line| line.strip_prefix("model name")).map_or("", |rest| rest.trim());

@@ -1,4 +1,4 @@
-//! Members of a consumer group by raw requests: no client library, so that its own waits and threads are not measured.
+//! Consumer group members that send raw requests, so that a client library's waits and threads are not measured.
 
 use std::net::SocketAddr;
 

@@ -14,7 +14,7 @@ pub struct Options {
     pub mb: Option<usize>,
     /// Seconds of a timed measurement (`--seconds N`).
     pub seconds: u64,
-    /// Apache Kafka too (`--kafka`).
+    /// Whether Apache Kafka is measured too (`--kafka`).
     pub kafka: bool,
     /// Only rows whose name contains this (`--only TEXT`).
     pub only: Option<String>,

@@ -1,10 +1,10 @@
-//! A process seen through `/proc`: CPU, memory, wake-ups.
+//! Reads the CPU time, memory and wake-ups of a process from `/proc`.
 
 use std::{fs, time::Instant};
 
 use super::{Failure, Server, machine};
 
-/// CPU seconds (user and system) of processes, threads that ended included.
+/// Returns the user and system CPU seconds of the processes, including threads that have ended.
 pub fn cpu_s(pids: &[u32]) -> Result<f64, Failure> {
     pids.iter().map(|pid| cpu_s_of(*pid)).sum()
 }
@@ -31,7 +31,7 @@ fn status_mb_of(pid: u32, name: &str) -> Result<f64, Failure> {
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0 / 1e6)
 }
 
-/// How often the threads of processes went to sleep of their own accord, and so how often they were woken.
+/// Counts the wake-ups of the processes by their voluntary context switches.
 pub fn wakeups(pids: &[u32]) -> Result<u64, Failure> {
     pids.iter().map(|pid| wakeups_of(*pid)).sum()
 }
@@ -74,7 +74,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// CPU of the others in percent of the machine.
+    /// Returns the CPU usage of other processes in percent of the machine.
     pub fn others_share(&self) -> f64 {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         self.others_s * 100.0 / (self.wall_s * cores as f64)

@@ -14,7 +14,7 @@ pub struct Unit {
 }
 
 impl Unit {
-    /// Payload on the wall clock, in 1e6 bytes.
+    /// The payload throughput in 1e6 bytes per second.
     pub const MB_PER_S: Self = Self { name: "MB/s", digits: 0, ratio: false };
     /// User and system time of the server for 1e9 bytes of payload.
     pub const CPU_S_PER_GB: Self = Self { name: "CPU s/GB", digits: 2, ratio: true };
@@ -22,7 +22,7 @@ impl Unit {
     pub const OTHERS: Self = Self { name: "others' CPU %", digits: 0, ratio: false };
 }
 
-/// How much a floor may move within a series.
+/// The factor by which the floor may vary within a series.
 const FLOOR_MOVES_MAX: f64 = 1.3;
 /// The number of attempts before an unstable series is reported as such.
 const ATTEMPTS: usize = 2;
@@ -110,7 +110,7 @@ impl Series {
         if most > FLOOR_MOVES_MAX { Verdict::Moved(most) } else { Verdict::Steady }
     }
 
-    /// As a Markdown table: median (min–max), and the ratio of the medians.
+    /// Prints a Markdown table with each median, its range, and its ratio to the floor.
     pub fn print(&self) {
         let Some(first) = self.0.first() else { return };
         let mut heads = vec!["scenario", "an ack survives", "server"];

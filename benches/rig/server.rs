@@ -40,7 +40,7 @@ pub(super) struct Node {
 pub struct Server {
     /// The kind of server.
     pub kind: Kind,
-    /// From the start of the processes until their ports were open.
+    /// The time from the start of the processes until their ports were open.
     pub started_in: Duration,
     nodes: Vec<Node>,
     dir: PathBuf,

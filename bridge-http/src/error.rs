@@ -63,7 +63,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Name of the type, status, title.
+    /// Returns the problem type's name, its HTTP status and its title.
     fn row(self) -> (&'static str, u16, &'static str) {
         match self {
             Self::MalformedRequest => ("malformed-request", 400, "the request is not valid HTTP"),

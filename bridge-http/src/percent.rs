@@ -24,13 +24,13 @@ pub(crate) fn decode(text: &[u8]) -> Option<Cow<'_, [u8]>> {
     Some(Cow::Owned(out))
 }
 
-/// Encodes for a header's value: visible ASCII and inner spaces stay, `%` does not.
+/// Percent-encodes a header value. Inner spaces and visible ASCII except `%` stay unchanged.
 pub(crate) fn encode_value(bytes: &[u8]) -> String {
     let last = bytes.len().saturating_sub(1);
     encode(bytes, |at, byte| byte.is_ascii_graphic() || (byte == b' ' && at != 0 && at != last))
 }
 
-/// Encodes for a header's name: lower-case letters, digits and a few signs stay; names have no case in HTTP.
+/// Percent-encodes a header name. Upper-case letters are encoded too, because HTTP ignores the case of names.
 pub(crate) fn encode_name(bytes: &[u8]) -> String {
     encode(bytes, |_, byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_.~".contains(&byte))
 }

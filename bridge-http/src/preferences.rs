@@ -14,7 +14,7 @@ pub(crate) fn minimal(headers: &HeaderMap) -> bool {
     preferences(headers).any(|(name, value)| name.eq_ignore_ascii_case("return") && value == "minimal")
 }
 
-/// How long the caller would wait.
+/// Returns the duration from `Prefer: wait`.
 pub(crate) fn wait(headers: &HeaderMap) -> Option<Duration> {
     let mut found = preferences(headers).filter(|(name, _)| name.eq_ignore_ascii_case("wait"));
     found.next().and_then(|(_, value)| value.parse().ok()).map(Duration::from_secs)

@@ -210,7 +210,7 @@ pub(crate) fn record_from_request(parts: &Parts) -> Result<ProducerRecord, Probl
     Ok(record)
 }
 
-/// Key, timestamp and headers of a record.
+/// Sets the record's key, timestamp and headers from the request.
 fn describe(record: &mut ProducerRecord, headers: &HeaderMap) -> Result<(), Problem> {
     record.key = match (single(headers, &RECORD_KEY)?, single(headers, &RECORD_KEY_BASE64)?) {
         (None, None) => None,

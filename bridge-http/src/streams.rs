@@ -54,7 +54,7 @@ pub(crate) async fn list(State(bridge): State<Bridge>, request: Request) -> Resu
     Ok(Json(json!({"streams": topics})))
 }
 
-/// One topic and its partitions.
+/// Returns a topic and its partitions.
 pub(crate) async fn topic(
     State(bridge): State<Bridge>,
     Path(topic): Path<String>,

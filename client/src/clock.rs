@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-/// Milliseconds since 1970, 0 before. May jump either way.
+/// Returns the milliseconds since 1970, or 0 for an earlier time. The clock may jump in either direction.
 #[allow(clippy::disallowed_methods, reason = "this wraps the call that the rest of the crate must not make")]
 pub(crate) fn wall_ms() -> i64 {
     SystemTime::now()

@@ -62,7 +62,7 @@ pub(crate) struct State {
     pub(crate) faults: VecDeque<Fault>,
     pub(crate) batch_bytes_max: usize,
     /// By producer id.
-    producers: HashMap<i64, Written>,
+    producers: HashMap<i64, ProducerState>,
     next_producer_id: i64,
     /// Newest version of ApiVersions that is known.
     pub(crate) api_versions_max: i16,
@@ -87,7 +87,7 @@ pub(crate) struct State {
 }
 
 /// Epoch, next sequence, and the sequences and offsets of the last batches.
-type Written = (i16, i32, VecDeque<(i32, i64)>);
+type ProducerState = (i16, i32, VecDeque<(i32, i64)>);
 
 #[derive(Debug, Clone)]
 pub(crate) struct FakeCluster(Arc<Mutex<State>>);

@@ -49,7 +49,7 @@ impl KafkaError {
     pub const NON_EMPTY_GROUP: i16 = 68;
     /// There is no such group.
     pub const GROUP_ID_NOT_FOUND: i16 = 69;
-    /// Written, but to fewer replicas than the topic demands.
+    /// The records were written, but to fewer replicas than `min.insync.replicas` requires.
     pub const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
     /// The broker's disk failed.
     pub const KAFKA_STORAGE_ERROR: i16 = 56;
@@ -100,7 +100,7 @@ impl KafkaError {
         Self { code, name, message: message.into(), retryable }
     }
 
-    /// None for code 0.
+    /// Returns the error for a code, or `None` for code 0.
     pub fn from_code(code: i16) -> Option<Self> {
         (code != 0).then(|| Self::new(code))
     }
@@ -143,7 +143,7 @@ const fn retriable(code: i16, name: &'static str, message: &'static str) -> Row 
     Row { code, name, retryable: true, message }
 }
 
-/// In the order of the codes.
+/// The table is sorted by error code.
 #[rustfmt::skip]
 static TABLE: &[Row] = &[
     fatal(-1, "UNKNOWN_SERVER_ERROR", "the broker had an unexpected error"),

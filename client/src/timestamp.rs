@@ -60,7 +60,7 @@ mod tests {
             let message = refused.to_string();
             assert!(message.contains("milliseconds since 1970: write 1795428000000"), "{message}");
         }
-        // small numbers as tests use them, and every time from May 1970 to 5138
+        // Small numbers, which tests often use, are accepted. So is every time from May 1970 to the year 5138.
         for number in [-1, 0, 5, 99_999_999, 10_000_000_000, NOW_S * 1000, 99_999_999_999_999] {
             assert_eq!(for_record(number), Ok(number));
         }

@@ -40,11 +40,11 @@ pub enum TaskKind {
     /// Changes the membership of the Raft groups that this broker leads.
     Reconcile,
     /// Runs elections after a leader's broker has failed, or the first election of a new Raft group.
-    Succession,
+    Failover,
     /// Purges one Raft group's entries below its log start offset.
     Purge,
     /// Restarts a Raft member that has stopped on this broker.
-    Revive,
+    MemberRestart,
     /// Installs a snapshot from another broker.
     Install,
     /// Forwards one Raft group's queued proposals once its leader has a lease.

@@ -32,7 +32,7 @@ fn a_client_that_closes_its_sending_side_is_answered() {
             "{response:?}"
         );
     }
-    // two requests at once, the newline of an `echo` behind the body, and a response larger than the sockets' buffers
+    // This sends two pipelined requests with a newline after the body. The response exceeds the socket buffers.
     let twice = send_and_close(&broker, &format!("{post}\n{post}\r\n"));
     assert_eq!(twice.matches("HTTP/1.1 201 ").count(), 2, "{twice:?}");
     assert_eq!(twice.matches("HTTP/1.1 ").count(), 2, "{twice:?}");

@@ -6,7 +6,7 @@ use harness::http::Http;
 
 use crate::broker;
 
-/// Name and labels to number; and the page's `# TYPE` lines by name.
+/// Returns the value of each series and the type of each metric.
 fn scrape(http: &mut Http) -> (BTreeMap<String, f64>, BTreeMap<String, String>) {
     let page = String::from_utf8(http.get("/metrics").body).unwrap();
     let (mut numbers, mut types, mut helps) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());

@@ -22,7 +22,7 @@ fn pages_of_allowed_origins_are_answered() {
             (response.header("vary"), response.header("access-control-expose-headers")),
             (Some("origin"), Some("*"))
         );
-        // errors can be read by the page, too
+        // The page can also read error responses.
         let absent = http.get_with("/v1/streams/absent", &[("Origin", origin)]);
         assert_eq!((absent.status, absent.header("access-control-allow-origin")), (404, Some(origin)));
         let requested = [
@@ -101,7 +101,7 @@ fn links_begin_with_the_proxys_prefix() {
     assert_eq!(root["links"]["streams"], "/log/v1/streams");
     let response = post(&mut Http::open(&unnamed), &prefix);
     assert_eq!(response.header("location"), Some("/v1/streams/t/partitions/0/records?offset=0&limit=1"));
-    // nothing that leads to another host
+    // A prefix must not lead to another host.
     for bad in ["//evil.example", "https://evil.example", "log", "/a b", "/a\"b"] {
         let response = post(&mut Http::open(&named), &[("X-Forwarded-Prefix", bad)]);
         assert!(response.header("location").unwrap().starts_with("/v1/streams/"), "{bad}: {response:?}");

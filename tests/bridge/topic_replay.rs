@@ -27,7 +27,7 @@ async fn every_record_comes_once_and_the_oldest_first() {
     let expected: Vec<_> = (0..50).map(|at| format!("value {at}")).collect();
     for (at, value) in expected.iter().enumerate() {
         let at = i64::try_from(at).unwrap();
-        // partition 3 stays empty
+        // Partition 3 stays empty.
         post(&mut http, at * 7 % 3, 1_000 + at, value);
     }
     let all = http.get(&format!("{RECORDS}?limit=1000"));

@@ -5,7 +5,7 @@ use super::settings::Settings;
 /// One line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// Grows from line to line.
+    /// The index of the line, which increases.
     pub index: u64,
     /// Monotonic nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -102,7 +102,7 @@ pub struct Operation {
     pub error: Option<String>,
     /// The index of the invocation line. It is optional for a process that runs one operation at a time.
     pub invoke: Option<u64>,
-    /// Assignments that a group gave or took meanwhile.
+    /// The partitions that the group assigned or revoked during the operation.
     pub rebalances: Vec<String>,
 }
 
@@ -116,7 +116,7 @@ pub enum MicroOp {
     Send {
         /// `topic-partition`.
         key: String,
-        /// Unique in the history.
+        /// The value, which is unique in the history.
         value: u64,
         /// The offset, if the client reported one.
         offset: Option<i64>,

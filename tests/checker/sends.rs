@@ -20,7 +20,7 @@ pub(super) struct SentValue {
     pub(super) key: u32,
     pub(super) process: u32,
     pub(super) txn: u32,
-    /// Info until its operation ends.
+    /// The outcome, which is `Info` until the operation ends.
     pub(super) outcome: Kind,
     /// A successful poll returned the value.
     pub(super) seen: bool,

@@ -15,12 +15,12 @@ use harness::{
 };
 use tidemark_client::{Client, ClientConfig, admin::NewTopic};
 
-/// How long clients try to deliver a record, above any outage: most outcomes are known.
+/// A delivery timeout that outlasts every outage, so that most outcomes are known.
 pub const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// A delivery timeout shorter than many outages, which produces unknown outcomes. It is not for librdkafka (see
 /// `rig::librdkafka`).
 pub const SHORT_TIMEOUT: Duration = Duration::from_millis(1_200);
-/// Processes of transactions at a time.
+/// The number of concurrent transactional clients.
 const TRANSACTIONAL: u64 = 6;
 const TOPICS: usize = 5;
 const PARTITIONS: i32 = 2;

@@ -39,7 +39,7 @@ struct Options {
     target: Option<String>,
 }
 
-/// Arguments that cargo passes to every test binary are not ours.
+/// Parses the options and ignores those that cargo passes to every test binary.
 fn options() -> Options {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let value =

@@ -1,4 +1,4 @@
-//! How good inputs are damaged. Seeded: the same seed damages in the same way.
+//! Mutates valid inputs. The same seed gives the same mutations.
 
 /// Boundary values of one to eight bytes that tend to break arithmetic.
 const EDGES: &[&[u8]] = &[
@@ -23,7 +23,7 @@ const LEN_MAX: usize = 64 * 1024;
 pub struct Random(u64);
 
 impl Random {
-    /// From a seed, 0 included.
+    /// Creates a generator from any seed, including 0.
     pub fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -35,7 +35,7 @@ impl Random {
         self.0
     }
 
-    /// Below `end`, which may be 0.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     fn below(&mut self, end: usize) -> usize {
         self.next() as usize % end.max(1)
     }

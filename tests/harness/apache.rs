@@ -12,7 +12,7 @@ use crate::connection::Connection;
 
 /// Address of a running Apache Kafka to use instead of starting one.
 const RUNNING: &str = "APACHE_KAFKA";
-/// Enough for the requests of a test.
+/// This heap is large enough for the requests of a test.
 const HEAP: &str = "-Xms256M -Xmx512M";
 /// `kafka.sh` puts a node's controller this far above its client port.
 const CONTROLLER_PORT_OFFSET: u16 = 100;

@@ -47,7 +47,7 @@ fn one_broker_may_die_and_all_may_die_and_every_record_is_kept() {
     assert_eq!(three.read(others[0], "orders"), (0..600).collect::<Vec<_>>());
 }
 
-/// With acks=0 the connection closes where a record cannot be taken.
+/// With acks=0, a broker rejects a record by closing the connection.
 #[test]
 fn records_with_acks_0_are_delivered() {
     let three = ThreeBrokers::start();

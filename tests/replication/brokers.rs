@@ -84,7 +84,7 @@ impl ThreeBrokers {
         Self::start_with(|_, options| options)
     }
 
-    /// Each with options of its own, by its id.
+    /// Starts the brokers with options that depend on their ids.
     pub fn start_with(with: impl Fn(u16, BrokerOptions) -> BrokerOptions) -> Self {
         let mut three = Self::of_none();
         let options = (1..=3).zip(&three.plain).map(|(id, plain): (u16, _)| {

@@ -58,7 +58,7 @@ fn spread(three: &ThreeBrokers, topic: &str, partitions: usize, to: &str) {
     assert_eq!(moved.matches(": done, on ").count(), partitions, "{moved}");
 }
 
-/// Broker 1 with data, alone.
+/// Starts broker 1 as a single broker and writes data to it.
 fn standalone(three: &mut ThreeBrokers) -> SequencedProducer {
     three.start_as(1, &[]);
     three.run(&["topic", "create", "orders", "-p", "2"]).success();

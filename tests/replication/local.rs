@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::brokers::{CommandOutput, command};
 
-/// A cluster of `cluster up`, ended whatever happens.
+/// A cluster from `cluster up` that is stopped on drop.
 pub struct LocalCluster(tempfile::TempDir);
 
 impl LocalCluster {

@@ -5,7 +5,7 @@ use harness::{eventually, wait::TIMEOUT};
 
 use crate::brokers::{Place, ThreeBrokers};
 
-/// Ends a broker as the end of its machine would.
+/// Simulates a power cut of one broker.
 pub fn cut_power(three: &mut ThreeBrokers, id: usize) {
     three.kill(id);
     let path = three.data(id).join("boot.properties");

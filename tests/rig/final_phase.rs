@@ -16,7 +16,7 @@ use super::{
 use crate::checker::{Event, Function, Kind, MicroOp, State};
 
 const POLL_WAIT: Duration = Duration::from_millis(200);
-/// Between attempts of a process that cannot connect or assign.
+/// The backoff after a client failed to connect or to assign partitions.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Reads all records with each kind of client. The history marks the phase as complete only if all clients finish

@@ -31,7 +31,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most records in one poll.
 const POLL_RECORDS_MAX: usize = 2_000;
 
-/// Makes processes of librdkafka.
+/// Creates workload clients that use librdkafka.
 #[derive(Debug)]
 pub struct Librdkafka {
     bootstrap: String,

@@ -28,7 +28,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_millis(300);
 /// How long a call is repeated.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Makes processes of our own client.
+/// Creates workload clients that use Tidemark's library.
 #[derive(Debug)]
 pub struct OwnClient {
     bootstrap: Vec<String>,

@@ -1,6 +1,6 @@
 //! Seeded random numbers (splitmix64), so that a failing run can be repeated.
 
-/// A stream of numbers.
+/// A seeded random number generator.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 

@@ -26,7 +26,7 @@ pub enum Fault {
     Cut,
     /// Blocks one direction between two brokers.
     CutOneWay,
-    /// kill -9, and its data are gone.
+    /// Kills a broker and deletes its data.
     Wipe,
     /// Syncs take long.
     SlowDisk,
@@ -119,7 +119,7 @@ impl Fault {
 /// One fault of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step {
-    /// From the plan's start.
+    /// The time since the start of the schedule.
     pub at_ms: u64,
     /// The kind of fault.
     pub fault: Fault,
@@ -150,7 +150,7 @@ pub struct Pace {
     pub total_ms: u64,
     /// Quiet time before each fault: shortest and longest.
     pub calm_ms: (u64, u64),
-    /// No fault lasts longer.
+    /// The maximum duration of a fault.
     pub lasts_ms_max: u64,
 }
 

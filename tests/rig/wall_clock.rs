@@ -7,7 +7,7 @@ pub const WALL_CLOCK: &str = "TIDEMARK_TEST_CLOCK";
 
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
-/// From minutes to years.
+/// The sizes of clock jumps, from minutes to years.
 const JUMPS_MS: [i64; 6] = [MINUTE_MS, 10 * MINUTE_MS, 150 * MINUTE_MS, 2 * DAY_MS, 60 * DAY_MS, 365 * DAY_MS];
 
 /// A clock with an adjustable offset.

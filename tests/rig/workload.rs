@@ -19,7 +19,7 @@ use super::{
 };
 use crate::checker::{Function, Kind, MicroOp};
 
-/// How much a workload does.
+/// The size of a workload.
 #[derive(Debug, Clone, Copy)]
 pub struct Load {
     /// Processes per kind of client at a time.
@@ -47,7 +47,7 @@ const BURST_MAX: u64 = 50;
 const POLL_WAIT: Duration = Duration::from_millis(50);
 /// How long the last outcomes are waited for.
 const FLUSH_LIMIT: Duration = Duration::from_secs(30);
-/// Between attempts to connect.
+/// The backoff between connection attempts.
 const CONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// The state that all processes share.
@@ -262,7 +262,7 @@ impl Process {
         live
     }
 
-    /// False if the poll failed.
+    /// Polls once. Returns false if the poll failed.
     fn poll(&self, reader: &mut dyn Reader) -> bool {
         poll(&self.shared.recorder, (self.id, &self.client), reader, POLL_WAIT).is_ok()
     }

@@ -28,7 +28,7 @@ pub type Outcome = (usize, Result<Option<i64>, String>);
 
 /// A client of partition 0.
 pub trait Client {
-    /// For messages and topic names.
+    /// Returns the client's name for messages and topic names.
     fn name(&self) -> &'static str;
 
     /// Writes the records in batches of at most `batch_records`, waits for all of them, and returns their offsets.
@@ -49,7 +49,7 @@ pub trait Stream {
     /// Queues a record.
     fn send(&mut self, number: usize, record: &Record);
 
-    /// How many have an outcome so far.
+    /// Returns the number of records that have an outcome.
     fn settled(&self) -> usize;
 
     /// Waits for all outcomes and sorts them by record number.

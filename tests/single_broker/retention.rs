@@ -19,7 +19,7 @@ fn batch(value: &str, timestamp_ms: i64) -> bytes::Bytes {
     builder.build().unwrap()
 }
 
-/// Old enough to expire, and no reason for a broker to doubt its clock.
+/// Returns a time that is old enough to expire but does not look like a clock jump.
 fn ten_minutes_ago() -> i64 {
     std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64 - 600_000
 }

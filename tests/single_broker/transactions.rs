@@ -46,7 +46,7 @@ pub fn read(broker: &Broker, isolation: &str, last: &str) -> Vec<String> {
     values
 }
 
-/// Committed, aborted and open ones of three producers, and plain records between; the next offset is 9.
+/// Interleaves committed, aborted and open transactions of three producers with plain records, up to offset 9.
 fn interleaved(connection: &mut Connection) {
     requests::create(connection, TOPIC, 1, &[]);
     let plain = |value: &str| batch(-1, -1, -1, value).build().unwrap();

@@ -19,7 +19,7 @@ pub(crate) enum Refusal {
     Version,
 }
 
-/// Bounds of a head.
+/// The limits on the request line and the headers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HeadLimits {
     pub(super) head_bytes_max: usize,
@@ -161,7 +161,7 @@ fn is_target(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~:/?[]@!$&'()*+,;=%".contains(&byte)
 }
 
-/// Lines between CRLFs; a CR alone is an error.
+/// Splits text at CRLF. A CR without LF is an error.
 struct Lines<'a>(Option<&'a [u8]>);
 
 impl<'a> Iterator for Lines<'a> {

@@ -310,7 +310,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for GuardedStream<S> {
     }
 }
 
-/// One read into the end of a buffer.
+/// Reads once from the stream and appends the bytes to the buffer.
 fn read_more<S: AsyncRead + Unpin>(
     stream: &mut S,
     context: &mut Context<'_>,

@@ -25,7 +25,7 @@ pub(super) enum EndCondition {
     Forever,
     /// At this offset.
     Offset(i64),
-    /// At the first record of this time or later.
+    /// Following ends at the first record with this timestamp or a later one.
     Time(i64),
 }
 

@@ -15,7 +15,7 @@ pub const LENGTH_PREFIX: usize = 12;
 /// Where the checksummed bytes start.
 pub const CRC_START: usize = 21;
 
-/// Why bytes are not a batch.
+/// The reason why a batch is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The input is shorter than a header, or than the length in the header.

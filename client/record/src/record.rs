@@ -3,13 +3,13 @@
 
 use crate::varint;
 
-/// Why bytes are not records.
+/// The reason why the records of a batch are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// A length, a count or an integer extends past the end of the input.
     #[error("record {index} is malformed")]
     Malformed {
-        /// Which record, from 0.
+        /// The index of the record in its batch.
         index: i32,
     },
     /// Bytes remain after the last record that the header counts.
@@ -21,7 +21,7 @@ pub enum RecordError {
     /// Offset deltas are not 0, 1, 2, …
     #[error("record {index} has offset delta {offset_delta}")]
     OffsetDelta {
-        /// Which record, from 0.
+        /// The index of the record in its batch.
         index: i32,
         /// The record's offset delta.
         offset_delta: i32,
@@ -84,7 +84,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Option<Header<'a>> {
     Some(Header { name, value })
 }
 
-/// Outer `None`: malformed. Inner `None`: null.
+/// Reads nullable bytes. The outer `None` means that the input is malformed, and the inner one means null.
 fn read_bytes<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint::read_i32(rest)?;
     if length < 0 {

@@ -130,7 +130,7 @@ impl Admin {
             });
             Ok(deleted.collect())
         };
-        // brokers refuse a request that names a topic twice
+        // Brokers reject a request that names a topic twice.
         let once: BTreeSet<&str> = topics.iter().copied().collect();
         let responses = self.within_quota(&Vec::from_iter(once), ask).await?;
         topics.iter().for_each(|name| self.cluster().invalidate(name));

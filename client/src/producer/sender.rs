@@ -68,7 +68,7 @@ struct Sender {
     connecting: BTreeMap<i32, Instant>,
     describing: BTreeSet<String>,
     identifying: bool,
-    /// Failures in a row of connecting, describing and identifying.
+    /// The number of consecutive failures to connect, to fetch metadata or to get a producer id.
     failures: u32,
     in_flight_max: usize,
 }
@@ -348,7 +348,7 @@ fn require_leaders(topic: &crate::cluster::TopicMetadata) -> Result<(), ClientEr
     Err(ClientError::kafka(Subject::Topic(topic.name.clone()), missing))
 }
 
-/// A producer id from any broker.
+/// Requests a producer id from any broker.
 pub(super) async fn identify(cluster: &Cluster) -> Result<Identity, ClientError> {
     let request =
         |_| InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(i32::MAX);

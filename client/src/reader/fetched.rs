@@ -40,7 +40,7 @@ pub struct Fetched {
 pub struct Batch {
     /// The header.
     pub header: BatchHeader,
-    /// All of its bytes.
+    /// The bytes of the whole batch.
     pub bytes: Bytes,
 }
 

@@ -40,7 +40,7 @@ pub enum Kind {
     Records,
     /// A sequence of fields.
     Struct(&'static [Field]),
-    /// A count and structs.
+    /// An array of structs with these fields.
     Array(&'static [Field]),
     /// A count and values of one primitive kind.
     List(&'static Kind),
@@ -69,19 +69,19 @@ pub const fn field(name: &'static str, kind: Kind) -> Field {
 }
 
 impl Field {
-    /// In this version and later ones.
+    /// Sets the first version that has the field.
     pub const fn since(mut self, version: i16) -> Self {
         self.since = version;
         self
     }
 
-    /// Up to and including this version.
+    /// Sets the last version that has the field.
     pub const fn until(mut self, version: i16) -> Self {
         self.until = version;
         self
     }
 
-    /// May be null from this version on.
+    /// Sets the first version in which the field may be null.
     pub const fn nullable_since(mut self, version: i16) -> Self {
         self.nullable_since = version;
         self

@@ -37,7 +37,7 @@ const FINAL_EPOCH: i32 = -1;
 /// Identifies a topic in a fetch.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum TopicKey {
-    /// Up to version 12.
+    /// Requests up to version 12 identify a topic by name.
     Name(Arc<str>),
     /// From version 13.
     Id(Uuid),
@@ -71,9 +71,9 @@ impl RequestedPartition {
 /// The part of a partition's response that a session tracks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ReportedState {
-    /// -1 with an error.
+    /// The high watermark, or -1 after an error.
     pub(super) high_watermark: i64,
-    /// -1 with an error.
+    /// The log start offset, or -1 after an error.
     pub(super) log_start_offset: i64,
     /// Whether the response has records or a preferred read replica.
     pub(super) has_records: bool,

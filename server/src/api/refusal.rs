@@ -2,7 +2,7 @@
 
 use tidemark_wire::shape::ShapeError;
 
-/// A frame that is not handled.
+/// The reason why a request is not handled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The header cannot be read.

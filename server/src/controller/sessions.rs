@@ -35,7 +35,7 @@ pub struct Heartbeat {
     pub broker_id: i32,
     /// The incarnation of the broker's process.
     pub incarnation: Uuid,
-    /// Offset that its image has reached.
+    /// The metadata offset that the broker has applied.
     pub metadata_offset: i64,
     /// Whether the broker asks to be fenced.
     pub wants_fence: bool,

@@ -15,7 +15,7 @@ pub enum JournalError {
         /// The operating system's error.
         cause: io::Error,
     },
-    /// Written by a newer Tidemark.
+    /// A newer Tidemark wrote the file.
     #[error("{path} has format version {found}, this program reads up to {known}; start the version that wrote it")]
     NewerVersion {
         /// The file.
@@ -25,7 +25,7 @@ pub enum JournalError {
         /// The format version that this program supports.
         known: u32,
     },
-    /// Written by a Tidemark from before the first release.
+    /// A Tidemark from before the first release wrote the file.
     #[error(
         "{path} has format version {found} of an unreleased Tidemark, this program reads {known}; move the data directory away, or start the version that wrote it"
     )]

@@ -26,7 +26,7 @@ const TEMPORARY_SUFFIX: &str = ".new";
 pub(super) struct FileHeader {
     /// Stream position of its first record.
     pub start: Lsn,
-    /// Checksum of the record before its first.
+    /// The checksum of the record that precedes this file.
     pub previous: u32,
     /// The boot epoch of the process that wrote the header.
     pub boot_epoch: u32,

@@ -105,7 +105,7 @@ pub enum ReadError {
     OutOfRange {
         /// The first offset in the log.
         log_start_offset: i64,
-        /// Offset after the last.
+        /// The log end offset.
         log_end_offset: i64,
     },
     /// The offset is in a damaged range. The rest of the log is still served.

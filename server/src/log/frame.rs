@@ -45,7 +45,7 @@ pub enum InternalKind {
 }
 
 impl InternalKind {
-    /// From the payload's first byte.
+    /// Decodes the kind from the first byte of the payload.
     pub fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::SegmentHeader,

@@ -136,7 +136,7 @@ impl Log {
     }
 }
 
-/// Outer `None`: the records cannot be read.
+/// Searches one batch. The outer `None` means that its records cannot be read.
 fn first_at_or_after(header: &BatchHeader, batch: &[u8], target: i64, from: i64) -> Option<Option<(i64, i64)>> {
     if header.attributes.timestamp_type() == TimestampType::LogAppend {
         return Some(Some((header.base_offset.max(from), header.max_timestamp)));

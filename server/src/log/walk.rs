@@ -40,7 +40,7 @@ pub struct FrameWalk {
 }
 
 impl FrameWalk {
-    /// From `position`, where a frame must start, up to `end`.
+    /// Starts at `position`, which must be the start of a frame, and stops at `end`.
     pub fn new(file: SharedFile, path: &Path, position: u64, end: u64) -> Self {
         Self { file, path: path.to_path_buf(), position, end, window: Vec::new(), window_at: 0 }
     }

@@ -31,7 +31,7 @@ const STEP_BYTES: usize = 128 * 1024;
 /// The longest frame of a client that has not authenticated.
 pub(super) const LOGIN_FRAME_BYTES_MAX: usize = 64 * 1024;
 const LEN_BYTES: usize = 4;
-/// API key, version, correlation id.
+/// The smallest request holds an API key, a version and a correlation id.
 const FRAME_BYTES_MIN: i32 = 8;
 
 /// A whole frame, without its length.

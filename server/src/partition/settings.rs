@@ -81,7 +81,7 @@ pub struct PartitionSettings {
 }
 
 impl PartitionSettings {
-    /// From a topic's resolved settings and the broker's `producer.id.expiration.ms`.
+    /// Builds the settings from those of the topic and the broker's `producer.id.expiration.ms`.
     pub fn of(settings: &TopicSettings, producer_id_expiration_ms: i64) -> Self {
         let mut log = LogConfig {
             segment_bytes: settings.segment_bytes,

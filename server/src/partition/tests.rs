@@ -54,7 +54,7 @@ impl Fixture {
         Self::open_without(disk, image, None)
     }
 
-    /// Where the metadata know that a topic was deleted.
+    /// Opens the fixture with metadata that records a deleted topic.
     fn open_without(disk: SimDisk, image: Image, deleted: Option<Uuid>) -> Self {
         let clock = Clock::manual(NOW);
         let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(DIR.into(), 1) };

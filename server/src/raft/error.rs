@@ -36,7 +36,7 @@ pub enum StorageError {
         /// The operating system's error.
         cause: io::Error,
     },
-    /// Written by a newer Tidemark.
+    /// A newer Tidemark wrote the directory.
     #[error("{path} has format {found}, this program reads up to {known}; start the version that wrote it")]
     NewerFormat {
         /// The file.
@@ -46,7 +46,7 @@ pub enum StorageError {
         /// The format version that this program supports.
         known: u32,
     },
-    /// Written by a Tidemark from before the first release.
+    /// A Tidemark from before the first release wrote the directory.
     #[error(
         "{path} has format {found} of an unreleased Tidemark, this program reads {known}; move the directory away, or start the version that wrote it"
     )]

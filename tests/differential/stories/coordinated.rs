@@ -42,7 +42,7 @@ const CLASSIC: [Client; 3] = [
 /// (KIP-890).
 const NEWEST: Client = Client { name: "newest", init: 5, add: 3, add_offsets: 4, commit: 5, end: 5, produce: 12 };
 
-/// A transactional id over a peer.
+/// Sends the requests of one transactional id to a broker.
 struct TxnSession<'a> {
     peer: &'a mut Peer,
     client: Client,

@@ -50,7 +50,7 @@ pub enum Problem {
     Trailing,
 }
 
-/// Why bytes are not a message of a shape.
+/// The reason why a message does not match its shape.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("field {field} {problem} at byte {position}")]
 pub struct ShapeError {

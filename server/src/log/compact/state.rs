@@ -10,13 +10,13 @@ use super::{
 pub struct CompactionState {
     /// The size of the cleanable segments that contain dirty records.
     pub dirty_bytes: u64,
-    /// Bytes of the segments before them.
+    /// The size of the segments that are already compacted.
     pub clean_bytes: u64,
     /// Dirty records have waited longer than they may (`max.compaction.lag.ms`).
     pub overdue: bool,
     /// Some tombstones have expired, which triggers a pass even without dirty records.
     pub expired: bool,
-    /// A pass has something to do.
+    /// Whether the log needs compaction.
     pub due: bool,
 }
 

@@ -35,11 +35,11 @@ pub enum Constraint {
     Min(i64),
     /// An inclusive range.
     Range(i64, i64),
-    /// From 0 to 1.
+    /// A ratio from 0 to 1.
     Share,
     /// One of these.
     OneOf(&'static [&'static str]),
-    /// A list of these.
+    /// A list whose items come from these values.
     ListOf(&'static [&'static str]),
     /// A list of replicas, `PARTITION:BROKER`, or `*` for all.
     Replicas,

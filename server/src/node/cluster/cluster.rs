@@ -122,7 +122,7 @@ impl Cluster {
         let modules =
             Modules { groups: groups.clone(), controller: controller.clone(), partitions: partitions.clone(), links };
         self.peer_service.open(modules);
-        until_stopped(TaskKind::Succession, stop.clone(), elect_successors(self.links.transport.clone(), groups));
+        until_stopped(TaskKind::Failover, stop.clone(), elect_successors(self.links.transport.clone(), groups));
         partitions.start_metadata_group(self.node).await?;
         // Add the brokers that are not in the list of voters.
         for known in controller.image().brokers().filter(|known| !self.config.names(known.id)) {

@@ -3,7 +3,7 @@
 //!
 //! The tasks are `Metadata` (follows the log and its leader), `Membership` (the session with the controller),
 //! `RaftGroups` (starts and stops groups), `Reconcile` (changes the members of groups that this broker leads) and
-//! `Succession` (starts elections when a leader's broker is down).
+//! `Failover` (starts elections when a leader's broker is down).
 
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod cluster;

@@ -37,7 +37,7 @@ pub struct DirEntry {
     pub name: String,
     /// Whether it is a directory itself.
     pub is_dir: bool,
-    /// Bytes; 0 for a directory.
+    /// The size in bytes, or 0 for a directory.
     pub len: u64,
 }
 

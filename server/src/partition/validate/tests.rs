@@ -22,7 +22,7 @@ fn options() -> AppendOptions {
     AppendOptions::client(AckLevel::Leader)
 }
 
-/// Three records with keys, of now.
+/// Returns a builder with three keyed records and the current time.
 fn builder() -> BatchBuilder {
     let mut builder = BatchBuilder::new();
     for value in ["a", "b", "c"] {

@@ -28,7 +28,7 @@ impl RaftGroups {
             return;
         }
         group.raft.runtime_config().elect(false);
-        tasks::spawn(TaskKind::Succession, elect(group, Arc::clone(replica), is_named));
+        tasks::spawn(TaskKind::Failover, elect(group, Arc::clone(replica), is_named));
     }
 }
 

@@ -56,7 +56,7 @@ impl Replica {
 
     /// Restarts a Raft group that has stopped or is about to.
     pub(super) fn revive(self: &Arc<Self>, ended: Arc<RaftGroup>, cause: String) {
-        tasks::spawn(TaskKind::Revive, revive(ended, Arc::clone(self), cause));
+        tasks::spawn(TaskKind::MemberRestart, revive(ended, Arc::clone(self), cause));
     }
 
     /// Whether the replica is unavailable because its Raft group has stopped here or its log is unusable.

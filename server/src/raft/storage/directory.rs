@@ -199,7 +199,7 @@ pub struct Storage {
     pub(in crate::raft) shared: Arc<Shared>,
     pub(in crate::raft) replicas: Mutex<Replicas>,
     pub(in crate::raft) boot_epoch: i32,
-    /// One checkpoint at a time.
+    /// Ensures that only one checkpoint runs at a time.
     pub(in crate::raft) checkpointing: Mutex<()>,
     properties: ArcSwap<MetaProperties>,
     thread: Mutex<Option<JoinHandle<()>>>,
