@@ -133,7 +133,7 @@ fn broker_over(
         transactions,
         forward: None,
         fetch_sessions,
-        metrics: super::HandlerMetrics::new(&Registry::new()),
+        metrics: HandlerMetrics::new(&Registry::new()),
         clock,
         config,
     }

@@ -86,8 +86,8 @@ impl MetadataLog for PartitionLog {
             Role::Follower { leader, .. } => leader.map_or(NO_BROKER, NodeId::broker),
             _ => self.node_id,
         };
-        let standings = self.partition.standings();
-        let replica = |node: &NodeId| match standings.iter().find(|progress| progress.node == *node) {
+        let member_progress = self.partition.member_progress();
+        let replica = |node: &NodeId| match member_progress.iter().find(|progress| progress.node == *node) {
             _ if *node == status.node => here(node.broker()),
             known => remote_replica(*node, known, now_ms),
         };

@@ -184,9 +184,9 @@ impl Partition {
     }
 
     /// Returns the replication state of all members. It is empty unless this broker is the leader.
-    pub fn standings(&self) -> Vec<MemberProgress> {
-        let standings = self.groups.get().map(|groups| groups.standings(&self.replica, self.lag_ms_max));
-        standings.and_then(Result::ok).unwrap_or_default()
+    pub fn member_progress(&self) -> Vec<MemberProgress> {
+        let member_progress = self.groups.get().map(|groups| groups.member_progress(&self.replica, self.lag_ms_max));
+        member_progress.and_then(Result::ok).unwrap_or_default()
     }
 
     /// Records which members have all committed records. The time at which a member last caught up comes from these
@@ -200,7 +200,7 @@ impl Partition {
 
     /// Returns the state of the other replicas. It is empty unless this broker is the leader.
     pub fn followers(&self) -> Vec<Follower> {
-        let others = self.standings().into_iter().filter(|standing| standing.node.broker() != self.broker_id);
+        let others = self.member_progress().into_iter().filter(|progress| progress.node.broker() != self.broker_id);
         let follower = |MemberProgress { node, in_sync, log_end_offset, caught_up_ms, .. }| Follower {
             broker_id: node.broker(),
             in_sync,

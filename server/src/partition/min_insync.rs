@@ -9,7 +9,7 @@ use super::{
     append::{AckLevel, AppendError},
     partition::Partition,
 };
-use crate::raft::{RaftGroups, Replica, Role, SpreadError};
+use crate::raft::{RaftGroups, Replica, ReplicationWaitError, Role};
 
 /// A Raft group of two or more members commits on at least two.
 const ALWAYS_MET: usize = 2;
@@ -29,8 +29,10 @@ impl ReplicationWait {
     pub(super) async fn reach(self, index: u64) -> Result<(), AppendError> {
         let spread = self.groups.spread(&self.replica, index, (self.lag_ms_max, self.needed)).await;
         spread.map_err(|error| match error {
-            SpreadError::NotLeader => AppendError::NotLeader,
-            SpreadError::TooFew { in_sync, needed } => AppendError::NotEnoughReplicasAfterAppend { in_sync, needed },
+            ReplicationWaitError::NotLeader => AppendError::NotLeader,
+            ReplicationWaitError::TooFew { in_sync, needed } => {
+                AppendError::NotEnoughReplicasAfterAppend { in_sync, needed }
+            }
         })
     }
 }

@@ -37,8 +37,8 @@ impl Partition {
     /// Transfers the leadership if this broker leads and another member has all records.
     fn hand_over_leadership(&self) {
         let own = self.replica.node();
-        let others = self.standings().into_iter().filter(|standing| Some(standing.node) != own);
-        let Some(to) = others.filter(|standing| standing.in_sync).map(|standing| standing.node).next() else { return };
+        let others = self.member_progress().into_iter().filter(|progress| Some(progress.node) != own);
+        let Some(to) = others.filter(|progress| progress.in_sync).map(|progress| progress.node).next() else { return };
         let Some(groups) = self.groups.get().cloned() else { return };
         let (replica, topic_id, partition) = (self.replica.clone(), self.topic_id(), self.partition_index());
         tasks::spawn(TaskKind::Handover, async move {

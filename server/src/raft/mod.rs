@@ -31,7 +31,7 @@ pub use commit::{CommitListener, VisibleData};
 pub use condition::AppendCondition;
 pub use consensus::{
     FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
-    RaftGroups, RaftTransport, RaftTransportError, ServeError, SpreadError,
+    RaftGroups, RaftTransport, RaftTransportError, ReplicationWaitError, ServeError,
 };
 pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;

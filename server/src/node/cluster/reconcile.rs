@@ -24,7 +24,7 @@ const CHANGES_MAX: usize = 4;
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// Short failures are normal during an election or another change, so a warning is logged only after this time.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// A partition.
 type Key = (Uuid, i32);
@@ -41,7 +41,7 @@ impl FailureTimes {
     /// Records a failure and returns whether it deserves a warning.
     fn is_persistent(&self, key: Key) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(Instant::now).elapsed()
-            > TIMEOUT
+            > WARN_AFTER
     }
 }
 
@@ -194,7 +194,7 @@ mod tests {
     async fn only_a_change_that_fails_for_long_is_worth_a_warning() {
         let (failing, key) = (FailureTimes::default(), (Uuid::nil(), 0));
         assert!(!failing.is_persistent(key));
-        tokio::time::advance(TIMEOUT + RETRY_EVERY).await;
+        tokio::time::advance(WARN_AFTER + RETRY_EVERY).await;
         assert!(failing.is_persistent(key) && !failing.is_persistent((Uuid::nil(), 1)));
         failing.ended(&key);
         assert!(!failing.is_persistent(key));

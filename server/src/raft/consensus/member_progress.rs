@@ -25,7 +25,7 @@ impl RaftGroups {
     ///
     /// # Errors
     /// Fails if this member is not the leader.
-    pub fn standings(&self, replica: &Replica, within_ms: u64) -> Result<Vec<MemberProgress>, RaftGroupError> {
+    pub fn member_progress(&self, replica: &Replica, within_ms: u64) -> Result<Vec<MemberProgress>, RaftGroupError> {
         let (status, in_sync) = self.status_and_in_sync(replica, within_ms)?;
         let group = replica.group.load_full().ok_or(RaftGroupError::NotRunning)?;
         let caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);

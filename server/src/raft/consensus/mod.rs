@@ -63,7 +63,7 @@ pub use member_progress::MemberProgress;
 pub(super) use membership::{encode as encode_membership, of_voters};
 pub use proposal::{Proposal, ProposalOutcome};
 pub(super) use purge::purge_for_compaction;
-pub use replication_wait::SpreadError;
+pub use replication_wait::ReplicationWaitError;
 pub use serve::ServeError;
 pub(super) use snapshot::replace_dir;
 pub(super) use sole_voter::{append_sole, vote_for_itself, voters};

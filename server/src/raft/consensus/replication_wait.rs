@@ -13,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why an entry is not known to be on enough replicas. The entry is committed regardless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum SpreadError {
+pub enum ReplicationWaitError {
     /// This member is no longer the leader.
     #[error("the leadership was lost")]
     NotLeader,
@@ -45,16 +45,16 @@ impl RaftGroups {
         replica: &Replica,
         index: u64,
         (within_ms, needed): (u64, usize),
-    ) -> Result<(), SpreadError> {
-        let group = replica.group.load_full().ok_or(SpreadError::NotLeader)?;
+    ) -> Result<(), ReplicationWaitError> {
+        let group = replica.group.load_full().ok_or(ReplicationWaitError::NotLeader)?;
         let mut moved = group.raft.data_metrics();
         loop {
-            if holders(&group, index).ok_or(SpreadError::NotLeader)? >= needed {
+            if holders(&group, index).ok_or(ReplicationWaitError::NotLeader)? >= needed {
                 return Ok(());
             }
             let in_sync = self.in_sync_count(replica, within_ms, needed);
             if in_sync < needed {
-                return Err(SpreadError::TooFew { in_sync, needed });
+                return Err(ReplicationWaitError::TooFew { in_sync, needed });
             }
             // Use a timeout, because a Raft group that stops sends no notification.
             let _ = tokio::time::timeout(POLL_INTERVAL, moved.changed()).await;

@@ -11,7 +11,7 @@ use crate::{
     log::SequenceError,
     os::disk::sim::Fault,
     raft::{
-        AppendCondition, BatchPosition, ProposalOutcome, ReplicaError, Role, SpreadError,
+        AppendCondition, BatchPosition, ProposalOutcome, ReplicaError, Role, ReplicationWaitError,
         consensus::{
             entry::{Entry, Payload},
             member::log_id,
@@ -420,7 +420,7 @@ async fn a_write_can_wait_for_more_than_a_majority() {
     assert!(tokio::time::timeout(Duration::from_millis(300), spread).await.is_err(), "one of three cannot have it");
     leader.groups.spread(&leader.replica, index, (60_000, 2)).await.unwrap();
     let too_few = leader.groups.spread(&leader.replica, index, (100, 3)).await;
-    assert!(matches!(too_few, Err(SpreadError::TooFew { needed: 3, .. })), "{too_few:?}");
+    assert!(matches!(too_few, Err(ReplicationWaitError::TooFew { needed: 3, .. })), "{too_few:?}");
     cluster.net.isolate(other, &[1, 2, 3], false);
     until("all are in sync again", || in_sync(60_000) == 3).await;
     let healed = tokio::time::timeout(SOON, leader.groups.spread(&leader.replica, index, (60_000, 3))).await;
@@ -433,7 +433,7 @@ async fn a_leader_tracks_the_end_offset_and_lag_time_of_members() {
     let at = cluster.leader().await;
     let (leader, other) = (&cluster.running[&at], at % 3 + 1);
     let of = |broker| {
-        let all = leader.groups.standings(&leader.replica, 60_000).unwrap();
+        let all = leader.groups.member_progress(&leader.replica, 60_000).unwrap();
         *all.iter().find(|standing| standing.node == node(broker)).unwrap()
     };
     cluster.write(at, 0).await.unwrap();
