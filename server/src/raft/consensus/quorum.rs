@@ -6,7 +6,7 @@ use openraft::ChangeMembers;
 
 use super::{
     groups::{RaftGroupError, RaftGroups},
-    status::{CHANGE_WITHIN, await_membership, leading, refused},
+    status::{CHANGE_WITHIN, change_membership, leading},
 };
 use crate::raft::{node_id::NodeId, replica::Replica};
 
@@ -44,10 +44,8 @@ impl RaftGroups {
         change: ChangeMembers<NodeId, openraft::EmptyNode>,
     ) -> Result<(), RaftGroupError> {
         let group = leading(replica)?;
-        let changed = tokio::time::timeout(CHANGE_WITHIN, group.raft.change_membership(change, true)).await;
-        let changed = changed.map_err(|_| RaftGroupError::Timeout("the membership change"))?;
-        let changed = changed.map_err(|error| refused(error.into_api_error()))?.log_id;
-        await_membership(&group, changed).await
+        let changed = tokio::time::timeout(CHANGE_WITHIN, change_membership(&group, change, true)).await;
+        changed.map_err(|_| RaftGroupError::Timeout("the membership change"))?
     }
 }
 

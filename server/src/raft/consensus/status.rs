@@ -6,10 +6,10 @@ use std::{
     time::Duration,
 };
 
-use openraft::{EmptyNode, Instant, RaftMetrics, ServerState, errors::ClientWriteError};
+use openraft::{ChangeMembers, EmptyNode, Instant, Precondition, RaftMetrics, ServerState, errors::ClientWriteError};
 
 use super::{
-    config::{LogId, Raft, RaftTypes},
+    config::{Raft, RaftTypes},
     groups::{RaftGroup, RaftGroupError, RaftGroups},
 };
 use crate::raft::{node_id::NodeId, replica::Replica, role::Role};
@@ -153,9 +153,8 @@ impl RaftGroups {
     /// Fails if this member is not the leader or another change is in progress.
     pub async fn learn(&self, replica: &Replica, node: NodeId) -> Result<(), RaftGroupError> {
         let group = leading(replica)?;
-        let added = tokio::time::timeout(CHANGE_WITHIN, group.raft.add_learner(node, EmptyNode {}, false)).await;
-        let added = added.map_err(|_| RaftGroupError::Timeout("new member"))?;
-        added.map(drop).map_err(|error| refused(error.into_api_error()))
+        let added = tokio::time::timeout(CHANGE_WITHIN, add_learner(&group, node)).await;
+        added.map_err(|_| RaftGroupError::Timeout("new member"))?
     }
 
     async fn change_in_time(&self, replica: &Replica, voters: &[NodeId]) -> Result<(), RaftGroupError> {
@@ -164,24 +163,22 @@ impl RaftGroups {
         let nodes: BTreeSet<NodeId> = membership.membership().nodes().map(|(node, _)| *node).collect();
         let known: BTreeSet<NodeId> = membership.voter_ids().collect();
         for node in voters.iter().filter(|node| !nodes.contains(node)) {
-            let added = group.raft.add_learner(*node, EmptyNode {}, true).await;
-            added.map_err(|error| refused(error.into_api_error()))?;
+            add_learner(&group, *node).await?;
         }
-        // With a short log, openraft considers a learner caught up before it has even reached it. Wait for real
-        // progress, because the new voter is needed for the quorum at once.
-        let end = metrics(&group.raft).last_log_index;
-        let filled = |metrics: &RaftMetrics<RaftTypes>| {
-            let mut added = voters.iter().filter(|node| !known.contains(node));
-            metrics.state != ServerState::Leader || added.all(|node| has_matched(metrics, *node, end))
-        };
-        let wait = group.raft.wait(Some(CHANGE_WITHIN));
-        wait.metrics(filled, "the new members to catch up")
-            .await
-            .map_err(|_| RaftGroupError::Timeout("the new members to catch up"))?;
-        let voters: BTreeSet<NodeId> = voters.iter().copied().collect();
-        let changed = group.raft.change_membership(voters, false).await;
-        let changed = changed.map_err(|error| refused(error.into_api_error()))?.log_id;
-        await_membership(&group, changed).await
+        // A new voter is needed for the quorum at once, so it must have caught up. The second round covers the entries
+        // that were appended during the first.
+        for _ in 0..2 {
+            let end = metrics(&group.raft).last_log_index;
+            let filled = |metrics: &RaftMetrics<RaftTypes>| {
+                let mut added = voters.iter().filter(|node| !known.contains(node));
+                metrics.state != ServerState::Leader || added.all(|node| has_matched(metrics, *node, end))
+            };
+            let wait = group.raft.wait(Some(CHANGE_WITHIN));
+            wait.metrics(filled, "the new members to catch up")
+                .await
+                .map_err(|_| RaftGroupError::Timeout("the new members to catch up"))?;
+        }
+        change_membership(&group, ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()), false).await
     }
 
     /// The voters, including the leader, that are known to have been caught up within `within_ms`.
@@ -221,8 +218,27 @@ impl RaftGroups {
     }
 }
 
-/// Waits until openraft's metrics show a committed membership change, so that the next status query sees it.
-pub(super) async fn await_membership(group: &RaftGroup, changed: LogId) -> Result<(), RaftGroupError> {
+async fn add_learner(group: &RaftGroup, node: NodeId) -> Result<(), RaftGroupError> {
+    change_membership(group, ChangeMembers::AddNodes([(node, EmptyNode {})].into()), true).await
+}
+
+/// Commits a membership change, and waits until openraft's metrics show it, so that the next status query sees it.
+/// With `retain`, removed voters become learners.
+///
+/// A leader that has removed itself keeps leading for a moment. openraft accepts further changes from it, although they
+/// break its invariants. The precondition covers a removal that the metrics do not show yet.
+pub(super) async fn change_membership(
+    group: &RaftGroup,
+    change: ChangeMembers<NodeId, EmptyNode>,
+    retain: bool,
+) -> Result<(), RaftGroupError> {
+    let current = metrics(&group.raft).membership_config;
+    if current.membership().get_node(&group.node).is_none() {
+        return Err(RaftGroupError::NotLeader { leader: None });
+    }
+    let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *current.log_id() };
+    let changed = group.raft.change_membership_if(change, retain, [unchanged]).await;
+    let changed = changed.map_err(|error| refused(error.into_api_error()))?.log_id;
     let is_committed =
         |metrics: &RaftMetrics<RaftTypes>| *metrics.committed_membership_config.log_id() >= Some(changed);
     let wait = group.raft.wait(Some(CHANGE_WITHIN));
@@ -255,7 +271,7 @@ pub(super) fn metrics(raft: &Raft) -> RaftMetrics<RaftTypes> {
     raft.metrics().borrow_watched().clone()
 }
 
-pub(super) fn refused(error: Option<ClientWriteError<RaftTypes>>) -> RaftGroupError {
+fn refused(error: Option<ClientWriteError<RaftTypes>>) -> RaftGroupError {
     match error {
         Some(ClientWriteError::ForwardToLeader(other)) => RaftGroupError::NotLeader { leader: other.leader_id },
         Some(error) => RaftGroupError::Refused(error.to_string()),

@@ -11,7 +11,7 @@ use crate::{
     log::SequenceError,
     os::disk::sim::Fault,
     raft::{
-        AppendCondition, BatchPosition, ProposalOutcome, ReplicaError, Role, ReplicationWaitError,
+        AppendCondition, BatchPosition, ProposalOutcome, RaftGroupError, ReplicaError, ReplicationWaitError, Role,
         consensus::{
             entry::{Entry, Payload},
             member::log_id,
@@ -434,7 +434,7 @@ async fn a_leader_tracks_the_end_offset_and_lag_time_of_members() {
     let (leader, other) = (&cluster.running[&at], at % 3 + 1);
     let of = |broker| {
         let all = leader.groups.member_progress(&leader.replica, 60_000).unwrap();
-        *all.iter().find(|standing| standing.node == node(broker)).unwrap()
+        *all.iter().find(|progress| progress.node == node(broker)).unwrap()
     };
     cluster.write(at, 0).await.unwrap();
     until("it has the first batch", || of(other).log_end_offset == Some(3) && of(other).caught_up_ms.is_some()).await;
@@ -544,4 +544,26 @@ async fn a_standalone_replica_converts_to_a_raft_group_and_back() {
     cluster.start(1).await;
     assert!(matches!(cluster.replica(1).role(), Role::Solo { .. }));
     assert_eq!(rounds(cluster.replica(1)), (0..=33).collect::<Vec<_>>());
+}
+
+/// A cancelled reassignment can reach a leader that has just removed itself and has not stepped down yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_leader_leaves_membership_changes_to_its_successor() {
+    let cluster = Cluster::of(3).await;
+    cluster.write_somewhere(0).await;
+    let leader = cluster.leader().await;
+    let Broker { groups, replica, .. } = &cluster.running[&leader];
+    let others: Vec<_> = (1..=3).filter(|broker| *broker != leader).map(node).collect();
+    groups.change(replica, &others).await.unwrap();
+    for result in [
+        groups.change(replica, &others).await,
+        groups.change(replica, &[node(1), node(2), node(3)]).await,
+        groups.learn(replica, node(4)).await,
+        groups.demote_to_learner(replica, others[0]).await,
+    ] {
+        assert!(matches!(result, Err(RaftGroupError::NotLeader { .. })), "{result:?}");
+    }
+    until("the removed leader steps down", || !replica.role().leads()).await;
+    let status = groups.status(replica).unwrap();
+    assert_eq!((status.voters, status.failure), (others, None));
 }
