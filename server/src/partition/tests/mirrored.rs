@@ -120,7 +120,7 @@ async fn forged_batches_are_refused_and_nothing_of_their_request_is_written() {
             ),
             "invalid offset range",
         ),
-        ("a wrong checksum", corrupted.into(), "crc"),
+        ("a wrong checksum", corrupted.into(), "CRC"),
         ("an old format", legacy.into(), "magic"),
         ("half a batch", built(&at(2, 2)).slice(..70), "bytes"),
         ("an offset that is taken", built(&at(1, 1)), "does not follow offset 2"),
