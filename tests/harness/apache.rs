@@ -12,8 +12,8 @@ use crate::connection::Connection;
 
 /// Address of a running Apache Kafka to use instead of starting one.
 const RUNNING: &str = "APACHE_KAFKA";
-/// This heap is large enough for the requests of a test.
-const HEAP: &str = "-Xms256M -Xmx512M";
+/// This heap is large enough for the requests of a test, which ends before Java's second compiler would pay off.
+const HEAP: &str = "-Xms256M -Xmx512M -XX:TieredStopAtLevel=1";
 /// `kafka.sh` puts a node's controller this far above its client port.
 const CONTROLLER_PORT_OFFSET: u16 = 100;
 

@@ -36,4 +36,4 @@ for protocol in classic consumer; do
   groups --delete --group "$group"; says "was successful"
 done
 jars=$(tool classpath)
-java -Xmx512M "-Dlog4j2.configurationFile=$(dirname "$jars")/log4j2.xml" -Dlevel=ERROR -cp "$jars" "$here/Members.java" "$bootstrap" "$2-members"
+java -Xmx512M -XX:TieredStopAtLevel=1 -XX:+UseSerialGC "-Dlog4j2.configurationFile=$(dirname "$jars")/log4j2.xml" -Dlevel=ERROR -cp "$jars" "$here/Members.java" "$bootstrap" "$2-members"
