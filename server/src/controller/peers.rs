@@ -10,7 +10,7 @@ pub type PeerCallFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> +
 pub enum MessageKind {
     /// A [`Request`](super::Request), for the controller.
     Request,
-    /// An [`LeaderRequest`](super::Order), for a partition's leader.
+    /// A [`LeaderRequest`](super::LeaderRequest), for a partition's leader.
     LeaderRequest,
 }
 
