@@ -96,7 +96,7 @@ mod tests {
     fn the_table_of_settings_shows_the_defaults() {
         let own = OWN_KEYS.iter().filter(|(key, _)| key.starts_with("tidemark.http.") && !key.ends_with("listener"));
         let own: Vec<_> = own.copied().collect();
-        assert!(!own.is_empty());
+        assert_eq!(own.len(), 10);
         assert_eq!(resolve(&own).ok(), Some(BridgeConfig::default()));
         assert_eq!(resolve(&[]).ok(), Some(BridgeConfig::default()));
     }
