@@ -206,12 +206,12 @@ impl RaftGroups {
         let now_ms = group.now_ms();
         let mut caught_up = group.caught_up.lock().unwrap_or_else(PoisonError::into_inner);
         caught_up.note((status.role.epoch(), now_ms), status.commit_index, &status.followers);
-        let responses = |node: &NodeId| {
+        let responds = |node: &NodeId| {
             let known = status.followers.iter().find(|follower| follower.node == *node);
             known.and_then(|follower| follower.last_contact_ms).is_some_and(|ms| ms <= within_ms)
         };
         let in_sync =
-            |node: &NodeId| *node == status.node || (responses(node) && caught_up.is_in_sync(*node, now_ms, within_ms));
+            |node: &NodeId| *node == status.node || (responds(node) && caught_up.is_in_sync(*node, now_ms, within_ms));
         let in_sync: Vec<NodeId> = status.voters.iter().copied().filter(in_sync).collect();
         group.in_sync.note((status.role.epoch(), now_ms), in_sync.len());
         Ok((status, in_sync))
