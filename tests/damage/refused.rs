@@ -46,7 +46,7 @@ const CASES: &[Case] = &[
         corrupt: |data| {
             let path = data.join("meta.properties");
             let text = fs::read_to_string(&path).unwrap();
-            fs::write(path, text.replace("tidemark.format=2", "tidemark.format=7")).unwrap();
+            fs::write(path, text.replace("tidemark.format=3", "tidemark.format=7")).unwrap();
         },
         output: &["meta.properties", "format 7", "start the version that wrote it"],
     },
@@ -55,7 +55,7 @@ const CASES: &[Case] = &[
         corrupt: |data| {
             let path = data.join("meta.properties");
             let text = fs::read_to_string(&path).unwrap();
-            fs::write(path, text.replace("tidemark.format=2", "tidemark.format=1")).unwrap();
+            fs::write(path, text.replace("tidemark.format=3", "tidemark.format=1")).unwrap();
         },
         output: &["meta.properties", "format 1", "unreleased", "move the directory away"],
     },

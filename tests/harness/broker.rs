@@ -75,6 +75,13 @@ impl BrokerOptions {
         self
     }
 
+    /// Makes the broker register as a release that supports only level 0 of `tidemark.version`. A new data directory
+    /// then has that level, like those of release 0.1.0.
+    #[must_use]
+    pub fn at_level_0(self) -> Self {
+        self.environment("TIDEMARK_TEST_LEVEL", "0")
+    }
+
     /// The binary, for its other commands.
     pub fn binary(&self) -> &Path {
         &self.binary

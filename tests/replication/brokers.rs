@@ -125,6 +125,11 @@ impl ThreeBrokers {
         self.start_again(ids);
     }
 
+    /// Changes the options with which a broker starts next.
+    pub fn change(&mut self, id: usize, change: impl FnOnce(BrokerOptions) -> BrokerOptions) {
+        self.options[id - 1] = change(self.options[id - 1].clone());
+    }
+
     /// Starts one broker with these arguments without waiting for it.
     pub fn begin_as(&self, id: usize, arguments: &[&str]) -> StartingBroker {
         self.options_as(id, arguments).begin()

@@ -33,3 +33,4 @@ mod rest_consumers;
 mod retention;
 mod torn;
 mod transactions;
+mod upgrade;

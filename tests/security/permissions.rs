@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use harness::{Broker, BrokerOptions, Connection};
-use tidemark_client::wire::{append::*, mirror::*};
+use tidemark_client::wire::{append::*, broker::DescribeBrokerRequest, mirror::*};
 use uuid::Uuid;
 
 use crate::api_cases::{case::*, scenario};
@@ -47,6 +47,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         case::<IdempotentAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeSequenceRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<DescribeReadinessRequest>(|_, _| {}),
+        case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ]
 }
 

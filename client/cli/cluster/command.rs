@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 use super::{
     add::Add, down::Down, drain::Drain, kill::Kill, recover::Recover, remove::Remove, start::Start, status::Status,
-    up::Up, voters::Voters,
+    up::Up, upgrade::Upgrade, voters::Voters,
 };
 use crate::{connect, failure::Failure};
 
@@ -14,6 +14,7 @@ pub(crate) enum ClusterCommand {
     Status(Status),
     Add(Add),
     Voters(Voters),
+    Upgrade(Upgrade),
     Drain(Drain),
     Remove(Remove),
     Kill(Kill),
@@ -29,6 +30,7 @@ impl ClusterCommand {
             Self::Status(status) => connect::run(status.run()),
             Self::Add(add) => connect::run(add.run()),
             Self::Voters(voters) => connect::run(voters.run()),
+            Self::Upgrade(upgrade) => connect::run(upgrade.run()),
             Self::Drain(drain) => connect::run(drain.run()),
             Self::Remove(remove) => connect::run(remove.run()),
             Self::Kill(kill) => kill.run(),

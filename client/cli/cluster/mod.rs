@@ -3,6 +3,7 @@
 
 mod add;
 mod command;
+mod descriptions;
 mod down;
 mod drain;
 mod kill;
@@ -15,6 +16,7 @@ mod start;
 mod status;
 mod target;
 mod up;
+mod upgrade;
 mod voters;
 
 pub(crate) use command::ClusterCommand;

@@ -12,10 +12,11 @@ use tidemark_client::{
     Admin,
     admin::{ClusterDescription, FollowerLag, LogDir, OngoingMove, QuorumDescription},
     cluster::{Broker, TopicMetadata},
+    wire::broker::kind::UNSAFE_SETTING,
 };
 use tokio::time::Instant;
 
-use super::{drain::all_topics, target::Target};
+use super::{descriptions::Descriptions, drain::all_topics, target::Target};
 use crate::{
     connect::BROKER_TIMEOUT,
     failure::Failure,
@@ -29,8 +30,11 @@ Examples:
   tidemark cluster status --all --json  every partition, one JSON object per line
 
 With --json, a line per broker, then one per partition; `state` is up, fenced or does not answer, `metadata` is controller, \
-voter, observer or -, and `lags` has the followers by their ids:
+voter, observer or -, a broker with problems has `problems`, each with `kind` and `message`, and `lags` has the \
+followers by their ids:
   {\"broker\":1,\"address\":\"127.0.0.1:9092\",\"rack\":null,\"state\":\"up\",\"metadata\":\"controller\",\"leads\":3,\"holds\":6}
+  {\"broker\":2,\"address\":\"127.0.0.1:9094\",\"rack\":null,\"state\":\"up\",\"metadata\":\"voter\",\"leads\":3,\"holds\":6,\
+\"problems\":[{\"kind\":\"clock\",\"message\":\"the machine's clock is behind\"}]}
   {\"topic\":\"orders\",\"partition\":0,\"leader\":1,\"leader_epoch\":1,\"replicas\":[1,2],\"isr\":[1],\"offline\":[],\"damaged\":[],\"lags\":\
 {\"2\":{\"records\":1500,\"caught_up_seconds\":12.5}},\"adding\":[],\"removing\":[]}";
 
@@ -39,7 +43,7 @@ voter, observer or -, and `lags` has the followers by their ids:
 const SETTLE_MAX: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shows the brokers, the controller, lagging replicas and moves
+/// Shows the brokers and their problems, the controller, lagging replicas and moves
 ///
 /// A partition is listed if it has no leader, is being moved, or has a replica that is out of sync, down or lagging. In
 /// the column LAG, 2:1500/12s means that broker 2 lacks 1500 records and was last caught up 12 seconds ago. `down`
@@ -77,6 +81,7 @@ struct ClusterState {
     lags: BTreeMap<(String, i32), Vec<FollowerLag>>,
     /// Brokers that responded.
     reached: Vec<i32>,
+    descriptions: Descriptions,
 }
 
 impl Status {
@@ -120,7 +125,9 @@ async fn query_cluster(admin: &Admin) -> Result<ClusterState, Failure> {
             }
         }
     }
-    Ok(ClusterState { cluster, fenced, quorum, topics, moves, damaged, lags, reached })
+    let responding: Vec<_> = cluster.brokers.iter().filter(|broker| reached.contains(&broker.id)).cloned().collect();
+    let descriptions = Descriptions::query(admin, &responding).await;
+    Ok(ClusterState { cluster, fenced, quorum, topics, moves, damaged, lags, reached, descriptions })
 }
 
 /// One row of the partition table.
@@ -263,6 +270,19 @@ impl ClusterState {
         brokers
     }
 
+    fn print_problems(&self, out: &mut impl Write) -> std::io::Result<()> {
+        for (broker, problem) in self.descriptions.problems() {
+            let severity = if problem.kind == UNSAFE_SETTING { "error" } else { "warning" };
+            writeln!(out, "{severity}: broker {broker}: {}", problem.message)?;
+        }
+        match self.descriptions.newest().map(|newest| newest.level).zip(self.descriptions.common_level()) {
+            Some((level, common)) if level < common => {
+                writeln!(out, "the feature level is {level}; `tidemark cluster upgrade` raises it to {common}")
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn print(&self, out: &mut impl Write, all: bool) -> std::io::Result<()> {
         writeln!(out, "cluster {}", self.cluster.cluster_id)?;
         let heads = ["BROKER", "ADDRESS", "RACK", "STATE", "METADATA", "LEADS", "HOLDS"];
@@ -279,6 +299,7 @@ impl ClusterState {
             ]);
         }
         table(out, &brokers)?;
+        self.print_problems(out)?;
         if self.controller().is_none() {
             writeln!(out, "no controller: are more than half of the metadata's voters up?")?;
             writeln!(out, "  if their disks are lost: `tidemark cluster recover`, with all brokers stopped")?;
@@ -326,7 +347,7 @@ impl ClusterState {
 
     fn json(&self, out: &mut impl Write, all: bool) -> std::io::Result<()> {
         for broker in self.brokers() {
-            let line = json!({
+            let mut line = json!({
                 "broker": broker.id,
                 "address": broker.address(),
                 "rack": broker.rack,
@@ -335,6 +356,11 @@ impl ClusterState {
                 "leads": self.leads(broker.id),
                 "holds": self.holds(broker.id),
             });
+            let own = self.descriptions.problems().filter(|(id, _)| *id == broker.id);
+            let problems: Vec<_> = own.map(|(_, own)| json!({ "kind": own.kind, "message": own.message })).collect();
+            if !problems.is_empty() {
+                line["problems"] = problems.into();
+            }
             writeln!(out, "{line}")?;
         }
         for row in self.rows(all) {

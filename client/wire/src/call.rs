@@ -16,7 +16,7 @@ use kafka_protocol::{
         ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
         OffsetForLeaderEpochRequest, ProduceRequest, RemoveRaftVoterRequest, RequestHeader, SaslAuthenticateRequest,
         SaslHandshakeRequest, ShareGroupDescribeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
-        UnregisterBrokerRequest, WriteTxnMarkersRequest,
+        UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
     },
     protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes},
 };
@@ -78,6 +78,7 @@ calls! {
     CreatePartitionsRequest, "CreatePartitions", topics::CREATE_PARTITIONS, throttles since 1;
     IncrementalAlterConfigsRequest, "IncrementalAlterConfigs", topics::INCREMENTAL_ALTER_CONFIGS, throttles since 0;
     DescribeClusterRequest, "DescribeCluster", quorum::DESCRIBE_CLUSTER, throttles since 0;
+    UpdateFeaturesRequest, "UpdateFeatures", quorum::UPDATE_FEATURES, throttles since 0;
     DescribeQuorumRequest, "DescribeQuorum", quorum::DESCRIBE_QUORUM;
     ElectLeadersRequest, "ElectLeaders", quorum::ELECT_LEADERS, throttles since 0;
     AlterPartitionReassignmentsRequest, "AlterPartitionReassignments", quorum::ALTER_PARTITION_REASSIGNMENTS, throttles since 0;

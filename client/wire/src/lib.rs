@@ -7,6 +7,7 @@
 
 pub mod append;
 pub mod batch_digest;
+pub mod broker;
 mod call;
 pub mod consumer_protocol;
 pub mod follower_lag;

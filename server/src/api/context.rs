@@ -3,6 +3,7 @@
 use std::{net::IpAddr, sync::Arc};
 
 use kafka_protocol::protocol::StrBytes;
+use tidemark_wire::broker::BrokerProblem;
 
 use super::{
     fetch_session::FetchSessions, forward::Forward, internal_topic::InternalTopic, loggers::Loggers,
@@ -45,6 +46,11 @@ pub struct BrokerServices {
 }
 
 impl BrokerServices {
+    /// Returns what an operator of this broker should know.
+    pub fn problems(&self) -> Vec<BrokerProblem> {
+        self.config.problems.clone()
+    }
+
     /// The current value of the dynamic setting `transaction.partition.verification.enable`.
     pub fn verifies_transactions(&self) -> bool {
         let image = self.controller.image();
@@ -82,6 +88,8 @@ pub struct ApiConfig {
     pub authorizer: Option<Arc<Authorizer>>,
     /// How much of their quotas clients have used.
     pub quota_usage: Arc<QuotaUsage>,
+    /// The problems in the settings with which the broker started.
+    pub problems: Vec<BrokerProblem>,
 }
 
 impl Default for ApiConfig {
@@ -97,6 +105,7 @@ impl Default for ApiConfig {
             loggers: Arc::default(),
             authorizer: None,
             quota_usage: Arc::default(),
+            problems: Vec::new(),
         }
     }
 }

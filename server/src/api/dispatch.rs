@@ -27,6 +27,7 @@ use kafka_protocol::{
 };
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
+    broker::DescribeBrokerRequest,
     mirror::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
@@ -40,7 +41,7 @@ use super::{
         add_offsets_to_txn, add_partitions_to_txn, add_raft_voter, alter_client_quotas, alter_configs, alter_mirrors,
         alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
         conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions,
-        create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
+        create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls, describe_broker,
         describe_client_quotas, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
         describe_mirrors, describe_producers, describe_quorum, describe_readiness, describe_sequence,
         describe_topic_partitions, describe_transactions, describe_user_scram_credentials, digest_batches,
@@ -271,6 +272,7 @@ pub(super) static APIS: &[Api] = &[
     api!(IdempotentAppend, idempotent_append, IdempotentAppendRequest),
     api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),
     api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
+    api!(DescribeBroker, describe_broker, DescribeBrokerRequest),
 ];
 
 impl Api {

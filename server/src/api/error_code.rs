@@ -66,7 +66,7 @@ impl ErrorCode for ControllerError {
             Self::BrokerNotRegistered(_) => ResponseError::BrokerIdNotRegistered,
             Self::InvalidUpdateVersion(_) => ResponseError::InvalidUpdateVersion,
             Self::TimedOut(_) => ResponseError::RequestTimedOut,
-            Self::FixedVoters(_) => ResponseError::UnsupportedVersion,
+            Self::FixedVoters(_) | Self::LevelTooLow { .. } => ResponseError::UnsupportedVersion,
             Self::InconsistentClusterId => ResponseError::InconsistentClusterId,
             Self::DuplicateVoter(_) => ResponseError::DuplicateVoter,
             Self::VoterNotFound(_) => ResponseError::VoterNotFound,

@@ -80,4 +80,13 @@ mod tests {
             assert_eq!(PeerRequest::decode(bytes), Some(message));
         }
     }
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::ForwardedRequest.assert_lists(|kind| {
+            let message = Bytes::copy_from_slice(&(-i16::from(kind)).to_be_bytes());
+            !matches!(PeerRequest::decode(message), Some(PeerRequest::Plain(_)))
+        });
+    }
 }

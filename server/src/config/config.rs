@@ -185,6 +185,7 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
         loggers: Arc::default(),
         authorizer: authorization::authorizer(settings)?.map(Arc::new),
         quota_usage: Arc::new(QuotaUsage::new(authorization::quotas(settings)?)),
+        problems: Vec::new(),
     })
 }
 

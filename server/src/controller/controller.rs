@@ -13,8 +13,9 @@ use tokio::{
 
 use super::{
     error::ControllerError,
+    features,
     handle::{ImageHandle, ImageListener, Publisher},
-    log::MetadataLog,
+    log::{CommittedRange, MetadataLog},
     peers::{NoPeers, Peers},
     producer_ids::ProducerIdBlock,
     quorum::Quorum,
@@ -147,7 +148,7 @@ impl Controller {
         if records.is_empty() {
             return Ok(());
         }
-        let committed = self.log.propose(records).await?;
+        let committed = self.propose(records).await?;
         if !self.publisher.apply(committed.base_offset, records, committed.next_offset) {
             // The task that follows the log has not applied all earlier batches yet.
             self.image.reached(committed.next_offset).await;
@@ -155,6 +156,12 @@ impl Controller {
         self.count_towards_snapshot(records);
         self.snapshot_if_due().await;
         Ok(())
+    }
+
+    /// Appends records to the log, unless a broker that the cluster's level admits could not read one of them.
+    pub(super) async fn propose(&self, records: &[MetadataRecord]) -> Result<CommittedRange, ControllerError> {
+        features::check_level(&self.image.load(), records)?;
+        Ok(self.log.propose(records).await?)
     }
 
     /// Applies a committed batch that another controller proposed. Batches must arrive in log order, and repeating one

@@ -59,6 +59,16 @@ pub enum ControllerError {
     /// INVALID_UPDATE_VERSION (95).
     #[error("{0}")]
     InvalidUpdateVersion(String),
+    /// UNSUPPORTED_VERSION (35): the change needs a higher level of `tidemark.version`.
+    #[error(
+        "This change needs level {needed} of tidemark.version, and the cluster has level {level}. Upgrade all brokers, and then run `tidemark cluster upgrade`."
+    )]
+    LevelTooLow {
+        /// The first level at which the change is possible.
+        needed: i16,
+        /// The cluster's level.
+        level: i16,
+    },
     /// REQUEST_TIMED_OUT (7).
     #[error("{0}")]
     TimedOut(String),

@@ -7,7 +7,7 @@ use super::{
     controller::Controller,
     error::ControllerError::{self, InvalidUpdateVersion},
 };
-use crate::metadata::{FEATURES, Image, MetadataRecord};
+use crate::metadata::{FEATURES, Image, MetadataRecord, Release, TIDEMARK_VERSION};
 
 /// The direction in which a level may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,11 +29,39 @@ pub struct FeatureUpdate {
     pub upgrade_type: Option<UpgradeType>,
 }
 
-/// Returns the records that give a new cluster the highest level of every feature.
-pub(super) fn newest() -> impl Iterator<Item = MetadataRecord> {
-    FEATURES
-        .iter()
-        .map(|feature| MetadataRecord::FeatureLevel { name: feature.name.to_owned(), level: *feature.levels.end() })
+/// Returns the release with which this process registers.
+pub fn own_release() -> Release {
+    #[cfg(feature = "test-hooks")]
+    if let Some(level_max) = crate::os::test_hooks::level_max() {
+        return Release { level_max, ..Release::OWN };
+    }
+    Release::OWN
+}
+
+/// Returns the records that give a new cluster the highest level of every feature. `level_max` is the highest level of
+/// `tidemark.version` that all its brokers support.
+pub(super) fn newest(level_max: i16) -> impl Iterator<Item = MetadataRecord> {
+    FEATURES.iter().map(move |feature| {
+        let limit = if feature.name == TIDEMARK_VERSION { level_max } else { i16::MAX };
+        MetadataRecord::FeatureLevel { name: feature.name.to_owned(), level: limit.min(*feature.levels.end()) }
+    })
+}
+
+/// Checks that the cluster's level allows each record. A level that a record sets counts for those after it.
+pub(super) fn check_level(image: &Image, records: &[MetadataRecord]) -> Result<(), ControllerError> {
+    let mut level = image.level();
+    for record in records {
+        let needed = record.first_level();
+        if needed > level {
+            return Err(ControllerError::LevelTooLow { needed, level });
+        }
+        if let MetadataRecord::FeatureLevel { name, level: set } = record
+            && name == TIDEMARK_VERSION
+        {
+            level = *set;
+        }
+    }
+    Ok(())
 }
 
 impl Controller {
@@ -53,7 +81,8 @@ fn plan(image: &Image, updates: &[FeatureUpdate]) -> Result<Vec<MetadataRecord>,
     let mut records = Vec::new();
     for FeatureUpdate { name, level, upgrade_type } in by_name.into_values() {
         let known = image.feature_level(name);
-        if let Some(why) = why_not(name, known, *level, *upgrade_type) {
+        let of_formats = || why_not_formats(image, *level).filter(|_| name == TIDEMARK_VERSION);
+        if let Some(why) = why_not(name, known, *level, *upgrade_type).or_else(of_formats) {
             return Err(InvalidUpdateVersion(format!(
                 "The update failed for all features since the following feature had an error: Invalid update version {level} for \
                  feature {name}. {why}"
@@ -80,6 +109,21 @@ fn why_not(name: &str, known: i16, level: i16, upgrade_type: Option<UpgradeType>
         }
         (Some(UpgradeType::Downgrade), _) if level > known => "Can't downgrade to a newer version.".into(),
         _ => return None,
+    })
+}
+
+/// Applies the rules of `tidemark.version`. Stopped brokers count, because they will read what is written meanwhile.
+fn why_not_formats(image: &Image, level: i16) -> Option<String> {
+    if level < image.level() {
+        return Some("The level cannot fall, because the brokers may have written its formats.".into());
+    }
+    let too_old = image.brokers().filter(|broker| !broker.release().supports(level));
+    let too_old: Vec<_> = too_old.map(|broker| format!("broker {} last ran {}", broker.id, broker.release())).collect();
+    (!too_old.is_empty()).then(|| {
+        format!(
+            "Not all brokers support it: {}. Start each with the new release, or remove it with `tidemark cluster remove`.",
+            too_old.join(", ")
+        )
     })
 }
 

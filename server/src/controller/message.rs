@@ -11,7 +11,7 @@ pub use leader_request::{LeaderRequest, LeaderResponse};
 pub use response::{ControllerReply, RejectionReason};
 
 use super::sessions::Heartbeat;
-use crate::metadata::{Endpoint, FieldReader, FieldWriter, ListenerEndpoint, Replica};
+use crate::metadata::{Endpoint, FieldReader, FieldWriter, Format, ListenerEndpoint, Replica};
 
 /// The version of all messages. It must match exactly, so that a newer broker's message is never partly understood.
 const VERSION: u8 = 0;
@@ -163,11 +163,14 @@ impl Request {
     }
 }
 
+/// Reads the version and the kind. A kind without a first level is refused, so no new kind can do without one.
+fn read_kind(body: &mut FieldReader, format: Format) -> Option<u8> {
+    let (version, kind) = (body.byte()?, body.byte()?);
+    (version == VERSION && format.first_level(kind).is_some()).then_some(kind)
+}
+
 fn read_request(body: &mut FieldReader) -> Option<Request> {
-    if body.byte()? != VERSION {
-        return None;
-    }
-    Some(match body.byte()? {
+    Some(match read_kind(body, Format::ControllerRequest)? {
         kind @ (1 | REGISTER_WITH_LISTENERS) => Request::Register(Registration {
             broker_id: body.int()?,
             incarnation: body.uuid()?,

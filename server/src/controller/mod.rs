@@ -49,7 +49,7 @@ pub use client_quotas::QuotaChange;
 pub use configs::{ConfigChange, ConfigOp, NewConfigs, Resource, owner_keys};
 pub use controller::{BALANCE_INTERVAL_MS, Controller, ControllerConfig, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES};
 pub use error::ControllerError;
-pub use features::{FeatureUpdate, UpgradeType};
+pub use features::{FeatureUpdate, UpgradeType, own_release};
 pub use handle::{ImageHandle, ImageListener};
 pub use log::{CommittedRange, MetadataLog, ProposeError, ProposeFuture, StartFuture, VoterChangeFuture};
 pub use message::{

@@ -19,6 +19,11 @@ pub trait Peers: Send + Sync {
     /// Sends a message to a broker, which may be this one, and returns the response. Implementations must have a
     /// timeout.
     fn call(&self, broker_id: i32, kind: MessageKind, message: Vec<u8>) -> PeerCallFuture;
+
+    /// Returns the highest level of `tidemark.version` that all brokers support that have contacted this one.
+    fn level_max(&self) -> i16 {
+        i16::MAX
+    }
 }
 
 /// The peers of a single broker. Every call fails.

@@ -8,13 +8,13 @@ use super::{
     balance,
     controller::Controller,
     error::ControllerError,
-    features,
+    features::{self, own_release},
     message::{ControllerReply, Registration, RejectionReason},
     reassignment,
     sessions::{FencingChange, Heartbeat},
     voters::VoterChange,
 };
-use crate::metadata::{Broker, Endpoint, MetadataRecord};
+use crate::metadata::{Broker, Endpoint, MetadataRecord, Release};
 
 impl Controller {
     /// Ensures that the cluster of a single broker has an id, and that the broker is registered with this address.
@@ -32,15 +32,16 @@ impl Controller {
         let image = self.image.load();
         let mut records = Vec::new();
         if image.cluster_id().is_empty() {
-            records.extend(new_cluster(cluster_id.to_owned()));
+            records.extend(self.new_cluster(cluster_id.to_owned(), own_release()));
         }
         let broker_id = self.config.node_id;
         let known = image.broker(broker_id).is_some_and(|known| {
-            let standalone = known.raft.is_none() && !known.fenced;
+            let standalone = known.raft.is_none() && !known.fenced && known.release() == own_release();
             known.host == host && known.port == port && known.rack.as_deref() == rack && standalone
         });
         if !known {
-            let (host, rack, incarnation) = (host.to_owned(), rack.map(str::to_owned), self.random.uuid());
+            let (host, rack) = (host.to_owned(), rack.map(str::to_owned));
+            let incarnation = own_release().incarnation(self.random.uuid());
             // A single broker needs no directory id, because its metadata is in the same directory as its logs.
             let (raft, directory_id, fenced) = (None, Uuid::nil(), false);
             let record = MetadataRecord::RegisterBroker {
@@ -69,10 +70,15 @@ impl Controller {
             registration.clone();
         let mut records = Vec::new();
         if image.cluster_id().is_empty() {
-            records.extend(new_cluster(cluster_id));
+            records.extend(self.new_cluster(cluster_id, Release::of(incarnation)));
         } else if image.cluster_id() != cluster_id {
             let expected = image.cluster_id().to_owned();
             return Ok(ControllerReply::Refused(RejectionReason::OtherCluster { expected, found: cluster_id }));
+        }
+        let (release, level) = (Release::of(incarnation), image.level());
+        if !release.supports(level) {
+            let why = format!("release {release} does not support level {level} of tidemark.version");
+            return Ok(ControllerReply::Refused(RejectionReason::Failed(why)));
         }
         if let Some(known) = image.broker(broker_id) {
             if known.incarnation == incarnation {
@@ -193,11 +199,12 @@ impl Controller {
         }
         Ok(())
     }
-}
 
-/// Returns the first records of a cluster.
-fn new_cluster(cluster_id: String) -> impl Iterator<Item = MetadataRecord> {
-    iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest())
+    /// Returns the first records of a cluster whose first broker runs this release.
+    fn new_cluster(&self, cluster_id: String, first: Release) -> impl Iterator<Item = MetadataRecord> {
+        let level_max = self.peers.level_max().min(first.level_max);
+        iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest(level_max))
+    }
 }
 
 /// Returns whether a registration comes from a restart of the known broker. Two processes cannot share a port, so the

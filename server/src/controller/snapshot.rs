@@ -41,7 +41,7 @@ impl Controller {
         // detects.
         let expected = self.image.applied();
         let records = records(&self.image.load())?;
-        let committed = self.log.propose(&records).await.map_err(|error| error.to_string())?;
+        let committed = self.propose(&records).await.map_err(|error| error.to_string())?;
         if committed.base_offset != expected {
             // An abandoned proposal was committed in between. Followers of the log apply it and skip the snapshot.
             return Err(format!("other records were committed first, at offset {expected}"));

@@ -507,3 +507,10 @@ fn old_records_in_a_reused_file_are_not_a_torn_tail() {
     }
     assert!(used_again > 1);
 }
+
+#[test]
+fn every_format_has_a_first_level() {
+    use crate::metadata::Format;
+    Format::Journal.assert_lists(|version| u32::from(version) == file::FORMAT_VERSION);
+    Format::JournalRecord.assert_lists(|kind| (1..=record::KIND_MAX).contains(&kind));
+}

@@ -252,4 +252,11 @@ mod tests {
         assert_eq!(SegmentHeader::parse(&frame), None);
         assert_eq!(CompactionTrailer::parse(&internal(InternalKind::Compacted, &[0; 60], 0, 0)), None);
     }
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::InternalFrame.assert_lists(|kind| InternalKind::from_byte(kind).is_some());
+        Format::Segment.assert_lists(|format| (PLAIN_FORMAT..=SEGMENT_FORMAT).contains(&format.into()));
+    }
 }

@@ -2,7 +2,10 @@
 
 use uuid::Uuid;
 
-use super::fields::{FieldReader, FieldWriter};
+use super::{
+    fields::{FieldReader, FieldWriter},
+    release::Release,
+};
 
 /// The name of the listener of a broker that registers no list of listeners.
 pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
@@ -55,7 +58,7 @@ impl ListenerEndpoint {
 pub struct Broker {
     /// Node id.
     pub id: i32,
-    /// Identifies one run of the broker's process.
+    /// Identifies one run of the broker's process, and names its [`Release`].
     pub incarnation: Uuid,
     /// The id of the data directory, or nil if unknown. A changed id means that the broker has lost all its logs.
     pub directory_id: Uuid,
@@ -76,6 +79,11 @@ pub struct Broker {
 }
 
 impl Broker {
+    /// Returns the release that the broker ran when it last registered.
+    pub fn release(&self) -> Release {
+        Release::of(self.incarnation)
+    }
+
     /// Returns the host and port of the named listener, or of the first one if no name is given.
     pub fn address_on(&self, listener: Option<&str>) -> Option<(&str, u16)> {
         match listener.filter(|name| *name != DEFAULT_LISTENER || !self.listeners.is_empty()) {

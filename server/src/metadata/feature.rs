@@ -18,6 +18,20 @@ pub const GROUP_VERSION: &str = "group.version";
 /// Selects the transaction protocol of producers, coordinators and partitions.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
+/// Decides which formats the brokers may write; `format` has the table. The level never falls.
+pub const TIDEMARK_VERSION: &str = "tidemark.version";
+
+/// The first release that supports each level of [`TIDEMARK_VERSION`], starting with level 0. A level is closed once
+/// its release is out, and the next new format starts another.
+const FIRST_RELEASES: &[&str] = &["0.1.0", "0.1.1"];
+pub(super) const LEVEL_MIN: i16 = 0;
+pub(super) const LEVEL_MAX: i16 = FIRST_RELEASES.len() as i16 - 1;
+
+/// Returns the first release that supports a level of [`TIDEMARK_VERSION`], if this program knows the level.
+pub fn first_release(level: i16) -> Option<&'static str> {
+    FIRST_RELEASES.get(usize::try_from(level).ok()?).copied()
+}
+
 /// All features. ApiVersions lists them for clients.
 pub static FEATURES: &[Feature] = &[
     // Level 30 is Kafka 4.3. The level changes no behaviour here, but tools derive the cluster's version from it.
@@ -26,4 +40,5 @@ pub static FEATURES: &[Feature] = &[
     Feature { name: GROUP_VERSION, levels: 0..=1 },
     // At level 2, Kafka's clients rely on the brokers to add partitions to a transaction (KIP-890).
     Feature { name: TRANSACTION_VERSION, levels: 0..=2 },
+    Feature { name: TIDEMARK_VERSION, levels: LEVEL_MIN..=LEVEL_MAX },
 ];

@@ -19,7 +19,8 @@ use super::{
     broker::Broker,
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
-    feature::GROUP_VERSION,
+    feature::{GROUP_VERSION, TIDEMARK_VERSION},
+    format::Format,
     name::metric_name,
     record::MetadataRecord,
     security::{Security, Users},
@@ -343,6 +344,16 @@ impl Image {
     /// The cluster's level of a feature, where 0 means disabled.
     pub fn feature_level(&self, name: &str) -> i16 {
         self.feature_levels.get(name).copied().unwrap_or(0)
+    }
+
+    /// The cluster's level of `tidemark.version`.
+    pub fn level(&self) -> i16 {
+        self.feature_level(TIDEMARK_VERSION)
+    }
+
+    /// Whether every broker that may take part in the cluster can read this number of a format.
+    pub fn allows(&self, format: Format, number: u8) -> bool {
+        format.first_level(number).is_some_and(|first| first <= self.level())
     }
 
     /// The enabled features and their levels.

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::{BrokerServices, BrokerTxnServices, FetchSessions, Forward, HandlerMetrics},
     config::{ClusterConfig, Config},
-    controller::{Controller, ControllerConfig, ImageHandle, Registration},
+    controller::{Controller, ControllerConfig, ImageHandle, Registration, own_release},
     group::GroupCoordinator,
     metadata::{Endpoint, ListenerEndpoint},
     metrics::{Gauge, Registry},
@@ -83,7 +83,8 @@ impl Node {
         let groups = GroupCoordinator::new(config.group.clone(), partitions.clone(), clock.clone(), random.clone());
         groups.start(stop.subscribe());
         let transactions = TxnCoordinator::new(config.transactions.clone(), partitions.clone(), clock.clone());
-        let follower = Follower::new(partitions.clone(), groups.clone(), transactions.clone(), links.clone());
+        let follower =
+            Follower::new(storage.clone(), partitions.clone(), groups.clone(), transactions.clone(), links.clone());
         let follower = Arc::new(follower);
         let log = PartitionLog { partition: metadata_log, clock: clock.clone(), node_id };
         let handle = ImageHandle::new(image, applied);
@@ -257,7 +258,7 @@ async fn register(
     let broker_id = config.controller.node_id;
     let registration = Registration {
         broker_id,
-        incarnation: random.uuid(),
+        incarnation: own_release().incarnation(random.uuid()),
         directory_id: storage.properties().directory_uuid()?,
         cluster_id,
         client: Endpoint { host: host.to_owned(), port },

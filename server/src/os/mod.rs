@@ -15,5 +15,5 @@ pub mod network;
 pub mod planted;
 pub mod random;
 #[cfg(feature = "test-hooks")]
-mod test_hooks;
+pub(crate) mod test_hooks;
 pub mod thread;

@@ -1,9 +1,10 @@
-//! Environment variables through which the fault rig manipulates a broker's disk and clock. Only test builds have these
+//! Environment variables through which the fault rig manipulates a broker's disk, clock and release. Only test builds have these
 //! hooks.
 //!
 //! - `TIDEMARK_TEST_DISK=cut` makes `kill -9` act like a power cut (`disk::CutDisk`).
 //! - `TIDEMARK_TEST_LIES=FILE` makes that disk skip file or directory syncs while the file contains `bytes` or `names`.
 //! - `TIDEMARK_TEST_CLOCK=FILE` shifts the wall clock by the number of milliseconds in the file.
+//! - `TIDEMARK_TEST_LEVEL=N` makes the broker register as a release whose highest level of `tidemark.version` is N.
 
 use std::{fs, os::unix::fs::FileExt, path::Path, sync::OnceLock};
 
@@ -25,4 +26,9 @@ pub(super) fn clock_jump_ms() -> i64 {
     let mut text = [0; 32];
     let len = file.read_at(&mut text, 0).unwrap_or(0);
     std::str::from_utf8(&text[..len]).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+}
+
+/// The highest level that the broker claims to support, if the environment limits it.
+pub(crate) fn level_max() -> Option<i16> {
+    std::env::var("TIDEMARK_TEST_LEVEL").ok()?.parse().ok()
 }

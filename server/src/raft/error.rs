@@ -46,6 +46,19 @@ pub enum StorageError {
         /// The format version that this program supports.
         known: u32,
     },
+    /// The directory belongs to a cluster whose level this release does not support.
+    #[error(
+        "{path} has level {level} of tidemark.version, which release {} does not support; start release {needed} or a later one",
+        crate::metadata::Release::OWN
+    )]
+    NewerLevel {
+        /// The file.
+        path: PathBuf,
+        /// The level in the file.
+        level: i16,
+        /// The first release that supports the level.
+        needed: String,
+    },
     /// A Tidemark from before the first release wrote the directory.
     #[error(
         "{path} has format {found} of an unreleased Tidemark, this program reads {known}; move the directory away, or start the version that wrote it"

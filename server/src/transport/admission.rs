@@ -34,6 +34,8 @@ pub(super) struct Admissions(Mutex<HashMap<(i32, Lane), Arc<Slot>>>);
 #[derive(Debug)]
 struct Slot {
     process: Uuid,
+    /// The newest protocol version that the peer speaks.
+    version: u8,
     stop: AtomicBool,
     ping: AtomicBool,
     /// Wakes the connection's task.
@@ -63,7 +65,12 @@ enum Blocker {
 impl Admissions {
     /// Validates a handshake and assigns a slot. If another process has the caller's id, this takes up to
     /// [`probe_max`](super::TransportConfig::probe_max).
-    pub(super) async fn admit(self: &Arc<Self>, shared: &Shared, hello: &Hello) -> Result<Admission, AdmissionError> {
+    pub(super) async fn admit(
+        self: &Arc<Self>,
+        shared: &Shared,
+        hello: &Hello,
+        version: u8,
+    ) -> Result<Admission, AdmissionError> {
         let us = shared.us();
         // A broker without a cluster id may connect to discover its cluster.
         if hello.cluster_id != us.cluster_id && !hello.cluster_id.is_empty() {
@@ -77,7 +84,7 @@ impl Admissions {
             return Err(AdmissionError::Target { actual: us.broker_id });
         }
         loop {
-            match self.occupy(hello, shared.config.connections_max)? {
+            match self.occupy(hello, version, shared.config.connections_max)? {
                 Ok(admitted) => return Ok(admitted),
                 Err(Blocker::Former(slot)) => slot.leave().await,
                 Err(Blocker::Duplicates(slots)) => {
@@ -92,7 +99,12 @@ impl Admissions {
         }
     }
 
-    fn occupy(self: &Arc<Self>, hello: &Hello, max: usize) -> Result<Result<Admission, Blocker>, AdmissionError> {
+    fn occupy(
+        self: &Arc<Self>,
+        hello: &Hello,
+        version: u8,
+        max: usize,
+    ) -> Result<Result<Admission, Blocker>, AdmissionError> {
         let mut slots = self.slots();
         let of_broker = Lane::ALL.into_iter().filter_map(|lane| slots.get(&(hello.from, lane)));
         let duplicates: Vec<_> = of_broker.filter(|slot| slot.process != hello.process).cloned().collect();
@@ -108,6 +120,7 @@ impl Admissions {
         let pongs = watch::Sender::new(0);
         let slot = Arc::new(Slot {
             process: hello.process,
+            version,
             stop: AtomicBool::new(false),
             ping: AtomicBool::new(false),
             waker: AtomicWaker::new(),
@@ -117,6 +130,11 @@ impl Admissions {
         let is_unjoined = hello.cluster_id.is_empty();
         let caller = Caller { broker_id: hello.from, incarnation: hello.incarnation, is_unjoined };
         Ok(Ok(Admission { admissions: self.clone(), caller, lane: hello.lane, slot, pongs }))
+    }
+
+    /// Ends the connections of brokers that do not speak this protocol version.
+    pub(super) fn stop_below(&self, version: u8) {
+        self.slots().values().filter(|slot| slot.version < version).for_each(|slot| slot.stop());
     }
 
     fn slots(&self) -> MutexGuard<'_, HashMap<(i32, Lane), Arc<Slot>>> {

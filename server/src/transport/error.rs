@@ -111,7 +111,9 @@ impl AdmissionError {
     /// Returns advice for the operator of the calling broker.
     pub fn next_step(&self) -> &'static str {
         match self {
-            Self::Version { .. } => "upgrade the older broker first; brokers one version apart understand each other",
+            Self::Version { .. } => {
+                "run a release that supports the cluster's level of tidemark.version on both brokers"
+            }
             Self::Cluster { .. } => "correct the address, or start this broker on a data directory of that cluster",
             Self::NoCluster => "wait until it has joined its cluster",
             Self::Target { .. } => "correct the voters' addresses: one of them names the wrong broker",

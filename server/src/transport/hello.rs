@@ -25,8 +25,9 @@ const MAGIC: [u8; 4] = *b"TMRK";
 const TUNNEL: u8 = 0x80;
 const PREFIX_BYTES: usize = 8;
 const PAYLOAD_BYTES_MAX: usize = 512;
-/// Versions of the protocol between brokers that this build speaks.
-pub(super) const VERSIONS: RangeInclusive<u8> = 1..=1;
+/// The versions of the protocol between brokers that this build speaks. Each level of `tidemark.version` has its own,
+/// so that a cluster can shut out the releases that do not support its level. The handshake is the same in all.
+pub(super) const VERSIONS: RangeInclusive<u8> = 1..=2;
 
 /// The caller's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Hello {
         payload.extend(self.incarnation.as_bytes());
         payload.extend(self.process.as_bytes());
         payload.extend(self.cluster_id.as_bytes());
-        enveloped(&payload)
+        enveloped(*VERSIONS.start(), &payload)
     }
 
     /// Decodes an envelope of a supported version.
@@ -83,7 +84,7 @@ pub(super) struct TunnelHello {
 
 impl TunnelHello {
     pub(super) fn encode(&self) -> Vec<u8> {
-        enveloped(&[&[TUNNEL][..], &self.from.to_be_bytes(), self.cluster_id.as_bytes()].concat())
+        enveloped(*VERSIONS.start(), &[&[TUNNEL][..], &self.from.to_be_bytes(), self.cluster_id.as_bytes()].concat())
     }
 
     /// Returns `None` if the message is not for a tunnel.
@@ -101,6 +102,8 @@ pub(super) struct HelloResponse {
     pub(super) broker_id: i32,
     pub(super) incarnation: Uuid,
     cluster_id: String,
+    /// The oldest version that the sender accepts.
+    pub(super) oldest: u8,
 }
 
 impl HelloResponse {
@@ -113,7 +116,8 @@ impl HelloResponse {
             Some(AdmissionError::DuplicateId) => 4,
             Some(AdmissionError::Full) => 6,
         };
-        Self { code, broker_id: us.broker_id, incarnation: us.incarnation, cluster_id: us.cluster_id.clone() }
+        let Identity { cluster_id, broker_id, incarnation } = us.clone();
+        Self { code, broker_id, incarnation, cluster_id, oldest: *VERSIONS.start() }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -121,7 +125,7 @@ impl HelloResponse {
         payload.extend(self.broker_id.to_be_bytes());
         payload.extend(self.incarnation.as_bytes());
         payload.extend(self.cluster_id.as_bytes());
-        enveloped(&payload)
+        enveloped(self.oldest, &payload)
     }
 
     pub(super) fn decode(envelope: &Envelope) -> Result<Self, Close> {
@@ -131,6 +135,7 @@ impl HelloResponse {
             broker_id: i32::from_be_bytes(payload.take()?),
             incarnation: Uuid::from_bytes(payload.take()?),
             cluster_id: payload.rest()?,
+            oldest: envelope.oldest,
         })
     }
 
@@ -151,9 +156,12 @@ impl HelloResponse {
 }
 
 impl Envelope {
-    /// Returns whether this build supports one of the peer's versions.
-    pub(super) fn is_understood(&self) -> bool {
-        self.oldest <= *VERSIONS.end() && self.newest >= *VERSIONS.start()
+    /// Checks that this build supports one of the peer's versions from `oldest` on.
+    pub(super) fn check_versions(&self, oldest: u8) -> Result<(), AdmissionError> {
+        match self.oldest <= *VERSIONS.end() && self.newest >= oldest {
+            true => Ok(()),
+            false => Err(AdmissionError::Version { oldest: self.oldest, newest: self.newest }),
+        }
     }
 
     /// Reads an envelope. The length is validated before anything is allocated.
@@ -196,9 +204,9 @@ fn foreign(first: &[u8]) -> Close {
     })
 }
 
-fn enveloped(payload: &[u8]) -> Vec<u8> {
+fn enveloped(oldest: u8, payload: &[u8]) -> Vec<u8> {
     let mut out = MAGIC.to_vec();
-    out.extend([*VERSIONS.start(), *VERSIONS.end()]);
+    out.extend([oldest, *VERSIONS.end()]);
     out.extend((payload.len() as u16).to_be_bytes());
     out.extend(payload);
     let crc = checksum::crc32c(&out);
@@ -218,5 +226,16 @@ impl Fields<'_> {
 
     fn rest(self) -> Result<String, Close> {
         String::from_utf8(self.0.to_vec()).map_err(|_| Close::Hello("the cluster id is not UTF-8"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::PeerProtocol.assert_lists(|version| VERSIONS.contains(&version));
     }
 }

@@ -123,9 +123,11 @@ impl Port {
             stream = tls.accept(stream).await?;
         }
         let envelope = Envelope::read(&mut stream).await?;
-        if !envelope.is_understood() {
-            let why = AdmissionError::Version { oldest: envelope.oldest, newest: envelope.newest };
-            stream.write_all(&HelloResponse::new(&self.shared.us(), Some(&why)).encode()).await?;
+        let oldest = self.shared.oldest_version();
+        if let Err(why) = envelope.check_versions(oldest) {
+            let mut response = HelloResponse::new(&self.shared.us(), Some(&why));
+            response.oldest = oldest;
+            stream.write_all(&response.encode()).await?;
             stream.shutdown().await?;
             // The payload has an unknown version, so the caller's id cannot be read.
             return Err(Close::NotAdmitted { broker_id: -1, why });
@@ -136,12 +138,12 @@ impl Port {
         }
         let hello = Hello::decode(&envelope)?;
         self.shared.verify_certificate(&stream, hello.from)?;
-        let result = self.admissions.admit(&self.shared, &hello).await;
+        let result = self.admissions.admit(&self.shared, &hello, envelope.newest).await;
         stream.write_all(&HelloResponse::new(&self.shared.us(), result.as_ref().err()).encode()).await?;
         stream.flush().await?;
         match result {
             Ok(admitted) => {
-                self.shared.note_arrival(hello.from);
+                self.shared.note_arrival(hello.from, envelope.newest);
                 Ok(Purpose::Calls(stream, admitted))
             }
             Err(why) => {

@@ -101,8 +101,8 @@ async fn handshake(peer: &PeerConnection, stream: &mut Box<dyn Wire>) -> Result<
     stream.flush().await.map_err(|error| unreachable(error.into()))?;
     let envelope = Envelope::read(stream).await.map_err(unreachable)?;
     let result = HelloResponse::decode(&envelope).map_err(unreachable)?.validate(&envelope, &us, peer.to);
-    match result {
-        Ok(_) => Ok(()),
+    match result.and_then(|_| envelope.check_versions(peer.shared.oldest_version())) {
+        Ok(()) => Ok(()),
         Err(why) => {
             if why == AdmissionError::DuplicateId {
                 peer.shared.id_taken.send_replace(Some(IdTaken { reported_by: peer.to }));

@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, HashMap},
     io,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU8, Ordering},
+    },
 };
 
 use tokio::{sync::watch, time::Instant};
@@ -13,6 +16,7 @@ use super::{
     close::Close,
     config::TransportConfig,
     dial::{Dialer, Wire},
+    hello::VERSIONS,
     identity::Identity,
     metrics::TransportMetrics,
 };
@@ -36,8 +40,10 @@ pub(super) struct Shared {
     pub(super) log_limit: LogLimit,
     pub(super) id_taken: watch::Sender<Option<IdTaken>>,
     pub(super) losses: watch::Sender<Losses>,
-    /// When each broker last made a connection to this one.
-    arrivals: Mutex<HashMap<i32, Instant>>,
+    /// When each broker last made a connection to this one, and the newest protocol version that it offered.
+    arrivals: Mutex<HashMap<i32, (Instant, u8)>>,
+    /// The oldest protocol version with which a broker may take part.
+    pub(super) oldest_version: AtomicU8,
 }
 
 /// The number of connections with each broker, in either direction, that have closed unexpectedly.
@@ -70,6 +76,7 @@ impl Shared {
             id_taken: watch::Sender::new(None),
             losses: watch::Sender::default(),
             arrivals: Mutex::default(),
+            oldest_version: AtomicU8::new(*VERSIONS.start()),
         }
     }
 
@@ -114,12 +121,25 @@ impl Shared {
     }
 
     /// Records that a broker has connected and is therefore running.
-    pub(super) fn note_arrival(&self, broker_id: i32) {
-        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).insert(broker_id, Instant::now());
+    pub(super) fn note_arrival(&self, broker_id: i32, newest_version: u8) {
+        self.arrivals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(broker_id, (Instant::now(), newest_version));
+    }
+
+    /// Returns the newest protocol version that this broker and all that have connected to it speak.
+    pub(super) fn common_version(&self) -> u8 {
+        let arrivals = self.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+        arrivals.values().map(|(_, newest)| *newest).fold(*VERSIONS.end(), u8::min)
+    }
+
+    pub(super) fn oldest_version(&self) -> u8 {
+        self.oldest_version.load(Ordering::Acquire)
     }
 
     /// Returns whether a broker has connected after `since`.
     pub(super) fn has_arrived_since(&self, broker_id: i32, since: Instant) -> bool {
-        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).get(&broker_id).is_some_and(|at| *at > since)
+        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner).get(&broker_id).is_some_and(|(at, _)| *at > since)
     }
 }

@@ -117,6 +117,17 @@ impl Transport {
         end(former.iter().flatten(), &CallError::Stopped);
     }
 
+    /// Shuts out the brokers that do not speak this version of the protocol. The version never falls.
+    pub fn require_version(&self, version: u8) {
+        self.shared.oldest_version.fetch_max(version, std::sync::atomic::Ordering::AcqRel);
+        self.admissions.stop_below(version);
+    }
+
+    /// Returns the newest version of the protocol that this broker and all that have connected to it speak.
+    pub fn common_version(&self) -> u8 {
+        self.shared.common_version()
+    }
+
     /// Calls a broker. The call is queued on its lane immediately, not when the future is first polled. If the future
     /// is dropped while the call is still queued, it is not sent.
     ///

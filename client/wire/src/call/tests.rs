@@ -207,6 +207,10 @@ fn responses_about_several_brokers_match_their_shapes() {
         let topic = OngoingTopicReassignment::default().with_name(topic()).with_partitions(vec![partition]);
         ListPartitionReassignmentsResponse::default().with_topics(vec![topic])
     });
+    holds::<UpdateFeaturesRequest>(|version| {
+        let result = update_features_response::UpdatableFeatureResult::default().with_feature(name("f"));
+        UpdateFeaturesResponse::default().with_results(if version < 2 { vec![result] } else { Vec::new() })
+    });
     holds::<UnregisterBrokerRequest>(|_| UnregisterBrokerResponse::default().with_error_message(Some(name("why"))));
     holds::<AddRaftVoterRequest>(|_| AddRaftVoterResponse::default().with_error_message(Some(name("why"))));
     holds::<RemoveRaftVoterRequest>(|_| RemoveRaftVoterResponse::default().with_error_message(None));

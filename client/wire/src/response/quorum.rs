@@ -126,3 +126,19 @@ pub(crate) static DONE_OR_NOT: Shape = Shape {
         field("ErrorMessage", Kind::String).nullable_since(0),
     ],
 };
+
+static UPDATABLE_FEATURE_RESULT: &[Field] = &[
+    field("Feature", Kind::String),
+    field("ErrorCode", Kind::Int16),
+    field("ErrorMessage", Kind::String).nullable_since(0),
+];
+
+pub(crate) static UPDATE_FEATURES: Shape = Shape {
+    flexible_since: 0,
+    fields: &[
+        field("ThrottleTimeMs", Kind::Int32),
+        field("ErrorCode", Kind::Int16),
+        field("ErrorMessage", Kind::String).nullable_since(0),
+        field("Results", Kind::Array(UPDATABLE_FEATURE_RESULT)).until(1),
+    ],
+};

@@ -69,7 +69,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
     let response = match wants_mirrors {
         true => response.with_unknown_tagged_field(
             mirror::TAG,
-            mirror::encode(&[&mirror::VERSIONS[..], &append::VERSIONS].concat()).into(),
+            mirror::encode(&[&mirror::VERSIONS[..], &append::VERSIONS, &tidemark_wire::broker::VERSIONS].concat())
+                .into(),
         ),
         false => response,
     };

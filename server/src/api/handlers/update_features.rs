@@ -10,6 +10,7 @@ use crate::{
     api::{
         context::RequestContext,
         error_code::{ErrorCode, NONE, denial_text},
+        propagation::await_all_brokers,
         reply::HandlerAction,
         topic::text,
     },
@@ -47,6 +48,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: UpdateFeaturesRe
         let response = UpdateFeaturesResponse::default();
         let outcome = context.broker.controller.update_features(&updates, request.validate_only).await;
         if outcome.is_ok() && !request.validate_only {
+            await_all_brokers(&context.broker).await;
             for FeatureUpdate { name, level, .. } in &updates {
                 context.audit("feature updated", format_args!("{name}={level}"));
             }

@@ -118,5 +118,8 @@ async fn mirror_apis_are_advertised_only_on_request() {
     let requested = DescribeClusterRequest::default().with_endpoint_type(1);
     assert!(client.ask(2, requested.clone()).await.unknown_tagged_fields.is_empty());
     let reported = client.ask(2, requested.with_unknown_tagged_field(TAG, Bytes::new())).await.unknown_tagged_fields;
-    assert_eq!(decode(&reported[&TAG]), [&VERSIONS[..], &tidemark_wire::append::VERSIONS].concat());
+    assert_eq!(
+        decode(&reported[&TAG]),
+        [&VERSIONS[..], &tidemark_wire::append::VERSIONS, &tidemark_wire::broker::VERSIONS].concat()
+    );
 }

@@ -8,7 +8,7 @@ fn update(name: &str, level: i16, upgrade_type: Option<UpgradeType>) -> FeatureU
 
 fn new_cluster() -> Image {
     let mut image = Image::default();
-    newest().for_each(|record| image.apply(&record));
+    newest(i16::MAX).for_each(|record| image.apply(&record));
     image
 }
 
@@ -40,4 +40,42 @@ fn a_new_cluster_has_the_newest_levels_and_only_changes_become_records() {
     let record = MetadataRecord::FeatureLevel { name: "metadata.version".into(), level: 30 };
     assert_eq!(plan(&Image::default(), &wanted), Ok(vec![record]));
     assert_eq!(new_cluster().feature_level("metadata.version"), 30);
+}
+
+fn registered(broker_id: i32, incarnation: uuid::Uuid) -> MetadataRecord {
+    let mut record = MetadataRecord::registers(broker_id);
+    if let MetadataRecord::RegisterBroker { incarnation: own, fenced, .. } = &mut record {
+        (*own, *fenced) = (incarnation, true);
+    }
+    record
+}
+
+#[test]
+fn the_level_of_formats_rises_only_if_every_stopped_broker_supports_it_and_never_falls() {
+    let (old, new) = (uuid::Uuid::nil(), Release::OWN.incarnation(uuid::Uuid::nil()));
+    let (mut image, raise) = (Image::default(), [update(TIDEMARK_VERSION, 1, Some(UpgradeType::Upgrade))]);
+    [registered(1, new), registered(2, old)].iter().for_each(|record| image.apply(record));
+    let refused = plan(&image, &raise).unwrap_err().to_string();
+    assert!(refused.contains("broker 2 last ran 0.1.0") && !refused.contains("broker 1"), "{refused}");
+    image.apply(&registered(2, new));
+    let records = plan(&image, &raise).unwrap();
+    image.apply(&registered(1, old));
+    assert!(plan(&image, &raise).is_err(), "a rollback withdraws the support");
+    image.apply(&registered(1, new));
+    records.iter().for_each(|record| image.apply(record));
+    assert_eq!(image.level(), 1);
+    let lower = [update(TIDEMARK_VERSION, 0, Some(UpgradeType::Downgrade))];
+    assert!(plan(&image, &lower).unwrap_err().to_string().contains("cannot fall"));
+}
+
+/// Every record of this release has level 0, so the test puts the cluster below that.
+#[tokio::test]
+async fn no_record_above_the_level_reaches_the_log() {
+    let (controller, log) = crate::controller::tests::controller().await;
+    let below = MetadataRecord::FeatureLevel { name: TIDEMARK_VERSION.into(), level: -1 };
+    controller.commit(&[below]).await.unwrap();
+    let written = log.0.lock().unwrap().len();
+    let refused = controller.commit(&[MetadataRecord::registers(7)]).await.unwrap_err();
+    assert!(refused.to_string().contains("`tidemark cluster upgrade`"), "{refused}");
+    assert_eq!(log.0.lock().unwrap().len(), written);
 }

@@ -2,8 +2,8 @@
 
 use uuid::Uuid;
 
-use super::{MessageError, VERSION, read_replica, write_replica};
-use crate::metadata::{FieldReader, FieldWriter, Replica};
+use super::{MessageError, VERSION, read_kind, read_replica, write_replica};
+use crate::metadata::{FieldReader, FieldWriter, Format, Replica};
 
 /// A request from the controller to a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl LeaderRequest {
 }
 
 fn read_order(body: &mut FieldReader) -> Option<LeaderRequest> {
-    if (body.byte()?, body.byte()?) != (VERSION, 1) {
+    if read_kind(body, Format::LeaderRequest)? != 1 {
         return None;
     }
     Some(LeaderRequest::Transfer { topic_id: body.uuid()?, partition: body.int()?, to: read_replica(body)? })

@@ -9,6 +9,7 @@ use crate::metadata::{
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
     fields::{FieldReader, FieldWriter},
+    format::Format,
     security::{ACL, LOGIN_SECRET, SecurityRecord},
     topic::{Replica, first_replicas},
     topic_mirror::{MirrorState, TopicMirror},
@@ -94,6 +95,11 @@ impl MetadataRecord {
             Self::RegisterBroker { listeners, .. } if listeners.is_empty() => 1,
             _ => version_of(self.kind()),
         }
+    }
+
+    /// Returns the lowest level of `tidemark.version` at which the record may be written.
+    pub fn first_level(&self) -> i16 {
+        Format::MetadataRecord(self.kind()).first_level(self.version()).unwrap_or(i16::MAX)
     }
 
     /// Encodes the record.

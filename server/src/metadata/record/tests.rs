@@ -226,3 +226,11 @@ fn records_from_before_replication_are_readable() {
     let known = MetadataRecord::CreatePartition { topic_id: id, partition: 3, replicas: first_replicas(&[1, 2]) };
     assert_eq!(MetadataRecord::decode(&create), Ok(known));
 }
+
+#[test]
+fn every_kind_and_version_has_a_first_level() {
+    for kind in 0..=u8::MAX {
+        let is_read = |version| !matches!(MetadataRecord::decode(&[kind, version]), Err(RecordError::Unknown { .. }));
+        crate::metadata::Format::MetadataRecord(kind).assert_lists(is_read);
+    }
+}

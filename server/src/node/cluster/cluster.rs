@@ -1,10 +1,6 @@
 //! Joins the cluster, from opening the port to registering the broker, and leaves it at shutdown.
 
-use std::{
-    cell::LazyCell,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -12,6 +8,7 @@ use uuid::Uuid;
 use super::{
     discovery::{Origin, discover_cluster, foreign_cluster, introduce},
     failover::elect_successors,
+    follower::Follower,
     join::{JoinClient, JoinRequest},
     links::Links,
     member::Member,
@@ -22,17 +19,15 @@ use super::{
 use crate::{
     api::BrokerServices,
     config::ClusterConfig,
-    controller::{Controller, ImageListener, Registration},
-    group::GroupCoordinator,
-    metadata::{Broker, Endpoint, Image},
+    controller::{Controller, Registration},
+    metadata::{Endpoint, Format, Image},
     metrics::Registry,
-    node::{LocalConnector, StartError, metadata_log},
+    node::{LocalConnector, StartError},
     os::{memory, network::Listener, random::Random},
     partition::Partitions,
-    raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage, StorageError},
+    raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, Storage},
     tasks::{self, TaskKind},
     transport::{Dependencies, Identity, Transport, TransportConfig},
-    txn::TxnCoordinator,
 };
 
 /// The timeout of the controlled shutdown. A pending request to the controller may delay its start.
@@ -80,6 +75,7 @@ impl Cluster {
         let limits =
             TransportConfig { tls: config.tls.clone(), ..TransportConfig::on_machine_of(memory::total_bytes()) };
         let transport = Transport::new(identity, limits, dependencies, registry);
+        transport.require_version(Format::PeerProtocol.newest_at(properties.level));
         let peer_service = PeerService::new(storage.clone(), config.clone());
         let _serving = transport.serve(listener, peer_service.clone(), stop);
         introduce(&transport, config);
@@ -237,58 +233,4 @@ pub(in crate::node) fn until_stopped(
             _ = stop.wait_for(|stop| *stop) => {}
         }
     });
-}
-
-/// Applies changes of the image to the partitions, the coordinators and the addresses of brokers.
-#[derive(Debug)]
-pub(in crate::node) struct Follower {
-    partitions: Arc<Partitions>,
-    consumer_groups: Arc<GroupCoordinator>,
-    transactions: Arc<TxnCoordinator>,
-    links: Option<Links>,
-    /// Changes are ignored before the start, because the image may still describe a lost directory of this broker.
-    started: Mutex<bool>,
-}
-
-impl Follower {
-    pub fn new(
-        partitions: Arc<Partitions>,
-        consumer_groups: Arc<GroupCoordinator>,
-        transactions: Arc<TxnCoordinator>,
-        links: Option<Links>,
-    ) -> Self {
-        Self { partitions, consumer_groups, transactions, links, started: Mutex::new(false) }
-    }
-
-    /// Applies the current image and starts to follow changes.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn start(&self, controller: &Controller) -> Result<(), StorageError> {
-        let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
-        let image = controller.image();
-        // Most starts do not need the list.
-        let deleted = LazyCell::new(|| metadata_log::deleted_topics(self.partitions.metadata_log()));
-        self.partitions.start(&image, &|topic_id| deleted.contains(&topic_id))?;
-        self.consumer_groups.follow(&Image::default(), &image);
-        self.transactions.follow(&image);
-        *started = true;
-        Ok(())
-    }
-}
-
-impl ImageListener for Arc<Follower> {
-    fn image_changed(&self, old: &Image, new: &Image) {
-        if let Some(links) = &self.links {
-            // An unchanged registration must not override an address from a newer list of voters.
-            let is_news = |broker: &&Broker| old.broker(broker.id).is_none_or(|known| known.raft != broker.raft);
-            new.brokers().filter(is_news).for_each(|broker| links.set_peer(broker));
-        }
-        let started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
-        if *started {
-            self.partitions.apply(old, new);
-            self.consumer_groups.follow(old, new);
-            self.transactions.follow(new);
-        }
-    }
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     config::ClusterConfig,
+    metadata::{Format, Release},
     node::StartError,
     os::random::Random,
     raft::{Storage, random_id, random_incarnation},
@@ -58,7 +59,7 @@ pub(in crate::node) async fn discover_cluster(
     let certified_id = config.tls.as_ref().map(|tls| tls.name.cluster_id());
     let mut last_logged = Instant::now();
     loop {
-        let responses = ask(transport, &voters, properties.node_id).await;
+        let responses = ask(transport, &voters, properties.node_id).await?;
         let (cluster_id, quorum, incarnation) = match decide(properties.node_id, &own, &voters, &responses) {
             Verdict::Form(quorum) => (certified_id.clone().unwrap_or_else(|| random_id(random)), quorum, 0),
             Verdict::Formed { cluster_id, quorum } => (cluster_id, quorum, 0),
@@ -113,17 +114,40 @@ pub(in crate::node) fn hello(storage: &Storage, config: &ClusterConfig) -> Hello
     }
 }
 
-async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> BTreeMap<i32, Hello> {
+async fn ask(transport: &Transport, voters: &[i32], node_id: i32) -> Result<BTreeMap<i32, Hello>, StartError> {
     let others = voters.iter().copied().filter(|id| *id != node_id);
     let calls = others.map(|id| {
         let response = transport.call(id, Lane::Bulk, Kind::Hello as u8, vec![Bytes::new()], HELLO_TIMEOUT);
-        async move { Some((id, Hello::decode(&response.await.ok()?)?)) }
+        async move { (id, response.await) }
     });
-    join_all(calls).await.into_iter().flatten().collect()
+    let mut responses = BTreeMap::new();
+    for (id, response) in join_all(calls).await {
+        match response {
+            Ok(response) => responses.extend(Hello::decode(&response).map(|hello| (id, hello))),
+            Err(error) => check_release(&error)?,
+        }
+    }
+    Ok(responses)
 }
 
-/// Resolves if all other voters belong to another cluster, or if one belongs to a recovery that excluded this
-/// directory.
+/// Fails if another broker refuses this one because the cluster's level is above those of this release.
+fn check_release(error: &CallError) -> Result<(), StartError> {
+    match error {
+        CallError::NotAdmitted { broker_id, why: AdmissionError::Version { oldest, .. } }
+            if *oldest > Format::PeerProtocol.newest_at(Release::OWN.level_max) =>
+        {
+            Err(StartError::Cluster(format!(
+                "release {} does not support the cluster's level of tidemark.version; start the release that broker \
+                 {broker_id} runs, which `tidemark cluster upgrade --check` shows",
+                Release::OWN
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Resolves if all other voters belong to another cluster, if one belongs to a recovery that excluded this directory,
+/// or if one has a level that this release does not support.
 pub(in crate::node) async fn foreign_cluster(
     transport: &Transport,
     storage: &Storage,
@@ -146,7 +170,12 @@ pub(in crate::node) async fn foreign_cluster(
                     tracing::warn!(broker = id, theirs, own = own.cluster_id, "voter belongs to another cluster");
                     foreign.push((id, theirs));
                 }
-                _ => {}
+                Err(error) => {
+                    if let Err(too_old) = check_release(&error) {
+                        return too_old;
+                    }
+                }
+                Ok(_) => {}
             }
         }
         if let Some((id, theirs)) = foreign.first().filter(|_| foreign.len() == others.len()) {

@@ -25,3 +25,14 @@ impl Kind {
             .find(|kind| *kind as u8 == byte)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::PeerCall.assert_lists(|kind| Kind::from_byte(kind).is_some());
+    }
+}

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{kind::Kind, peer_service::PeerService};
 use crate::{
     controller::{MessageKind, PeerCallFuture, Peers},
-    metadata::{Broker, Endpoint},
+    metadata::{Broker, Endpoint, Format},
     raft::{Lane as GroupLane, NodeId, RaftTransport, RaftTransportError},
     transport::{CallError, Caller, Lane, Service, Transport},
 };
@@ -92,6 +92,10 @@ impl Peers for Links {
         };
         let called = Self::call(self, broker_id, Lane::Bulk, kind, message.into());
         Box::pin(async move { called.await.map(Vec::from).map_err(|error| error.to_string()) })
+    }
+
+    fn level_max(&self) -> i16 {
+        Format::PeerProtocol.first_level(self.transport.common_version()).unwrap_or(0)
     }
 }
 

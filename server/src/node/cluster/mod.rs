@@ -9,6 +9,7 @@
 mod cluster;
 mod discovery;
 mod failover;
+mod follower;
 mod formation;
 mod forward;
 mod join;
@@ -20,6 +21,7 @@ mod peer_service;
 mod reconcile;
 mod standalone;
 
-pub(super) use cluster::{Cluster, Follower, until_stopped};
+pub(super) use cluster::{Cluster, until_stopped};
 pub(super) use discovery::check_certified_id;
+pub(super) use follower::Follower;
 pub(super) use standalone::{become_standalone, end_groups, lead_metadata};

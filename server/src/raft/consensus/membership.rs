@@ -71,4 +71,10 @@ mod tests {
         assert_eq!(decode(&1_u32.to_be_bytes()), None);
         assert_eq!(decode(&[1, 1, 0, 0, 0, 0]), None, "a config without voters");
     }
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::Membership.assert_lists(|version| version == VERSION);
+    }
 }

@@ -482,3 +482,14 @@ pub(super) fn read_end_response(bytes: Bytes) -> Result<Option<Vote>, MalformedM
     fields.end()?;
     Ok(vote)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        use crate::metadata::Format;
+        Format::RaftRequest.assert_lists(|kind| Kind::from_byte(kind).is_some());
+    }
+}

@@ -336,6 +336,14 @@ impl Storage {
         })
     }
 
+    /// Durably records the cluster's level of `tidemark.version`. Releases without that level refuse the directory.
+    ///
+    /// # Errors
+    /// On an I/O error, nothing has changed.
+    pub fn raise_level(&self, level: i16) -> Result<(), StorageError> {
+        self.rewrite_properties(|properties| properties.level = level)
+    }
+
     /// Changes `meta.properties`. Durable when it returns.
     pub(in crate::raft) fn rewrite_properties(
         &self,

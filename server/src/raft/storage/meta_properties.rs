@@ -1,6 +1,6 @@
 //! `meta.properties` records the owner and format of a data directory. It has Kafka's keys and some `tidemark.*` keys.
 
-use std::path::Path;
+use std::{ops::RangeInclusive, path::Path};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use super::whole_file;
 use crate::{
+    metadata::{Format, Release, first_release},
     os::{
         disk::{OpenMode, SharedDisk},
         random::Random,
@@ -16,8 +17,9 @@ use crate::{
 };
 
 const FILE: &str = "meta.properties";
-/// The format of the directory as a whole: its layout, journal and segments. 1 was never released.
-const FORMAT: u32 = 2;
+/// The formats of the directory as a whole: its layout, journal and segments. 1 was never released. 3 adds the level of
+/// `tidemark.version`, and so keeps out the releases that would not look at it.
+const FORMATS: RangeInclusive<u32> = 2..=3;
 
 /// The contents of `meta.properties`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +38,8 @@ pub struct MetaProperties {
     pub recovery: u32,
     /// While a cluster recovery is unfinished, the value that `recovery` will have afterwards.
     pub recovering: Option<u32>,
+    /// The highest level of `tidemark.version` that the broker has seen. The directory may hold its formats.
+    pub level: i16,
 }
 
 /// Separates the cluster id from the recovery count in a cluster name.
@@ -115,7 +119,7 @@ impl MetaProperties {
             let cluster_id = if standalone { random_id(random) } else { String::new() };
             let directory_id = random_id(random);
             let (quorum, incarnation, recovery, recovering) = (Vec::new(), 0, 0, None);
-            let fresh = Self { cluster_id, node_id, directory_id, quorum, incarnation, recovery, recovering };
+            let fresh = Self { cluster_id, node_id, directory_id, quorum, incarnation, recovery, recovering, level: 0 };
             fresh.write(disk, dir)?;
             return Ok(fresh);
         }
@@ -139,11 +143,17 @@ impl MetaProperties {
         };
         let format: u32 =
             value("tidemark.format")?.parse().map_err(|_| damaged("tidemark.format is not a number".into()))?;
-        if format < FORMAT {
-            return Err(StorageError::OlderFormat { path: path.to_path_buf(), found: format, known: FORMAT });
+        let level = value("tidemark.version").map_or(Ok(0), |level| level.parse());
+        let level = level.map_err(|_| damaged("tidemark.version is not a number".into()))?;
+        if level > Release::OWN.level_max {
+            let needed = value("tidemark.release.min")?;
+            return Err(StorageError::NewerLevel { path: path.to_path_buf(), level, needed });
         }
-        if format > FORMAT {
-            return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: FORMAT });
+        if format < *FORMATS.start() {
+            return Err(StorageError::OlderFormat { path: path.to_path_buf(), found: format, known: *FORMATS.start() });
+        }
+        if format > *FORMATS.end() {
+            return Err(StorageError::NewerFormat { path: path.to_path_buf(), found: format, known: *FORMATS.end() });
         }
         let node_id = value("node.id")?.parse().map_err(|_| damaged("node.id is not a number".into()))?;
         // A standalone broker does not have this key.
@@ -157,14 +167,20 @@ impl MetaProperties {
         let (incarnation, recovery) = (number("tidemark.incarnation")?, number("tidemark.recovery")?);
         let recovering = Some(number("tidemark.recovering")?).filter(|times| *times > 0);
         let (cluster_id, directory_id) = (value("cluster.id")?, value("directory.id")?);
-        Ok(Self { cluster_id, node_id, directory_id, quorum, incarnation, recovery, recovering })
+        Ok(Self { cluster_id, node_id, directory_id, quorum, incarnation, recovery, recovering, level })
     }
 
     pub(in crate::raft) fn write(&self, disk: &SharedDisk, dir: &Path) -> Result<(), StorageError> {
         let mut text = format!(
-            "version=1\ncluster.id={}\nnode.id={}\ndirectory.id={}\ntidemark.format={FORMAT}\n",
-            self.cluster_id, self.node_id, self.directory_id
+            "version=1\ncluster.id={}\nnode.id={}\ndirectory.id={}\ntidemark.format={}\n",
+            self.cluster_id,
+            self.node_id,
+            self.directory_id,
+            Format::Directory.newest_at(self.level)
         );
+        if let Some(release) = first_release(self.level).filter(|_| self.level > 0) {
+            text.push_str(&format!("tidemark.version={}\ntidemark.release.min={release}\n", self.level));
+        }
         if !self.quorum.is_empty() || self.incarnation > 0 {
             let quorum = self.quorum.iter().map(|(id, directory)| format!("{id}:{directory}"));
             let (quorum, incarnation) = (quorum.collect::<Vec<_>>().join(","), self.incarnation);
@@ -187,4 +203,14 @@ fn parse_quorum(text: &str) -> Option<Vec<(i32, String)>> {
         Some((id.parse().ok()?, directory.to_owned()))
     };
     text.split(',').filter(|one| !one.is_empty()).map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_format_has_a_first_level() {
+        Format::Directory.assert_lists(|format| FORMATS.contains(&format.into()));
+    }
 }

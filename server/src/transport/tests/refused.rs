@@ -75,7 +75,7 @@ fn hello_rows() -> Vec<Row> {
         bytes
     };
     let other_cluster = AdmissionError::Cluster { theirs: CLUSTER.to_owned() };
-    let version = || Rejected(AdmissionError::Version { oldest: 1, newest: 1 });
+    let version = || Rejected(AdmissionError::Version { oldest: 1, newest: 2 });
     let target = || Rejected(AdmissionError::Target { actual: 2 });
     vec![
         row(
@@ -85,7 +85,7 @@ fn hello_rows() -> Vec<Row> {
             Rejected(other_cluster),
             "cluster",
         ),
-        row("R2 newer protocol", false, forged(good.clone(), &[(4, &[2, 9])], end), version(), "version"),
+        row("R2 newer protocol", false, forged(good.clone(), &[(4, &[8, 9])], end), version(), "version"),
         row("R2 older protocol", false, forged(good.clone(), &[(4, &[0, 0])], end), version(), "version"),
         row("R3 somebody else's address", false, with(&|hello| hello.to = 3), target(), "target"),
         row("R3 no such broker", false, with(&|hello| hello.to = -1), target(), "target"),

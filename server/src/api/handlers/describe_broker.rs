@@ -1,0 +1,39 @@
+//! DescribeBroker, one of Tidemark's own requests: lists the releases of all brokers and the problems of this one.
+//! `tidemark cluster status` and `tidemark cluster upgrade` use it.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    broker::{BrokerRelease, DescribeBrokerRequest, DescribeBrokerResponse},
+    shape::Shape,
+};
+
+use crate::{
+    api::{context::RequestContext, error_code::NONE, reply::HandlerAction},
+    metadata::{Broker, Operation},
+};
+
+pub(in crate::api) static REQUEST: Shape = DescribeBrokerRequest::SHAPE;
+
+pub(in crate::api) fn handle(
+    context: &RequestContext,
+    DescribeBrokerRequest { broker_id }: DescribeBrokerRequest,
+) -> HandlerAction {
+    let refused = |error: ResponseError| DescribeBrokerResponse { error_code: error.code(), ..Default::default() };
+    HandlerAction::ready(&describe(context, broker_id).unwrap_or_else(refused), context.version)
+}
+
+fn describe(context: &RequestContext, broker_id: i32) -> Result<DescribeBrokerResponse, ResponseError> {
+    context.authorize_cluster(Operation::Describe)?;
+    // Two brokers may advertise the same address by mistake.
+    if broker_id != context.broker.node_id {
+        return Err(ResponseError::BrokerNotAvailable);
+    }
+    let image = context.broker.controller.image();
+    let release = |broker: &Broker| {
+        let release = broker.release();
+        let (level_min, level_max) = (release.level_min, release.level_max);
+        BrokerRelease { broker_id: broker.id, release: release.to_string(), level_min, level_max }
+    };
+    let releases = image.brokers().map(release).collect();
+    Ok(DescribeBrokerResponse { error_code: NONE, level: image.level(), releases, problems: context.broker.problems() })
+}

@@ -1,0 +1,96 @@
+//! The first level of `tidemark.version` for every metadata record, message between brokers and format on disk.
+//!
+//! A broker writes and sends a format only once the cluster has that level, so brokers of an older release never meet
+//! it, and a rollback needs only a restart. The controller checks each metadata record that it appends. The code that
+//! writes any other new format must ask [`Image::allows`](super::Image::allows). A test beside each decoder fails for
+//! a number that has no row here.
+
+use std::ops::RangeInclusive;
+
+/// A family of numbered formats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// The versions of the metadata record with this kind byte.
+    MetadataRecord(u8),
+    /// The versions of the protocol between brokers, which the handshake negotiates.
+    PeerProtocol,
+    /// The kinds of calls between brokers.
+    PeerCall,
+    /// The kinds of requests to the controller. Each kind has its own responses.
+    ControllerRequest,
+    /// The kinds of requests from the controller to a partition's leader.
+    LeaderRequest,
+    /// The kinds of messages around forwarded client requests, without their sign.
+    ForwardedRequest,
+    /// The kinds of requests within a Raft group.
+    RaftRequest,
+    /// The versions of a Raft group's membership entry.
+    Membership,
+    /// `tidemark.format` in `meta.properties`.
+    Directory,
+    /// The versions of journal files and checkpoints.
+    Journal,
+    /// The kinds of journal records.
+    JournalRecord,
+    /// The versions of segments.
+    Segment,
+    /// The kinds of internal frames in a segment.
+    InternalFrame,
+}
+
+/// The kinds, their versions, and the first level.
+static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] =
+    &[(1..=23, 0..=0, 0), (2..=2, 1..=2, 0), (4..=4, 1..=1, 0)];
+
+/// The family, its numbers, and the first level.
+static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
+    (Format::PeerProtocol, 1..=1, 0),
+    (Format::PeerProtocol, 2..=2, 1),
+    (Format::PeerCall, 1..=6, 0),
+    (Format::ControllerRequest, 1..=5, 0),
+    (Format::ControllerRequest, 16..=16, 0),
+    (Format::LeaderRequest, 1..=1, 0),
+    (Format::ForwardedRequest, 1..=2, 0),
+    (Format::RaftRequest, 1..=8, 0),
+    (Format::Membership, 1..=1, 0),
+    (Format::Directory, 2..=2, 0),
+    (Format::Directory, 3..=3, 1),
+    (Format::Journal, 2..=2, 0),
+    (Format::JournalRecord, 1..=11, 0),
+    (Format::Segment, 1..=2, 0),
+    (Format::InternalFrame, 1..=6, 0),
+];
+
+impl Format {
+    /// Returns the lowest level at which a broker may write this number of the family, or `None` if no release does.
+    pub fn first_level(self, number: u8) -> Option<i16> {
+        match self {
+            Self::MetadataRecord(kind) => METADATA_RECORDS
+                .iter()
+                .find(|(kinds, versions, _)| kinds.contains(&kind) && versions.contains(&number))
+                .map(|(.., level)| *level),
+            _ => OTHERS
+                .iter()
+                .find(|(family, numbers, _)| *family == self && numbers.contains(&number))
+                .map(|(.., level)| *level),
+        }
+    }
+
+    /// Returns the highest number of the family that a broker may write at this level.
+    pub fn newest_at(self, level: i16) -> u8 {
+        (0..=u8::MAX).rfind(|number| self.first_level(*number).is_some_and(|first| first <= level)).unwrap_or(0)
+    }
+
+    /// Fails unless the table lists exactly the numbers that this program reads.
+    #[cfg(test)]
+    pub(crate) fn assert_lists(self, is_read: impl Fn(u8) -> bool) {
+        for number in 0..=u8::MAX {
+            let level = self.first_level(number);
+            assert_eq!(level.is_some(), is_read(number), "{self:?} {number}: correct its row in metadata/format.rs");
+            assert!(
+                level <= Some(super::feature::LEVEL_MAX),
+                "{self:?} {number}: add its level in metadata/feature.rs"
+            );
+        }
+    }
+}
