@@ -41,7 +41,20 @@ pub struct AcceptedConnection {
 pub trait Tls: Send + Sync {
     /// Performs the handshake. The bridge limits its duration.
     fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>>;
+
+    /// Like [`Self::accept`]. If the client's certificate decides which logins are possible, this also returns the
+    /// [`Logins`] that replace those of the [`Host`] for this connection, except for requests that a proxy passes on.
+    fn accept_with_logins(
+        &self,
+        stream: TcpStream,
+        address: IpAddr,
+    ) -> BoxFuture<'_, io::Result<ConnectionWithLogins>> {
+        Box::pin(async move { Ok((self.accept(stream, address).await?, None)) })
+    }
 }
+
+/// The result of [`Tls::accept_with_logins`].
+pub type ConnectionWithLogins = (AcceptedConnection, Option<Arc<dyn Logins>>);
 
 /// Connects the bridges of one cluster. The receiving bridge trusts the principal and the address.
 pub trait Peers: Send + Sync {

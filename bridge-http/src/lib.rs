@@ -60,8 +60,11 @@ use std::sync::Arc;
 
 pub use access::PassthroughLogins;
 pub use config::BridgeConfig;
-pub use host::{AcceptedConnection, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls};
-pub use metrics_server::serve_metrics;
+pub use host::{
+    AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
+    Peers, Tls,
+};
+pub use metrics_server::{serve_metrics, serve_while_starting};
 pub use origin::AllowedOrigin;
 pub use proxy::TrustedProxy;
 pub use rest::Dialect;

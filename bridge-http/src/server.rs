@@ -76,7 +76,7 @@ pub async fn serve_in(
             accepted = listener.accept() => accepted,
             // The other node has counted the client's connection against its own limit.
             Some(AcceptedConnection { stream, address, identity }) = accept_peer(&bridge) => {
-                let source = Source { address, identity, is_encrypted: false, is_peer: true };
+                let source = Source { address, identity, logins: None, is_encrypted: false, is_peer: true };
                 connections.spawn(connection(bridge.clone(), routes.clone(), stream, source));
                 continue;
             }
@@ -132,15 +132,15 @@ async fn client_connection(bridge: Bridge, routes: Router, stream: TcpStream, ad
         tracing::debug!(%error, "a connection closed before it was set up");
         return;
     }
-    let AcceptedConnection { stream, address, identity } = match &bridge.host.tls {
-        None => AcceptedConnection { stream: Box::new(stream), address, identity: None },
-        Some(tls) => match timeout(bridge.config.head_timeout, tls.accept(stream, address)).await {
+    let (AcceptedConnection { stream, address, identity }, logins) = match &bridge.host.tls {
+        None => (AcceptedConnection { stream: Box::new(stream), address, identity: None }, None),
+        Some(tls) => match timeout(bridge.config.head_timeout, tls.accept_with_logins(stream, address)).await {
             Ok(Ok(accepted)) => accepted,
             // The acceptor logs failed handshakes.
             Ok(Err(_)) | Err(_) => return,
         },
     };
-    let source = Source { address, identity, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
+    let source = Source { address, identity, logins, is_encrypted: bridge.host.tls.is_some(), is_peer: false };
     connection(bridge, routes, stream, source).await;
 }
 

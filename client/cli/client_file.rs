@@ -2,6 +2,7 @@
 
 use tidemark_client::ClientConfig;
 use tidemark_properties::Property;
+use tidemark_server::config::fill_placeholders;
 
 use crate::address;
 
@@ -46,12 +47,24 @@ impl ClientFile {
     }
 }
 
-/// Reads a client file without interpreting its keys.
+/// Reads a client file and fills in its placeholders, without interpreting its keys.
 pub(crate) fn read_properties(path: &str) -> Result<Vec<Property>, String> {
     #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
     let bytes = std::fs::read(path).map_err(|cause| format!("cannot read the file: {cause}"))?;
     if bytes.starts_with(b"-----BEGIN") {
         return Err("this is a PEM file; name the client.properties that refers to it".to_owned());
     }
-    tidemark_properties::parse(&bytes).map_err(|cause| cause.to_string())
+    let mut properties = tidemark_properties::parse(&bytes).map_err(|cause| cause.to_string())?;
+    let (filled, errors) =
+        fill_placeholders(&properties.iter().map(|own| (own.key.clone(), own.value.clone())).collect());
+    for property in &mut properties {
+        // A file may be shared with a Java program, whose own keys may have placeholders of other providers.
+        let is_used =
+            ["bootstrap.", "security.", "sasl.", "ssl."].iter().any(|family| property.key.starts_with(family));
+        if let Some(error) = errors.iter().find(|error| is_used && error.key() == property.key) {
+            return Err(format!("line {}: {error}", property.line));
+        }
+        property.value.clone_from(&filled[&property.key]);
+    }
+    Ok(properties)
 }

@@ -7,6 +7,7 @@ mod acl;
 mod address;
 mod cert;
 mod client_file;
+mod clock;
 mod cluster;
 mod command;
 mod completion;

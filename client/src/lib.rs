@@ -53,7 +53,8 @@
 pub mod admin;
 mod append;
 mod client;
-mod clock;
+#[doc(hidden)]
+pub mod clock;
 pub mod cluster;
 mod config;
 pub mod connection;

@@ -5,7 +5,11 @@ use std::{io, time::Duration};
 use axum::{
     body::{Body, HttpBody},
     extract::Request,
-    http::{HeaderValue, Method, header::RETRY_AFTER, request::Parts},
+    http::{
+        HeaderValue, Method, StatusCode,
+        header::{AUTHORIZATION, RETRY_AFTER},
+        request::Parts,
+    },
     response::Response,
 };
 use futures_util::{StreamExt, stream};
@@ -15,8 +19,9 @@ use tokio::time::{sleep, timeout};
 use super::credential::{self, unauthorized};
 use crate::{
     LoginFailure,
-    bridge::Bridge,
+    bridge::{ANONYMOUS, Bridge},
     error::{Kind, Problem},
+    headers::PRODUCER_EPOCH,
     route::BoxedHandler,
     timestamp::now_ms,
 };
@@ -39,15 +44,23 @@ pub(crate) async fn admit(
     }
     let traffic = traffic(&head.method, path);
     check_quota(&session, traffic)?;
+    let may_log_in = !head.headers.contains_key(AUTHORIZATION)
+        && &*session.principal == ANONYMOUS
+        && bridge.host.logins.as_ref().is_some_and(|logins| logins.checks_credentials());
+    // Clients such as wget send their password only after a challenge. A stale epoch is the only other cause of a 403.
+    let finish = |response: Response| match response.status() {
+        StatusCode::FORBIDDEN if may_log_in && !response.headers().contains_key(PRODUCER_EPOCH) => Err(unauthorized()),
+        _ => Ok(end_at_expiry(response, expires_ms)),
+    };
     let mut handling = handler(Request::from_parts(head, body), session.clone());
     // A broker can throttle a read halfway, for minutes. Unlike a write or a poll, a read can be abandoned then.
     while traffic == Traffic::Fetch && !path.starts_with("/consumers/") {
         match timeout(QUOTA_CHECK_INTERVAL, &mut handling).await {
-            Ok(response) => return Ok(end_at_expiry(response, expires_ms)),
+            Ok(response) => return finish(response),
             Err(_) => check_quota(&session, traffic)?,
         }
     }
-    Ok(end_at_expiry(handling.await, expires_ms))
+    finish(handling.await)
 }
 
 fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
@@ -62,6 +75,7 @@ fn check_quota(session: &Bridge, traffic: Traffic) -> Result<(), Problem> {
 /// Returns the session of the caller, and the time at which its credential expires.
 async fn authenticate(bridge: &Bridge, head: &Parts) -> Result<(Bridge, Option<i64>), Problem> {
     let Some(logins) = &bridge.host.logins else { return Ok((bridge.clone(), None)) };
+    let logins = credential::connection_logins(head, &bridge.config.trusted_proxies).unwrap_or(logins);
     let (credential, address) = credential::read(head, &bridge.config.trusted_proxies, logins.checks_credentials())?;
     let caller = match logins.log_in(credential, address).await {
         Ok(Some(caller)) => caller,

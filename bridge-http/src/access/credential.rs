@@ -10,16 +10,17 @@ use axum::http::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use crate::{
-    Credential, Identity, TrustedProxy,
+    Credential, Identity, Logins, TrustedProxy,
     error::{Kind, Problem},
     proxy::{self, BaseUrl},
 };
 
 /// The other end of a connection. Every request has it as an extension.
-#[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) address: IpAddr,
     pub(crate) identity: Option<Identity>,
+    /// The logins that are possible with the certificate of this connection.
+    pub(crate) logins: Option<Arc<dyn Logins>>,
     pub(crate) is_encrypted: bool,
     /// Whether another node forwards requests over this connection.
     pub(crate) is_peer: bool,
@@ -36,6 +37,12 @@ pub(crate) fn unauthorized() -> Problem {
     let challenges = r#"Basic realm="tidemark", charset="UTF-8", Bearer realm="tidemark""#;
     Problem::new(Kind::Unauthorized, "send a valid user name and password (Basic) or a valid token (Bearer)")
         .header(WWW_AUTHENTICATE, HeaderValue::from_static(challenges))
+}
+
+/// Returns the logins that the certificate of the request's connection allows, unless it is that of a proxy.
+pub(super) fn connection_logins<'a>(head: &'a Parts, proxies: &[TrustedProxy]) -> Option<&'a Arc<dyn Logins>> {
+    let source = Source::of(&head.extensions)?;
+    source.logins.as_ref().filter(|_| proxy::client_address(&head.headers, source.address, proxies).is_none())
 }
 
 /// Returns the credential and the address of the client. A login takes precedence over a certificate.
@@ -109,8 +116,13 @@ mod tests {
     #[test]
     fn credentials_from_other_machines_need_https() {
         let is_accepted = |address: &str, scheme: Option<&str>| {
-            let source =
-                Source { address: address.parse().unwrap(), identity: None, is_encrypted: false, is_peer: false };
+            let source = Source {
+                address: address.parse().unwrap(),
+                identity: None,
+                logins: None,
+                is_encrypted: false,
+                is_peer: false,
+            };
             let base_url = BaseUrl { scheme: scheme.map(str::to_owned), ..BaseUrl::default() };
             let request = Request::builder()
                 .header(AUTHORIZATION, "Bearer x")

@@ -15,6 +15,8 @@ use crate::{failure::Failure, output};
 
 const META: &str = "meta.properties";
 const JOURNAL: &str = "journal";
+/// A data directory at the root of a file system has this directory, which only root may read.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// A locked directory with logs.
 pub(super) struct Directory {
@@ -40,7 +42,9 @@ impl Directory {
         if disk.exists(&dir.join(META)) {
             let lock = lock(&*disk, &dir)?;
             let mut partitions = Vec::new();
-            for entry in entries.iter().filter(|entry| entry.is_dir && entry.name != JOURNAL) {
+            for entry in
+                entries.iter().filter(|entry| entry.is_dir && ![JOURNAL, LOST_AND_FOUND].contains(&&*entry.name))
+            {
                 let path = dir.join(&entry.name);
                 if has_segments(&*disk, &path)? {
                     partitions.push(path);

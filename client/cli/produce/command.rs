@@ -92,6 +92,7 @@ pub(crate) struct Produce {
 impl Produce {
     /// Writes until the input ends.
     pub(crate) fn run(mut self) -> Result<(), Failure> {
+        crate::clock::from_build_date();
         let source = match self.message.take().filter(|message| message != "-") {
             Some(message) => Source::message(message),
             None => Source::open(self.file.as_deref())?,

@@ -1,104 +1,84 @@
 //! Reads the `tidemark.http.*` settings of the HTTP bridge. `tidemark_server::config` reads its address.
 
-use std::{
-    collections::BTreeMap,
-    fmt::{self, Display},
-    str::FromStr,
-    time::Duration,
-};
+use std::{str::FromStr, time::Duration};
 
 use tidemark_bridge_http::BridgeConfig;
-
-/// A value that the bridge cannot use.
-#[derive(Debug)]
-pub(super) struct BadValue {
-    pub key: &'static str,
-    cause: String,
-}
-
-impl Display for BadValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.cause)
-    }
-}
+use tidemark_server::config::{ConfigError, Settings, http_connections_max};
 
 /// The memory budget holds at least this many bodies of the maximum size: one compressed and one decompressed.
 const BODIES_TOGETHER: usize = 2;
 
 /// Builds the bridge's settings. `request_bytes_max` is the broker's request size limit.
-pub(super) fn config(settings: &BTreeMap<String, String>, request_bytes_max: usize) -> Result<BridgeConfig, BadValue> {
+pub(super) fn config(settings: &Settings<'_>, request_bytes_max: usize) -> Result<BridgeConfig, ConfigError> {
+    const BODY_BYTES: &str = "tidemark.http.body.bytes.max";
     let default = BridgeConfig::default();
-    let settings = Settings(settings);
-    let body_bytes_max =
-        settings.number("tidemark.http.body.bytes.max", default.body_bytes_max, 1..=request_bytes_max / 2)?;
+    let (body_bytes_max, limit): (usize, _) = (settings.value(BODY_BYTES)?, request_bytes_max / 2);
+    if body_bytes_max > limit && settings.first(&[BODY_BYTES]).is_some() {
+        return Err(invalid(settings, BODY_BYTES, &format!("the value must be a number from 1 to {limit}")));
+    }
+    let time = |key| settings.value(key).map(Duration::from_millis);
     Ok(BridgeConfig {
-        connections_max: settings.number("tidemark.http.connections.max", default.connections_max, 1..=1_000_000)?,
+        connections_max: http_connections_max(settings)?,
         body_bytes_max,
         large_bodies_total_bytes_max: default.large_bodies_total_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
-        body_timeout: settings.time("tidemark.http.body.timeout.ms", default.body_timeout)?,
-        idle_timeout: settings.time("tidemark.http.idle.timeout.ms", default.idle_timeout)?,
-        allowed_origins: settings.list("tidemark.http.allowed.origins")?,
-        trusted_proxies: settings.list("tidemark.http.trusted.proxies")?,
-        rest_dialect: settings.value("tidemark.http.rest.dialect", default.rest_dialect)?,
-        consumers_max: settings.number("tidemark.http.consumers.max", default.consumers_max, 0..=100_000)?,
-        consumer_timeout: settings.time("tidemark.http.consumer.timeout.ms", default.consumer_timeout)?,
+        body_timeout: time("tidemark.http.body.timeout.ms")?,
+        idle_timeout: time("tidemark.http.idle.timeout.ms")?,
+        allowed_origins: list(settings, "tidemark.http.allowed.origins")?,
+        trusted_proxies: list(settings, "tidemark.http.trusted.proxies")?,
+        rest_dialect: parsed(settings, "tidemark.http.rest.dialect")?,
+        consumers_max: settings.value("tidemark.http.consumers.max")?,
+        consumer_timeout: time("tidemark.http.consumer.timeout.ms")?,
         ..default
     })
 }
 
-struct Settings<'a>(&'a BTreeMap<String, String>);
-
-impl Settings<'_> {
-    fn number<T>(&self, key: &'static str, default: T, range: std::ops::RangeInclusive<T>) -> Result<T, BadValue>
-    where
-        T: FromStr + PartialOrd + Display,
-    {
-        let Some(text) = self.0.get(key) else { return Ok(default) };
-        text.trim().parse().ok().filter(|number| range.contains(number)).ok_or_else(|| BadValue {
-            key,
-            cause: format!("{key}={text} is not a number from {} to {}", range.start(), range.end()),
-        })
+/// Returns `tidemark.http.login.required`, or `None` for `auto`.
+pub(super) fn login_required(settings: &Settings<'_>) -> Result<Option<bool>, ConfigError> {
+    const KEY: &str = "tidemark.http.login.required";
+    match settings.text(KEY).to_ascii_lowercase().as_str() {
+        "auto" => Ok(None),
+        value => value.parse().map(Some).map_err(|_| invalid(settings, KEY, "the value is not auto, true or false")),
     }
+}
 
-    /// Reads a duration of at most one day, which is enough for any request and cannot overflow a clock.
-    fn time(&self, key: &'static str, default: Duration) -> Result<Duration, BadValue> {
-        let default_ms = u64::try_from(default.as_millis()).unwrap_or(u64::MAX);
-        self.number(key, default_ms, 1..=86_400_000).map(Duration::from_millis)
-    }
+fn invalid(settings: &Settings<'_>, key: &str, cause: &str) -> ConfigError {
+    ConfigError::Value { key: key.to_owned(), why: format!("{key}={}: {cause}", settings.text(key)) }
+}
 
-    fn value<T: FromStr<Err = String>>(&self, key: &'static str, default: T) -> Result<T, BadValue> {
-        let Some(text) = self.0.get(key) else { return Ok(default) };
-        text.trim().parse().map_err(|cause| BadValue { key, cause: format!("{key}={text}: {cause}") })
-    }
+fn parsed<T: FromStr<Err = String>>(settings: &Settings<'_>, key: &str) -> Result<T, ConfigError> {
+    settings.text(key).parse().map_err(|cause: String| invalid(settings, key, &cause))
+}
 
-    fn list<T: FromStr<Err = String>>(&self, key: &'static str) -> Result<Vec<T>, BadValue> {
-        let text = self.0.get(key).map_or("", String::as_str);
-        let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
-        items
-            .map(str::parse)
-            .collect::<Result<_, _>>()
-            .map_err(|cause| BadValue { key, cause: format!("{key}={text}: {cause}") })
-    }
+fn list<T: FromStr<Err = String>>(settings: &Settings<'_>, key: &str) -> Result<Vec<T>, ConfigError> {
+    let items = settings.text(key).split(',').map(str::trim).filter(|item| !item.is_empty());
+    items.map(str::parse).collect::<Result<_, String>>().map_err(|cause| invalid(settings, key, &cause))
 }
 
 #[cfg(test)]
 mod tests {
-    use tidemark_server::config::OWN_KEYS;
+    use std::collections::BTreeMap;
+
+    use tidemark_server::metadata::topic_config::BROKER_SETTINGS;
 
     use super::*;
 
-    fn resolve(pairs: &[(&str, &str)]) -> Result<BridgeConfig, BadValue> {
-        let settings = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        config(&settings, 100 << 20)
+    fn resolve(pairs: &[(&str, &str)]) -> Result<BridgeConfig, ConfigError> {
+        let properties = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        config(&Settings::check(&properties)?, 100 << 20)
     }
 
     #[test]
-    fn the_table_of_settings_shows_the_defaults() {
-        let own = OWN_KEYS.iter().filter(|(key, _)| key.starts_with("tidemark.http.") && !key.ends_with("listener"));
-        let own: Vec<_> = own.copied().collect();
-        assert_eq!(own.len(), 10);
-        assert_eq!(resolve(&own).ok(), Some(BridgeConfig::default()));
-        assert_eq!(resolve(&[]).ok(), Some(BridgeConfig::default()));
+    fn every_declared_setting_is_read_and_has_the_default_of_the_bridge() {
+        let own = BROKER_SETTINGS.iter().filter(|own| own.name.starts_with("tidemark.http.") && own.flag.is_none());
+        // The broker computes the default of the connections.
+        let properties: BTreeMap<_, _> =
+            own.map(|own| (own.name.to_owned(), own.default.unwrap_or("1024").to_owned())).collect();
+        let settings = Settings::check(&properties).unwrap();
+        assert_eq!(config(&settings, 100 << 20), Ok(BridgeConfig::default()));
+        assert_eq!(login_required(&settings), Ok(None));
+        assert_eq!(properties.keys().find(|key| !settings.was_read(key)), None);
+        let computed = resolve(&[]).unwrap();
+        assert_eq!(computed, BridgeConfig { connections_max: computed.connections_max, ..BridgeConfig::default() });
     }
 
     #[test]

@@ -7,7 +7,7 @@ use tidemark_server::{
     api::Loggers,
     auth::Principal,
     node::{Node, RunError, StartError},
-    os::{clock::Clock, disk, random::Random},
+    os::{disk, random::Random},
 };
 use tokio::time::Instant;
 
@@ -15,12 +15,14 @@ use super::{
     banner::Banner,
     bound::{self, BoundPorts},
     connector::connector,
-    http, http_host,
+    http::{self, StartingPort},
+    http_host,
     mirror::{self, EmbeddedMirror},
-    settings::{self, key_value},
+    settings::{self, Settings, key_value},
     signals,
 };
 use crate::{
+    clock,
     failure::{EXIT_DISK, Failure},
     logging::{self, LogFormat},
     runtime::block_on,
@@ -82,6 +84,9 @@ pub(crate) struct Server {
     /// The prefix for the names of mirrored topics
     #[arg(long, value_name = "PREFIX")]
     pub mirror_prefix: Option<String>,
+    /// How topics are copied: exact keeps offsets, relay appends to any Kafka topic, auto chooses for each [default: auto]
+    #[arg(long, value_name = "MODE")]
+    pub mirror_mode: Option<String>,
     /// A client.properties with TLS and login settings for the mirror's target
     #[arg(long, value_name = "FILE")]
     pub mirror_to_config: Option<String>,
@@ -118,26 +123,29 @@ impl Server {
     async fn serve(self, loggers: Loggers) -> Result<(), Failure> {
         let begun = Instant::now();
         let settings = settings::gather(&self)?;
-        let mut config = settings.resolve()?;
+        let stopped = signals::watch()?;
+        let Some(mut config) = settings.resolve_patiently(&stopped).await? else { return Ok(()) };
         config.api.loggers = Arc::new(loggers);
-        let bridge = settings.bridge(config.net.request_bytes_max)?;
-        let login_required = settings.http_login_required()?;
-        for key in &config.unknown {
-            tracing::warn!(key, "ignoring an unknown setting");
-        }
+        let (bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
+        settings.report(&config);
         let mirroring = EmbeddedMirror::resolve(config.mirror.as_ref())?;
         let BoundPorts { kafka, http, raft } = bound::bind(&config)?;
         let (kafka, addresses): (Vec<_>, Vec<_>) = kafka.into_iter().unzip();
-        let stopped = signals::watch()?;
         let disk = disk::for_broker(&config.storage.dir).map_err(Failure::new)?;
-        let started = Node::start(disk, &config, kafka, raft, Clock::system(), Random::os());
+        let (registry, (http, http_address)) = (Node::new_registry(), http.unzip());
+        let http = http.map(|port| StartingPort::open(port, config.security.http.tls.clone(), registry.clone()));
+        let started = Node::start_with(disk, &config, (kafka, raft), clock::shared(), Random::os(), registry);
         let mut given_up = stopped.clone();
         let node = tokio::select! {
-            started = started => started.map_err(|error| not_started(&error))?,
+            started = started => started.map_err(|error| not_started(&error, &settings))?,
             // A broker that is waiting for its cluster can stop at once, because it has acknowledged nothing yet.
             _ = given_up.wait_for(|stop| *stop) => return Ok(()),
         };
-        let banner = Banner::new(&config, &addresses, http.as_ref().map(|(_, address)| *address), begun.elapsed());
+        let http = match http {
+            Some(starting) => starting.close().await,
+            None => None,
+        };
+        let banner = Banner::new(&config, &addresses, http_address, begun.elapsed());
         // The broker keeps running if stdout is closed.
         let mut out = std::io::stdout().lock();
         let printed = if self.json { writeln!(out, "{}", banner.object()) } else { write!(out, "{banner}") };
@@ -150,7 +158,7 @@ impl Server {
         }
         // Without HTTP the host is dropped, which closes the connections that other bridges open to this one.
         let host = http_host::host(&node, &config, login_required);
-        let http = http.map(|(listener, _)| (listener, host));
+        let http = http.map(|listener| (listener, host));
         let http = http::run(http, node.local_connector(), bridge, metrics_page, stopped);
         node.run(http).await.map_err(ended)
     }
@@ -165,8 +173,11 @@ pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .map_err(|cause| Failure::new(format!("cannot start threads: {cause}")))
 }
 
-fn not_started(error: &StartError) -> Failure {
-    Failure::new(format!("the broker did not start: {error}"))
+fn not_started(error: &StartError, settings: &Settings) -> Failure {
+    match error {
+        StartError::UnsafeSettings(errors) => settings.refused_all(errors),
+        _ => Failure::new(format!("the broker did not start: {error}")),
+    }
 }
 
 fn ended(error: RunError) -> Failure {

@@ -2,19 +2,27 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr},
+    sync::Arc,
     time::Duration,
 };
 
-use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, serve_in};
+use tidemark_bridge_http::{BridgeConfig, Host, MetricsPage, serve_in, serve_while_starting};
 use tidemark_client::{Client, ClientConfig};
 use tidemark_server::{
     auth::Principal,
+    metrics::Registry,
+    net::TlsAcceptor,
     node::{LOCAL_BOOTSTRAP, LocalConnector},
     os::network::Listener,
+    tasks::{self, TaskKind},
 };
-use tokio::sync::watch;
+use tokio::{
+    sync::{oneshot, watch},
+    task::JoinHandle,
+    time::timeout,
+};
 
-use super::connector::connector;
+use super::{connector::connector, http_host};
 
 /// The client id of the bridge, by which a quota can address it.
 pub(super) const CLIENT_ID: &str = "tidemark-http";
@@ -24,6 +32,36 @@ const UNKNOWN_TOPIC_WAIT: Duration = Duration::from_millis(50);
 
 /// The bootstrap address by which clients in this process reach the broker.
 pub(super) const BOOTSTRAP: &str = LOCAL_BOOTSTRAP;
+
+/// A request that arrives during a shorter start waits for the bridge.
+const START_WAIT: Duration = Duration::from_secs(1);
+
+/// Answers probes while the broker starts.
+pub(super) struct StartingPort {
+    started: oneshot::Sender<()>,
+    serving: JoinHandle<Listener>,
+}
+
+impl StartingPort {
+    /// Serves in a task of its own, because the start blocks its thread on the disk.
+    pub(super) fn open(listener: Listener, tls: Option<TlsAcceptor>, registry: Registry) -> Self {
+        let (started, mut has_started) = oneshot::channel();
+        let serving = tasks::spawn(TaskKind::Listener, async move {
+            if let (Err(_), Listener::Tcp(port)) = (timeout(START_WAIT, &mut has_started).await, &listener) {
+                let (tls, page) = (tls.map(http_host::tls), Arc::new(move || registry.render()));
+                serve_while_starting(port, tls, page, async { drop(has_started.await) }).await;
+            }
+            listener
+        });
+        Self { started, serving }
+    }
+
+    /// Returns the port for the bridge.
+    pub(super) async fn close(self) -> Option<Listener> {
+        drop(self.started);
+        self.serving.await.ok()
+    }
+}
 
 /// Serves HTTP until `stopped` turns true. Without a listener it only waits.
 pub(super) async fn run(

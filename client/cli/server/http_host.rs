@@ -4,12 +4,13 @@ use std::{io, net::IpAddr, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use tidemark_bridge_http::{
-    AcceptedConnection, ByteStream, Caller, Credential, Host, Identity, LoginFailure, Logins, Peers, Tls,
+    AcceptedConnection, ByteStream, Caller, ConnectionWithLogins, Credential, Host, Identity, LoginFailure, Logins,
+    Peers, Tls,
 };
 use tidemark_server::{
     auth::{Login, Principal},
     config::Config,
-    net::{Authenticator, ListenerSecurity, TlsAcceptor},
+    net::{ClientCertificate, HttpAdmission, Requirements, TlsAcceptor},
     node::{BridgeStream, LocalConnector, Node},
 };
 use tokio::{
@@ -22,70 +23,88 @@ use super::http::client_config;
 /// `login_required` is `tidemark.http.login.required`, or `None` for `auto`.
 pub(super) fn host(node: &Node, config: &Config, login_required: Option<bool>) -> Host {
     let has_acls = config.api.authorizer.is_some();
-    let mut listeners = config.security.listeners.iter().map(|listener| &listener.security);
-    // Without ACLs, anonymous HTTP would bypass listeners that all require a login.
-    let requires_login = login_required.unwrap_or_else(|| !has_acls && listeners.clone().all(identifies_clients));
-    let http = &config.security.http;
-    let has_users = listeners.any(|listener| !listener.mechanisms.is_empty())
-        || !http.logins.accounts.is_empty()
-        || http.logins.tokens.is_some();
+    let has_credentials = |way: &Requirements| {
+        way.needs_certificate || !way.mechanisms.is_empty() || !way.accounts.is_empty() || way.tokens.is_some()
+    };
     let logins = BrokerLogins {
         brokers: node.local_connector(),
-        authenticator: node.http_authenticator(),
+        admission: node.http_admission(),
+        certificate: None,
         has_acls,
-        requires_login,
-        checks_credentials: has_acls || requires_login || has_users || http.tls.is_some(),
+        login_required,
+        checks_credentials: has_acls
+            || login_required == Some(true)
+            || config.security.http.tls.is_some()
+            || config.security.http_ways_in.iter().any(has_credentials),
     };
     let peers = BrokerPeers {
         node_id: config.storage.node_id,
         brokers: node.local_connector(),
         incoming: Mutex::new(node.bridge_streams()),
     };
-    Host { tls: node.http_tls().map(tls), logins: Some(Arc::new(logins)), peers: Some(Arc::new(peers)) }
+    let tls = node.http_tls().map(|acceptor| Arc::new(BrokerTls { acceptor, logins: Some(logins.clone()) }) as _);
+    Host { tls, logins: Some(Arc::new(logins)), peers: Some(Arc::new(peers)) }
 }
 
-fn identifies_clients(listener: &ListenerSecurity) -> bool {
-    !listener.mechanisms.is_empty()
-        || listener.tls.as_ref().is_some_and(|tls| tls.context.requires_client_certificate())
-}
-
+/// Returns TLS for a port on which no broker checks the certificates.
 pub(super) fn tls(acceptor: TlsAcceptor) -> Arc<dyn Tls> {
-    Arc::new(BrokerTls(acceptor))
+    Arc::new(BrokerTls { acceptor, logins: None })
 }
 
 fn identity(login: &Login) -> Identity {
     Identity { principal: login.principal.as_str().into(), expires_ms: login.expires_ms }
 }
 
-struct BrokerTls(TlsAcceptor);
+struct BrokerTls {
+    acceptor: TlsAcceptor,
+    logins: Option<BrokerLogins>,
+}
 
 impl Tls for BrokerTls {
     fn accept(&self, stream: TcpStream, address: IpAddr) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
+        Box::pin(async move { Ok(self.accept_with_logins(stream, address).await?.0) })
+    }
+
+    fn accept_with_logins(
+        &self,
+        stream: TcpStream,
+        address: IpAddr,
+    ) -> BoxFuture<'_, io::Result<ConnectionWithLogins>> {
         Box::pin(async move {
-            let (stream, login) = self.0.accept(stream).await?;
-            Ok(AcceptedConnection { stream: Box::new(stream), address, identity: login.as_ref().map(identity) })
+            let (stream, login) = self.acceptor.accept(stream).await?;
+            let logins = self.logins.as_ref().and_then(|logins| {
+                let certificate = Some(logins.admission.certificate(&stream, address)?);
+                Some(Arc::new(BrokerLogins { certificate, ..logins.clone() }) as _)
+            });
+            // With a broker, the listeners decide whom the certificate identifies.
+            let identity = login.as_ref().filter(|_| self.logins.is_none()).map(identity);
+            Ok((AcceptedConnection { stream: Box::new(stream), address, identity }, logins))
         })
     }
 }
 
+#[derive(Clone)]
 struct BrokerLogins {
     brokers: LocalConnector,
-    authenticator: Arc<Authenticator>,
+    admission: Arc<HttpAdmission>,
+    /// The certificate of the connection for which these logins were made.
+    certificate: Option<ClientCertificate>,
     has_acls: bool,
-    requires_login: bool,
+    login_required: Option<bool>,
     checks_credentials: bool,
 }
 
 impl BrokerLogins {
     async fn verify(&self, credential: Credential, address: IpAddr) -> Option<Login> {
+        let none = ClientCertificate::default();
+        let certificate = self.certificate.as_ref().unwrap_or(&none);
         match credential {
-            Credential::None => {
-                (!self.requires_login).then(|| Login { principal: Principal::anonymous(), expires_ms: None })
-            }
+            Credential::None => self.admission.without_login(certificate, address, self.login_required),
             Credential::Password { user, password } => {
-                self.authenticator.password(&user, &password, address).await.ok()
+                self.admission.password((&user, &password), certificate, address).await.ok()
             }
-            Credential::Token(token) => self.authenticator.bearer(&token, address).await.ok(),
+            Credential::Token(token) => self.admission.bearer(&token, certificate, address).await.ok(),
+            // Another broker has admitted this caller.
             Credential::Connection(Identity { principal, expires_ms }) => {
                 Some(Login { principal: Principal::parse(&principal)?, expires_ms })
             }

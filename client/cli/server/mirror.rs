@@ -25,6 +25,7 @@ const CLIENT_ID: &str = "tidemark-mirror";
 pub(super) struct EmbeddedMirror {
     target: ClientConfig,
     config: MirrorConfig,
+    mode: Mode,
 }
 
 /// Appends the mirror's metrics, if there is a mirror, to the broker's page.
@@ -41,7 +42,7 @@ pub(super) fn metrics_page(
 impl EmbeddedMirror {
     /// Checks the settings. Returns `None` if they name no target.
     pub fn resolve(settings: Option<&MirrorSettings>) -> Result<Option<Self>, Failure> {
-        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth }) = settings else { return Ok(None) };
+        let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode }) = settings else { return Ok(None) };
         let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
         let file = ClientFile::read(to_config).map_err(|cause| format!("{to_config}: {cause}"));
         let mut target = file.map_err(invalid("to.config"))?.config();
@@ -54,7 +55,13 @@ impl EmbeddedMirror {
         if !bandwidth.is_empty() {
             config.bandwidth.set(Some(bytes_per_second(bandwidth).map_err(invalid("bandwidth"))?));
         }
-        Ok(Some(Self { target, config }))
+        let mode = match mode.to_ascii_lowercase().as_str() {
+            "auto" => Mode::Auto,
+            "exact" => Mode::Exact,
+            "relay" => Mode::Relay,
+            _ => return Err(invalid("mode")(format!("`{mode}` is not auto, exact or relay"))),
+        };
+        Ok(Some(Self { target, config, mode }))
     }
 
     /// Starts the mirror, which runs until `stopped` turns true. Its failure does not stop the broker.
@@ -62,10 +69,9 @@ impl EmbeddedMirror {
         let mut source = ClientConfig::new([BOOTSTRAP]);
         CLIENT_ID.clone_into(&mut source.client_id);
         source.connector = brokers;
-        let Self { target, config } = self;
+        let Self { target, config, mode } = self;
         let shutdown = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
-        let mirroring =
-            tasks::spawn(TaskKind::Mirror, run_with_mode(source, target, config, Mode::Auto, None, shutdown));
+        let mirroring = tasks::spawn(TaskKind::Mirror, run_with_mode(source, target, config, mode, None, shutdown));
         tasks::spawn(TaskKind::Signals, async move {
             match mirroring.await {
                 Ok(Ok(())) => {}

@@ -6,14 +6,25 @@ use std::{
     collections::BTreeMap,
     fmt::Display,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use tidemark_bridge_http::BridgeConfig;
-use tidemark_properties::Property;
-use tidemark_server::config::{Config, ConfigError, OWN_KEYS, SecurityConfig};
+use tidemark_properties::{Property, is_name};
+use tidemark_server::{
+    config::{Config, ConfigError, SecurityConfig, Settings as CheckedSettings, Unapplied, fill_placeholders},
+    metadata::topic_config::broker_setting,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use super::{bridge, command::Server};
 use crate::failure::Failure;
+
+const RESOLVE_WITHIN: Duration = Duration::from_secs(60);
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The merged settings and their origins, which errors name.
 #[derive(Debug, Default)]
@@ -44,47 +55,99 @@ impl Settings {
         self.values.get(key).map(|value| value.trim())
     }
 
-    /// Builds the broker's configuration.
-    pub(super) fn resolve(&self) -> Result<Config, Failure> {
-        Config::resolve(&self.values).map_err(|error: ConfigError| self.refused(error.key(), &error))
-    }
-
-    /// Builds the HTTP bridge's configuration. `request_bytes_max` is the broker's request size limit.
-    pub(super) fn bridge(&self, request_bytes_max: usize) -> Result<BridgeConfig, Failure> {
-        bridge::config(&self.values, request_bytes_max).map_err(|error| self.refused(error.key, &error))
-    }
-
-    /// Returns `tidemark.http.login.required`, or `None` for `auto`.
-    pub(super) fn http_login_required(&self) -> Result<Option<bool>, Failure> {
-        const KEY: &str = "tidemark.http.login.required";
-        let value = self.get(KEY).map(str::to_ascii_lowercase).filter(|value| value != "auto");
-        value
-            .map(|value| {
-                value.parse().map_err(|_| self.refused(KEY, &format!("{KEY}={value} is not auto, true or false")))
-            })
-            .transpose()
-    }
-
-    /// Returns the TLS settings of `tidemark bridge`, and warns about the settings that it ignores.
-    pub(super) fn standalone_bridge_security(&self) -> Result<SecurityConfig, Failure> {
-        for key in self.values.keys() {
-            let is_http = key.starts_with("tidemark.http.") && OWN_KEYS.iter().any(|(known, _)| known == key);
-            let is_tls = key.trim_start_matches("listener.name.http.").starts_with("ssl.");
-            if !(is_http || is_tls || key == "tidemark.allow.plaintext") {
-                tracing::warn!(
-                    key,
-                    "the bridge ignores this setting; settings for the cluster belong in --client-config"
-                );
+    /// Builds the broker's configuration, or returns `None` if the broker is stopped first. The name of a new container
+    /// or machine may resolve only some time after its start.
+    pub(super) async fn resolve_patiently(&self, stopped: &watch::Receiver<bool>) -> Result<Option<Config>, Failure> {
+        let (mut stopped, began, mut has_warned) = (stopped.clone(), Instant::now(), false);
+        loop {
+            match Config::resolve(&self.values) {
+                Err(error @ ConfigError::Unresolved { .. }) if began.elapsed() < RESOLVE_WITHIN => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!("{error}; trying again for {} s", RESOLVE_WITHIN.as_secs());
+                    }
+                }
+                result => return result.map(Some).map_err(|error| self.refused(error.key(), &error)),
+            }
+            if timeout(RESOLVE_INTERVAL, stopped.wait_for(|stopped| *stopped)).await.is_ok() {
+                return Ok(None);
             }
         }
-        SecurityConfig::for_bridge(&self.values).map_err(|error| self.refused(error.key(), &error))
+    }
+
+    /// Warns about the settings that have no effect and are not unsafe to ignore.
+    pub(super) fn report(&self, config: &Config) {
+        config.unknown.iter().for_each(|key| self.warn(key, "ignoring an unknown setting"));
+        let Unapplied { harmless, unused, .. } = &config.unapplied;
+        if !unused.is_empty() {
+            tracing::warn!(keys = unused.join(","), "these settings have no effect together with the others");
+        }
+        if !harmless.is_empty() {
+            tracing::info!(keys = harmless.join(","), "Tidemark does not need these settings, and ignores them");
+        }
+    }
+
+    /// A key that does not look like one may be a line of a pasted secret, so only its place is logged.
+    fn warn(&self, key: &str, message: &str) {
+        match self.places.get(key) {
+            Some(place) if !is_name(key) => {
+                tracing::warn!(place, "the line holds no setting; end each line of a long value with a backslash");
+            }
+            _ => tracing::warn!(key, "{message}"),
+        }
+    }
+
+    /// Returns the HTTP bridge's configuration and `tidemark.http.login.required`. `request_bytes_max` is the broker's
+    /// request size limit.
+    pub(super) fn bridge(&self, request_bytes_max: usize) -> Result<(BridgeConfig, Option<bool>), Failure> {
+        let (values, _) = fill_placeholders(&self.values);
+        let read = CheckedSettings::check(&values).and_then(|settings| {
+            Ok((bridge::config(&settings, request_bytes_max)?, bridge::login_required(&settings)?))
+        });
+        read.map_err(|error| self.refused(error.key(), &error))
+    }
+
+    /// Fills in the placeholders for `tidemark bridge`, which has no data directory that could excuse a literal one.
+    pub(super) fn filled(mut self) -> Result<Self, Failure> {
+        let (values, errors) = fill_placeholders(&self.values);
+        self.values = values;
+        if errors.is_empty() { Ok(self) } else { Err(self.refused_all(&errors)) }
+    }
+
+    /// Returns the TLS settings of `tidemark bridge`, and warns about the settings that it ignores. It refuses those
+    /// that an operator would trust to protect the port.
+    pub(super) fn standalone_bridge_security(&self) -> Result<SecurityConfig, Failure> {
+        let refused = |error: ConfigError| self.refused(error.key(), &error);
+        let settings = CheckedSettings::check(&self.values).map_err(refused)?;
+        let security = SecurityConfig::of_bridge(&settings).map_err(refused)?;
+        for (key, value) in self.values.iter().filter(|(key, _)| !settings.was_read(key)) {
+            let name = broker_setting(key).map_or("", |setting| setting.name);
+            let guards = name == "authorizer.class.name" || (name == "ssl.client.auth" && value.trim() == "required");
+            if guards && !value.trim().is_empty() {
+                let why =
+                    format!("{key} would not protect this bridge, which has no ACLs and needs a keystore for TLS");
+                return Err(self.refused(key, &why).next("remove the setting; the cluster applies its own ACLs"));
+            }
+            if !["tidemark.http.", "tidemark.allow.plaintext"].iter().any(|own| name.starts_with(own))
+                && !key.starts_with("config.providers")
+            {
+                self.warn(key, "the bridge ignores this setting; settings for the cluster belong in --client-config");
+            }
+        }
+        Ok(security)
+    }
+
+    /// Returns one failure for several settings, with a line for each.
+    pub(super) fn refused_all(&self, errors: &[ConfigError]) -> Failure {
+        let placed = |error: &ConfigError| self.placed(error.key(), error);
+        Failure::new(errors.iter().map(placed).collect::<Vec<_>>().join("\n  "))
     }
 
     fn refused(&self, key: &str, error: &dyn Display) -> Failure {
-        match self.places.get(key) {
-            Some(place) => Failure::new(format!("{place}: {error}")),
-            None => Failure::new(error),
-        }
+        Failure::new(self.placed(key, error))
+    }
+
+    fn placed(&self, key: &str, error: &dyn Display) -> String {
+        self.places.get(key).map_or_else(|| error.to_string(), |place| format!("{place}: {error}"))
     }
 }
 
@@ -108,6 +171,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
     flag("tidemark.mirror.topics", server.mirror_topics.clone());
     flag("tidemark.mirror.prefix", server.mirror_prefix.clone());
     flag("tidemark.mirror.to.config", server.mirror_to_config.clone());
+    flag("tidemark.mirror.mode", server.mirror_mode.clone());
     flag("tidemark.mirror.bandwidth", server.mirror_bandwidth.clone());
     flag("tidemark.allow.plaintext", server.allow_plaintext.then(|| "true".to_owned()));
     Ok(settings)
@@ -168,6 +232,15 @@ mod tests {
         assert_eq!((found("node.id"), found("num.partitions")), (Some("4"), Some("3")));
         assert_eq!((found("log.dirs"), found("broker.rack")), (Some("/file"), Some("r")));
         assert_eq!(found("tidemark.http.listener"), Some("none"));
+    }
+
+    #[test]
+    fn each_declared_flag_sets_its_key() {
+        for setting in &tidemark_server::metadata::topic_config::BROKER_SETTINGS {
+            let Some(flag) = setting.flag else { continue };
+            let words = flag.split_once(' ').map_or(vec![flag], |(flag, _)| vec![flag, "1"]);
+            assert_eq!(gathered(&words).into_keys().collect::<Vec<_>>(), [setting.name]);
+        }
     }
 
     #[test]

@@ -1,4 +1,5 @@
 //! Handles SIGTERM and Ctrl-C. The first signal starts a clean shutdown, and the second exits immediately.
+//! SIGHUP is ignored.
 
 use tidemark_server::tasks::{self, TaskKind};
 use tokio::{
@@ -21,6 +22,8 @@ pub(crate) fn watch() -> Result<watch::Receiver<bool>, Failure> {
     // By default SIGXFSZ kills the process. With a handler, a write beyond `ulimit -f` fails and is reported like any
     // other.
     drop(signal(SignalKind::from_raw(FILE_TOO_LARGE)).map_err(failed)?);
+    // A closed terminal or a log rotation sends SIGHUP, which would kill the process too.
+    drop(signal(SignalKind::hangup()).map_err(failed)?);
     let (stop, stopped) = watch::channel(false);
     tasks::spawn(TaskKind::Signals, async move {
         let name = next(&mut terminate, &mut interrupt).await;

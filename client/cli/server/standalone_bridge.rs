@@ -14,7 +14,7 @@ use tidemark_client::ClientConfig;
 use tidemark_server::{
     metrics::Registry,
     node::CertificateWatch,
-    os::{clock::Clock, network::Listener},
+    os::{descriptors, network::Listener},
     tasks::{self, TaskKind},
 };
 
@@ -87,15 +87,17 @@ impl StandaloneBridge {
     }
 
     async fn serve(self) -> Result<(), Failure> {
-        let settings = Settings::read(self.config.as_deref(), &self.set)?;
-        let (bridge, security) = (settings.bridge(REQUEST_BYTES_MAX)?, settings.standalone_bridge_security()?);
+        let settings = Settings::read(self.config.as_deref(), &self.set)?.filled()?;
+        descriptors::raise_limit();
+        let (bridge, login_required) = settings.bridge(REQUEST_BYTES_MAX)?;
+        let security = settings.standalone_bridge_security()?;
         let (address, has_tls) = self.address(&settings, security.http.tls.is_some())?;
         let mut client = self.cluster.config();
         if client.client_id == ClientFile::default().config().client_id {
             CLIENT_ID.clone_into(&mut client.client_id);
         }
         let tls = security.http.tls.clone().filter(|_| has_tls).map(http_host::tls);
-        let host = Host { tls, logins: logins(&client, settings.http_login_required()?)?, peers: None };
+        let host = Host { tls, logins: logins(&client, login_required)?, peers: None };
         if has_tls {
             tracing::info!(
                 "the bridge cannot pass client certificates on to the cluster, so they grant no permissions"
@@ -105,9 +107,9 @@ impl StandaloneBridge {
             return Err(Failure::new(format!("{address} is not a TCP address")));
         };
         let client = connect::reach(client, || None).await?;
-        let registry = Registry::new();
+        let (registry, clock) = (Registry::new(), crate::clock::from_build_date());
         for watch in CertificateWatch::all(&security, &registry) {
-            tasks::spawn(TaskKind::KeyReload, watch.start(Clock::system()));
+            tasks::spawn(TaskKind::KeyReload, watch.start(clock.clone()));
         }
         let mut stopped = signals::watch()?;
         let banner = if self.json {

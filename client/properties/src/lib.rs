@@ -1,12 +1,13 @@
 //! Reads files such as `server.properties`, `client.properties` and `mm2.properties` by the rules of
 //! `java.util.Properties`, as Kafka does.
 //!
-//! `text` decodes the bytes, `lines` joins continuation lines, and `escapes` resolves backslashes. Callers interpret
-//! the keys.
+//! `text` decodes the bytes, `lines` joins continuation lines, and `escapes` resolves backslashes. `placeholders` fills in
+//! values from the environment and from other files. Callers interpret the keys.
 
 mod escapes;
 pub mod jaas;
 mod lines;
+pub mod placeholders;
 mod text;
 
 use escapes::Characters;
@@ -56,6 +57,17 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
     LogicalLines::new(&text)
         .map(|(line, text)| property(line, &text).map_err(|cause| ParseError { line, cause }))
         .collect()
+}
+
+/// Returns whether a key has the form of a setting's name, so that a message may repeat it. Any other key may be a line
+/// of a secret that was pasted into the file.
+pub fn is_name(key: &str) -> bool {
+    let is_word = |word: &str| {
+        (1..=32).contains(&word.len()) && word.chars().all(|next| next.is_ascii_alphanumeric() || "_-".contains(next))
+    };
+    let is_one_case = |case: fn(char) -> bool| key.chars().all(|next| case(next) || next == '_');
+    key.split('.').all(is_word)
+        && (key.contains('.') || is_one_case(char::is_lowercase) || is_one_case(char::is_uppercase))
 }
 
 /// The key ends at the first `=`, `:` or blank without a backslash before it.

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use kafka_protocol::error::ResponseError;
+
+use super::{context::RequestContext, resource::ResourceError};
 use crate::controller::Controller;
 
 /// The longest wait. A Raft group that has no leader by then has lost brokers.
@@ -25,4 +28,10 @@ pub(super) async fn await_leaders(controller: &Controller, topics: &[&str], time
     let within = Duration::from_millis((timeout_ms / 2).clamp(0, WAIT_MS_MAX).unsigned_abs().into());
     // After a timeout, clients find the leader by retrying.
     let _ = tokio::time::timeout(within, all_have_leaders).await;
+}
+
+/// Fails if this broker could not create its partitions of a topic, which then exists but does not work.
+pub(super) fn check_created(context: &RequestContext, topic: &str) -> Result<(), ResourceError> {
+    let missing = context.broker.partitions.describe_missing(Some(topic));
+    missing.map_or(Ok(()), |message| Err(ResourceError::new(ResponseError::KafkaStorageError, message)))
 }

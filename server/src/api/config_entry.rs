@@ -1,13 +1,17 @@
 //! Builds the settings that DescribeConfigs and CreateTopics return, each with its value, source and synonyms.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use crate::{
     controller::{Controller, owner_keys},
     metadata::{
         ConfigOwner, Image,
         topic_config::{
-            BROKER_KEYS, BrokerDefaults, BrokerKey, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource, broker_doc,
+            BROKER_SETTINGS, BrokerDefaults, BrokerSetting, ConfigKind, TOPIC_KEYS, TopicKey, ValueSource,
+            broker_setting,
         },
     },
 };
@@ -49,9 +53,9 @@ impl<'a> BrokerSources<'a> {
     }
 
     fn synonyms(&self, key: &str) -> Vec<Synonym> {
-        let known = BROKER_KEYS.iter().find(|(name, ..)| *name == key);
+        let known = broker_setting(key).filter(|known| known.name == key);
         let in_force = self.fixed.in_force.get(key).map(String::as_str);
-        let default = in_force.or_else(|| known.and_then(|(_, _, default, _)| *default));
+        let default = in_force.or_else(|| known?.default);
         let found = [
             (self.own.and_then(|own| own.get(key)).map(String::as_str), ValueSource::Broker),
             (self.all.and_then(|all| all.get(key)).map(String::as_str), ValueSource::BrokerDefault),
@@ -132,80 +136,44 @@ fn entry(
     }
 }
 
-/// All settings of this broker, both Kafka's and Tidemark's own.
+/// All settings of this broker, both Kafka's and Tidemark's own, and every other key that has a value.
 pub(super) fn broker_entries(controller: &Controller) -> Vec<ConfigEntry<'static>> {
     let image = controller.image();
     let sources = BrokerSources::of(controller, &image, controller.node_id());
-    let of_kafka = BROKER_KEYS.iter().map(|key| broker_entry(key, sources.synonyms(key.0)));
-    let known = |name: &str| BROKER_KEYS.iter().any(|(known, ..)| *known == name);
-    let own = sources.fixed.in_force.keys().filter(|name| !known(name));
-    of_kafka.chain(own.map(|name| own_entry(name, sources.synonyms(name)))).collect()
+    let listed = BROKER_SETTINGS.iter().filter(|setting| setting.is_listed).map(|setting| setting.name);
+    // An unknown key in the file may be a line of a secret.
+    let in_file = sources.fixed.fixed.keys().filter(|key| broker_setting(key).is_some());
+    let set = [sources.own, sources.all].into_iter().flatten().flat_map(BTreeMap::keys).chain(in_file);
+    let keys: BTreeSet<&str> = listed.chain(set.map(String::as_str)).collect();
+    keys.into_iter().map(|key| broker_entry(key, sources.synonyms(key))).collect()
 }
 
-/// Builds a setting of Tidemark's own, whose type is inferred from its value.
-fn own_entry(name: &str, synonyms: Vec<Synonym>) -> ConfigEntry<'static> {
-    let first = synonyms.first();
-    let value = first.and_then(|first| first.value.clone());
-    let kind = match value.as_deref() {
-        Some("true" | "false") => ConfigKind::Boolean,
-        Some(value) if value.parse::<i64>().is_ok() => ConfigKind::Long,
-        _ => ConfigKind::String,
-    };
-    ConfigEntry {
-        name: name.to_owned().into(),
-        value,
-        source: first.map_or(ValueSource::Default, |first| first.source),
-        read_only: true,
-        sensitive: false,
-        kind: Some(kind),
-        doc: broker_doc(name).map(Cow::from),
-        synonyms,
-    }
-}
-
-fn broker_entry(key: &'static BrokerKey, mut synonyms: Vec<Synonym>) -> ConfigEntry<'static> {
-    let (name, kind, _, changeable) = *key;
-    let sensitive = kind == ConfigKind::Password;
+fn broker_entry(key: &str, mut synonyms: Vec<Synonym>) -> ConfigEntry<'static> {
+    let setting = broker_setting(key);
+    // Kafka treats unknown settings as secrets. A key may also have been pasted where a file name belongs.
+    let has_key = |synonym: &Synonym| synonym.value.as_ref().is_some_and(|value| value.contains("PRIVATE KEY"));
+    let sensitive = setting.is_none_or(|setting| setting.kind == ConfigKind::Password) || synonyms.iter().any(has_key);
     if sensitive {
         synonyms.iter_mut().for_each(|synonym| synonym.value = None);
     }
     let first = synonyms.first();
     ConfigEntry {
-        name: name.into(),
+        name: key.to_owned().into(),
         value: first.and_then(|first| first.value.clone()),
         source: first.map_or(ValueSource::Default, |first| first.source),
-        read_only: !changeable,
+        read_only: setting.is_some_and(|setting| !setting.is_dynamic),
         sensitive,
-        kind: Some(kind),
-        doc: broker_doc(name).map(Cow::from),
+        kind: setting.map(|setting| setting.kind),
+        doc: setting.map(BrokerSetting::description).map(Cow::from),
         synonyms,
     }
 }
 
 /// The cluster-wide dynamic settings that have a value.
 pub(super) fn broker_default_entries(image: &Image) -> Vec<ConfigEntry<'_>> {
-    let known = |name: &str| BROKER_KEYS.iter().find(|(known, ..)| *known == name);
-    let entry = |(name, value): (&'_ String, &String)| {
-        let kind = known(name).map(|(_, kind, ..)| *kind);
-        // Kafka treats unknown settings as secrets.
-        let sensitive = kind.is_none_or(|kind| kind == ConfigKind::Password);
-        let value = Some(value.clone()).filter(|_| !sensitive);
-        let source = ValueSource::BrokerDefault;
-        (kind, sensitive, value.clone(), vec![Synonym { name: name.clone(), value, source }])
+    let entry = |(name, value): (&String, &String)| {
+        let synonym = Synonym { name: name.clone(), value: Some(value.clone()), source: ValueSource::BrokerDefault };
+        broker_entry(name, vec![synonym])
     };
-    let set = image.broker_configs(-1).into_iter().flatten();
-    set.map(|(name, value)| {
-        let (kind, sensitive, shown, synonyms) = entry((name, value));
-        ConfigEntry {
-            name: name.into(),
-            value: shown,
-            source: ValueSource::BrokerDefault,
-            read_only: false,
-            sensitive,
-            synonyms,
-            kind,
-            doc: broker_doc(name).map(Cow::from),
-        }
-    })
-    .collect()
+    image.broker_configs(-1).into_iter().flatten().map(entry).collect()
 }

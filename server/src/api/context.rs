@@ -48,7 +48,7 @@ pub struct BrokerServices {
 impl BrokerServices {
     /// Returns what an operator of this broker should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
-        self.config.problems.clone()
+        [self.config.problems.clone(), self.controller.setting_problems(), self.partitions.problems()].concat()
     }
 
     /// The current value of the dynamic setting `transaction.partition.verification.enable`.

@@ -403,7 +403,7 @@ impl Dispatcher {
         let context = RequestContext::new(&self.broker, connection.clone(), version, client_id);
         let undecodable = |error| Refusal::Undecodable { api: api.name, version, error };
         let is_own = api.key == ApiKey::IncrementalAlterConfigs as i16
-            && incremental_alter_configs::is_about_loggers(body.clone(), version);
+            && incremental_alter_configs::is_local(&context, body.clone());
         let (action, throttle_ms) = throttle::metered(&context, api.key, frame.len(), || {
             match api.forwarded.zip(self.broker.forward.clone()).filter(|_| !is_own) {
                 None => api.handle(&context, body).map_err(undecodable),

@@ -55,6 +55,12 @@ pub fn changed(principal: &Principal, address: IpAddr, event: &'static str, subj
     tracing::info!(target: TARGET, principal, %address, subject = truncate(&subject), suppressed, "{event}");
 }
 
+/// Logs that a broker was admitted to the cluster. `address` is the one that it gives to other brokers.
+pub fn broker_joined(broker_id: i32, address: &str, credential: &'static str) {
+    let Some(suppressed) = admit(&CHANGES, "brokers") else { return };
+    tracing::info!(target: TARGET, broker_id, address = truncate(address), credential, suppressed, "broker joined");
+}
+
 fn truncate(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }

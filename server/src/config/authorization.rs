@@ -8,9 +8,6 @@ const SUPER_USERS: &str = "super.users";
 const ALLOW_IF_NO_ACL: &str = "allow.everyone.if.no.acl.found";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// The authorizer's own keys, which Kafka does not list among the broker's settings.
-pub(super) const AUTHORIZER_KEYS: &[&str] = &[SUPER_USERS, ALLOW_IF_NO_ACL];
-
 /// Returns `None` if ACLs are off.
 pub(super) fn authorizer(settings: &Settings<'_>) -> Result<Option<Authorizer>, ConfigError> {
     match settings.first(&[CLASS]).unwrap_or_default().trim() {
@@ -29,16 +26,15 @@ pub(super) fn authorizer(settings: &Settings<'_>) -> Result<Option<Authorizer>, 
         let allowed = "principals separated by semicolons, such as User:alice;User:CN=admin";
         return Err(ConfigError::not_allowed(SUPER_USERS, list, allowed));
     }
-    let allow_if_no_acl = settings.kafka_value(ALLOW_IF_NO_ACL, None, false)?;
+    let allow_if_no_acl = settings.value(ALLOW_IF_NO_ACL)?;
     Ok(Some(Authorizer { super_users: users.map(str::to_owned).collect(), allow_if_no_acl }))
 }
 
 pub(super) fn quotas(settings: &Settings<'_>) -> Result<QuotaConfig, ConfigError> {
-    let (default, read) = (QuotaConfig::default(), |key, default| settings.kafka_value(key, None, default));
     Ok(QuotaConfig {
-        windows: read("quota.window.num", default.windows)?,
-        window_seconds: read("quota.window.size.seconds", default.window_seconds)?,
-        mutation_windows: read("controller.quota.window.num", default.mutation_windows)?,
-        mutation_window_seconds: read("controller.quota.window.size.seconds", default.mutation_window_seconds)?,
+        windows: settings.value("quota.window.num")?,
+        window_seconds: settings.value("quota.window.size.seconds")?,
+        mutation_windows: settings.value("controller.quota.window.num")?,
+        mutation_window_seconds: settings.value("controller.quota.window.size.seconds")?,
     })
 }

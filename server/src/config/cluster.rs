@@ -34,6 +34,8 @@ pub struct ClusterConfig {
     pub voters: Vec<Voter>,
     /// Mutual TLS between brokers, if it is enabled.
     pub tls: Option<PeerTls>,
+    /// `broker.heartbeat.interval.ms`.
+    pub heartbeat_interval_ms: i64,
 }
 
 impl ClusterConfig {
@@ -72,7 +74,8 @@ impl ClusterConfig {
             Some(text) => Some(plain_host_port(RAFT_ADVERTISED, text)?),
             None => own.map(|voter| (voter.host.clone(), voter.port)),
         };
-        Ok(Some(Self { raft_listener, raft_advertised, voters, tls }))
+        let heartbeat_interval_ms = settings.value("broker.heartbeat.interval.ms")?;
+        Ok(Some(Self { raft_listener, raft_advertised, voters, tls, heartbeat_interval_ms }))
     }
 }
 

@@ -3,62 +3,13 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
-    authorization,
-    cluster::ClusterConfig,
-    connections,
-    error::ConfigError,
-    groups,
-    mirror::MirrorSettings,
-    security::SecurityConfig,
-    settings::{DATA_DIR, Settings},
-    transactions,
+    authorization, cluster::ClusterConfig, connections, error::ConfigError, groups, mirror::MirrorSettings,
+    placeholders::fill_placeholders, security::SecurityConfig, settings::Settings, transactions, unapplied::Unapplied,
 };
 use crate::{
-    api::ApiConfig,
-    controller::{ControllerConfig, SESSION_TIMEOUT_MS, SNAPSHOT_BYTES},
-    group::GroupConfig,
-    net::NetConfig,
-    partition::PartitionsConfig,
-    quota::QuotaUsage,
-    raft::StorageConfig,
-    txn::TxnConfig,
+    api::ApiConfig, controller::ControllerConfig, group::GroupConfig, net::NetConfig, partition::PartitionsConfig,
+    quota::QuotaUsage, raft::StorageConfig, txn::TxnConfig,
 };
-
-/// Stands for a default that `in_force` derives from the machine or from other settings.
-const COMPUTED: &str = "";
-
-/// Tidemark's own settings with their defaults. A default that depends on other values is `COMPUTED`.
-pub const OWN_KEYS: &[(&str, &str)] = &[
-    ("tidemark.http.listener", "127.0.0.1:8080"),
-    // client/cli/server/bridge.rs reads the other HTTP settings.
-    ("tidemark.http.connections.max", "1024"),
-    ("tidemark.http.body.bytes.max", "1048576"),
-    ("tidemark.http.body.timeout.ms", "30000"),
-    ("tidemark.http.idle.timeout.ms", "75000"),
-    ("tidemark.http.allowed.origins", ""),
-    ("tidemark.http.trusted.proxies", ""),
-    ("tidemark.http.login.required", "auto"),
-    ("tidemark.http.rest.dialect", "strimzi"),
-    ("tidemark.http.consumers.max", "1000"),
-    ("tidemark.http.consumer.timeout.ms", "300000"),
-    ("tidemark.partitions.max", "10000"),
-    ("tidemark.replicas.per.broker.max", "4000"),
-    ("tidemark.disk.reserve.bytes", "67108864"),
-    ("tidemark.checkpoint.bytes", "67108864"),
-    ("tidemark.scrub.interval.ms", "302400000"),
-    ("tidemark.request.memory.bytes", COMPUTED),
-    ("tidemark.connections.per.ip.per.second", "100"),
-    ("tidemark.allow.plaintext", "false"),
-    ("tidemark.login.timeout.ms", "10000"),
-    ("tidemark.raft.tls", COMPUTED),
-    ("tidemark.raft.listener", COMPUTED),
-    ("tidemark.raft.advertised", COMPUTED),
-    ("tidemark.mirror.to", ""),
-    ("tidemark.mirror.topics", ".*"),
-    ("tidemark.mirror.prefix", ""),
-    ("tidemark.mirror.to.config", ""),
-    ("tidemark.mirror.bandwidth", ""),
-];
 
 /// The complete configuration of a broker.
 #[derive(Debug, Clone)]
@@ -89,6 +40,8 @@ pub struct Config {
     pub mirror: Option<MirrorSettings>,
     /// The keys that neither Kafka nor Tidemark defines.
     pub unknown: Vec<String>,
+    /// The settings that have no effect, for a reason that is harmless or unsafe.
+    pub unapplied: Unapplied,
 }
 
 impl Config {
@@ -97,20 +50,37 @@ impl Config {
     /// # Errors
     /// The first invalid value.
     pub fn resolve(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let settings = Settings::check(properties)?;
-        let node_id: i32 = settings.kafka_value("node.id", Some("broker.id"), 1)?;
-        let net = connections::config(&settings)?;
+        let (properties, unfilled) = fill_placeholders(properties);
+        // A placeholder is a better explanation than what its text causes.
+        let explained =
+            |error: ConfigError| unfilled.iter().find(|own| own.key() == error.key()).cloned().unwrap_or(error);
+        let mut settings = Settings::check(&properties).map_err(explained)?;
+        settings.unfilled = unfilled.iter().map(|error| error.key().to_owned()).collect();
+        let mut config = Self::read(&settings).map_err(explained)?;
+        (config.unknown, config.unapplied) = Unapplied::find(&settings, &config, &unfilled);
+        config.api.problems = config.unapplied.problems(&config);
+        Ok(config)
+    }
+
+    fn read(settings: &Settings<'_>) -> Result<Self, ConfigError> {
+        let node_id = match (settings.if_set::<i32>("node.id")?, settings.if_set("broker.id")?) {
+            (None, Some(older)) => older,
+            _ => settings.value("node.id")?,
+        };
+        let net = connections::config(settings)?;
         let mut storage = StorageConfig::new(settings.data_dir()?, node_id);
-        storage.reserve_bytes = settings.tidemark_value("tidemark.disk.reserve.bytes")?;
-        storage.checkpoint_bytes = settings.tidemark_value("tidemark.checkpoint.bytes")?;
-        storage.scrub_interval = Duration::from_millis(settings.tidemark_value("tidemark.scrub.interval.ms")?);
-        let plaintext: bool = settings.tidemark_value("tidemark.allow.plaintext")?;
-        let (security, http_listener) = SecurityConfig::resolve(&settings, node_id, plaintext)?;
-        let cluster = ClusterConfig::resolve(&settings, node_id, plaintext, security.peers.clone())?;
-        let broker_defaults = settings.broker_defaults(node_id, in_force(node_id, &net, cluster.as_ref(), &security));
+        storage.reserve_bytes = settings.value("tidemark.disk.reserve.bytes")?;
+        storage.checkpoint_bytes = settings.value("tidemark.checkpoint.bytes")?;
+        storage.scrub_interval = Duration::from_millis(settings.value("tidemark.scrub.interval.ms")?);
+        let plaintext: bool = settings.value("tidemark.allow.plaintext")?;
+        let (security, http_listener) = SecurityConfig::resolve(settings, node_id, plaintext)?;
+        let cluster = ClusterConfig::resolve(settings, node_id, plaintext, security.peers.clone())?;
+        let mut in_force = in_force(node_id, &net, cluster.as_ref(), &security);
+        let http_connections_max = connections::http_connections_max(settings)?;
+        in_force.insert("tidemark.http.connections.max".to_owned(), http_connections_max.to_string());
+        let broker_defaults = settings.broker_defaults(node_id, in_force);
         storage.standalone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
-        let metadata_snapshot_bytes =
-            settings.kafka_value("metadata.log.max.record.bytes.between.snapshots", None, SNAPSHOT_BYTES)?;
+        let metadata_snapshot_bytes: u64 = settings.value("metadata.log.max.record.bytes.between.snapshots")?;
         Ok(Self {
             http_listener,
             cluster,
@@ -118,51 +88,47 @@ impl Config {
             storage,
             partitions: PartitionsConfig {
                 node_id,
-                retention_check_interval_ms: settings.kafka_value("log.retention.check.interval.ms", None, 300_000)?,
+                retention_check_interval_ms: settings.value("log.retention.check.interval.ms")?,
                 metadata_segment_bytes: metadata_snapshot_bytes / SEGMENTS_PER_SNAPSHOT,
-                replica_lag_ms_max: settings.kafka_value("replica.lag.time.max.ms", None, 30_000)?,
+                replica_lag_ms_max: settings.value("replica.lag.time.max.ms")?,
                 cleaner: settings.cleaner()?,
-                producer_id_expiration_ms: settings.kafka_value("producer.id.expiration.ms", None, 86_400_000)?,
+                producer_id_expiration_ms: settings.value("producer.id.expiration.ms")?,
                 broker_defaults: broker_defaults.clone(),
             },
             controller: ControllerConfig {
                 node_id,
-                default_partitions: settings.kafka_value("num.partitions", None, 1)?,
-                default_replication_factor: settings.kafka_value("default.replication.factor", None, 1)?,
-                partitions_max: settings.tidemark_value("tidemark.partitions.max")?,
-                replicas_per_broker_max: settings.tidemark_value("tidemark.replicas.per.broker.max")?,
+                default_partitions: settings.value("num.partitions")?,
+                default_replication_factor: settings.value("default.replication.factor")?,
+                partitions_max: settings.value("tidemark.partitions.max")?,
+                replicas_per_broker_max: settings.value("tidemark.replicas.per.broker.max")?,
                 broker_defaults,
-                session_timeout_ms: settings.kafka_value("broker.session.timeout.ms", None, SESSION_TIMEOUT_MS)?,
+                session_timeout_ms: settings.value("broker.session.timeout.ms")?,
                 balance_interval_ms: settings.balance_interval_ms()?,
                 snapshot_bytes: metadata_snapshot_bytes,
             },
-            group: groups::config(&settings)?,
-            transactions: transactions::config(&settings)?,
+            group: groups::config(settings)?,
+            transactions: transactions::config(settings)?,
             net,
-            api: api_config(&settings)?,
-            mirror: MirrorSettings::resolve(&settings)?,
-            unknown: settings.unknown.into_iter().filter(|key| !security.is_listener_key(key)).collect(),
+            api: api_config(settings)?,
+            mirror: MirrorSettings::resolve(settings)?,
+            unknown: Vec::new(),
+            unapplied: Unapplied::default(),
             security,
         })
     }
 }
 
-/// Returns the effective defaults of all Tidemark settings, and of the Kafka settings whose default is computed.
+/// Returns the defaults that depend on the machine or on other settings.
 fn in_force(
     node_id: i32,
     net: &NetConfig,
     cluster: Option<&ClusterConfig>,
     security: &SecurityConfig,
 ) -> BTreeMap<String, String> {
-    let own = OWN_KEYS.iter().map(|(key, default)| ((*key).to_owned(), (*default).to_owned()));
-    let mut values: BTreeMap<String, String> = own.collect();
-    let mut holds = |key: &str, value: Option<String>| match value {
-        Some(value) => drop(values.insert(key.to_owned(), value)),
-        None => drop(values.remove(key)),
-    };
+    let mut values = BTreeMap::new();
+    let mut holds = |key: &str, value: Option<String>| values.extend(value.map(|value| (key.to_owned(), value)));
     holds("node.id", Some(node_id.to_string()));
     holds("broker.id", Some(node_id.to_string()));
-    holds("log.dir", Some(DATA_DIR.to_owned()));
     holds("socket.request.max.bytes", Some(net.request_bytes_max.to_string()));
     holds("tidemark.request.memory.bytes", Some(net.memory_bytes_max.to_string()));
     let listener = cluster.map(|cluster| cluster.raft_listener.to_string());
@@ -175,10 +141,10 @@ fn in_force(
 
 fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
     Ok(ApiConfig {
-        auto_create_topics: settings.kafka_value("auto.create.topics.enable", None, true)?,
-        delete_topics: settings.kafka_value("delete.topic.enable", None, true)?,
-        verify_transactions: settings.kafka_value("transaction.partition.verification.enable", None, true)?,
-        described_partitions_max: settings.kafka_value("max.request.partition.size.limit", None, 2000)?,
+        auto_create_topics: settings.value("auto.create.topics.enable")?,
+        delete_topics: settings.value("delete.topic.enable")?,
+        verify_transactions: settings.value("transaction.partition.verification.enable")?,
+        described_partitions_max: settings.value("max.request.partition.size.limit")?,
         rack_aware: settings.rack_aware()?,
         offsets_topic: groups::internal_topic(settings, "offsets.topic")?,
         transactions_topic: groups::internal_topic(settings, "transaction.state.log")?,
@@ -201,11 +167,19 @@ mod tests {
     }
 
     #[test]
-    fn every_tidemark_setting_has_a_description() {
-        for (key, _) in OWN_KEYS {
-            let doc = crate::metadata::topic_config::broker_doc(key);
-            assert!(doc.is_some_and(|doc| doc.len() > 20), "write a sentence about {key} in broker_docs.rs");
-        }
+    fn the_declared_defaults_are_those_of_the_modules() {
+        let config = resolve(&[]).unwrap();
+        let debug = |value: &dyn std::fmt::Debug| format!("{value:?}");
+        assert_eq!(debug(&config.group), debug(&GroupConfig::default()));
+        assert_eq!(debug(&config.transactions), debug(&TxnConfig::default()));
+        assert_eq!(debug(&config.api), debug(&ApiConfig::default()));
+        assert_eq!(debug(&config.partitions.cleaner), debug(&crate::partition::CleanerConfig::default()));
+        assert_eq!(debug(&config.storage), debug(&StorageConfig::new("tidemark-data".into(), 1)));
+        let NetConfig { request_bytes_max, memory_bytes_max, .. } = config.net;
+        assert_eq!(
+            debug(&config.net),
+            debug(&NetConfig { request_bytes_max, memory_bytes_max, ..NetConfig::default() })
+        );
     }
 
     #[test]
@@ -213,7 +187,7 @@ mod tests {
         let config = resolve(&[]).unwrap();
         assert_eq!(config.security.listeners[0].address.to_string(), "127.0.0.1:9092");
         assert_eq!(config.http_listener.unwrap().to_string(), "127.0.0.1:8080");
-        assert_eq!((config.storage.dir.to_str().unwrap(), config.controller.node_id), (DATA_DIR, 1));
+        assert_eq!((config.storage.dir.to_str().unwrap(), config.controller.node_id), ("tidemark-data", 1));
     }
 
     #[test]

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use super::{error::ConfigError, settings::Settings};
-use crate::{net::NetConfig, os::memory};
+use crate::{
+    net::NetConfig,
+    os::{descriptors, memory},
+};
 
 /// The minimum memory for requests, which holds four of the longest.
 const REQUEST_MEMORY_BYTES_MIN: u64 = 64 << 20;
@@ -16,22 +19,33 @@ const REQUEST_BYTES_MAX_MIN: usize = 16 << 20;
 /// The first invalid value.
 pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
     let default = NetConfig::default();
-    let memory_bytes_max =
-        settings.kafka_value("tidemark.request.memory.bytes", None, request_memory_bytes(memory::total_bytes()))?;
+    let memory_bytes_max = settings.if_set("tidemark.request.memory.bytes")?;
+    let memory_bytes_max = memory_bytes_max.unwrap_or_else(|| request_memory_bytes(memory::total_bytes()));
     let request_bytes_max = (memory_bytes_max / 4).clamp(REQUEST_BYTES_MAX_MIN, default.request_bytes_max);
-    let overrides = settings.first(&["max.connections.per.ip.overrides"]);
     Ok(NetConfig {
-        request_bytes_max: settings.kafka_value("socket.request.max.bytes", None, request_bytes_max)?,
+        request_bytes_max: settings.if_set("socket.request.max.bytes")?.unwrap_or(request_bytes_max),
         memory_bytes_max,
-        connections_max: settings.kafka_value("max.connections", None, default.connections_max)?,
-        connections_per_ip_max: settings.kafka_value("max.connections.per.ip", None, default.connections_per_ip_max)?,
-        connections_per_ip_overrides: overrides.map_or(default.connections_per_ip_overrides, str::to_owned),
-        connections_per_s: settings.kafka_value("max.connection.creation.rate", None, default.connections_per_s)?,
-        connections_per_ip_per_s: settings.tidemark_value("tidemark.connections.per.ip.per.second")?,
-        idle_max: Duration::from_millis(settings.kafka_value("connections.max.idle.ms", None, 600_000)?),
-        login_max: Duration::from_millis(settings.tidemark_value::<u32>("tidemark.login.timeout.ms")?.into()),
+        connections_max: settings.value("max.connections")?,
+        connections_per_ip_max: settings.value("max.connections.per.ip")?,
+        connections_per_ip_overrides: settings.text("max.connections.per.ip.overrides").to_owned(),
+        connections_per_s: settings.value("max.connection.creation.rate")?,
+        connections_per_ip_per_s: settings.value("tidemark.connections.per.ip.per.second")?,
+        idle_max: Duration::from_millis(settings.value("connections.max.idle.ms")?),
+        login_max: Duration::from_millis(settings.value::<u32>("tidemark.login.timeout.ms")?.into()),
         ..default
     })
+}
+
+/// The memory that the default number of HTTP connections allows for each of them.
+const HTTP_CONNECTION_BYTES: u64 = 256 << 10;
+
+/// Returns `tidemark.http.connections.max`. By default, half of the open files remain for logs and Kafka clients.
+///
+/// # Errors
+/// The value is invalid.
+pub fn http_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigError> {
+    let default = || (descriptors::limit() / 2).min(memory::total_bytes() / HTTP_CONNECTION_BYTES).clamp(1, 1_000_000);
+    Ok(settings.if_set("tidemark.http.connections.max")?.unwrap_or_else(|| default() as usize))
 }
 
 /// Requests get a quarter of the memory. The rest is left to the page cache, which serves reads.

@@ -13,7 +13,17 @@ pub enum ConfigError {
         /// The complete message.
         why: String,
     },
-    /// An address is malformed or cannot be resolved.
+    /// The host of an address to listen on has no IP address, at least not yet.
+    #[error("{key}: the name {host} does not resolve ({why}); correct it, or listen on an IP address")]
+    Unresolved {
+        /// The key.
+        key: &'static str,
+        /// The host.
+        host: String,
+        /// The cause.
+        why: String,
+    },
+    /// An address is malformed.
     #[error("{key}={value} does not have the form HOST:PORT ({why})")]
     Address {
         /// The key.
@@ -50,7 +60,7 @@ impl ConfigError {
     pub fn key(&self) -> &str {
         match self {
             Self::Value { key, .. } => key,
-            Self::Address { key, .. } | Self::Plaintext { key, .. } => key,
+            Self::Address { key, .. } | Self::Unresolved { key, .. } | Self::Plaintext { key, .. } => key,
         }
     }
 }

@@ -10,40 +10,17 @@ const MINUTE_MS: i64 = 60_000;
 
 /// Reads the settings of the group coordinator.
 pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError> {
-    let default = GroupConfig::default();
-    let minutes = default.offsets_retention_ms / MINUTE_MS;
     let config = GroupConfig {
-        session_timeout_min_ms: settings.kafka_value(
-            "group.min.session.timeout.ms",
-            None,
-            default.session_timeout_min_ms,
-        )?,
-        session_timeout_max_ms: settings.kafka_value(
-            "group.max.session.timeout.ms",
-            None,
-            default.session_timeout_max_ms,
-        )?,
-        initial_rebalance_delay_ms: settings.kafka_value(
-            "group.initial.rebalance.delay.ms",
-            None,
-            default.initial_rebalance_delay_ms,
-        )?,
-        group_size_max: at_least_one(settings, "group.max.size", default.group_size_max)?,
-        offset_metadata_bytes_max: settings.kafka_value(
-            "offset.metadata.max.bytes",
-            None,
-            default.offset_metadata_bytes_max,
-        )?,
-        offsets_retention_ms: MINUTE_MS
-            * i64::from(at_least_one(settings, "offsets.retention.minutes", minutes as i32)?),
-        retention_check_interval_ms: settings.kafka_value(
-            "offsets.retention.check.interval.ms",
-            None,
-            default.retention_check_interval_ms,
-        )?,
-        commit_timeout_ms: settings.kafka_value("offsets.commit.timeout.ms", None, default.commit_timeout_ms)?,
-        load_buffer_bytes: settings.kafka_value("offsets.load.buffer.size", None, default.load_buffer_bytes)?,
-        batch_bytes_max: settings.kafka_value("message.max.bytes", None, default.batch_bytes_max)?,
+        session_timeout_min_ms: settings.value("group.min.session.timeout.ms")?,
+        session_timeout_max_ms: settings.value("group.max.session.timeout.ms")?,
+        initial_rebalance_delay_ms: settings.value("group.initial.rebalance.delay.ms")?,
+        group_size_max: settings.value("group.max.size")?,
+        offset_metadata_bytes_max: settings.value("offset.metadata.max.bytes")?,
+        offsets_retention_ms: MINUTE_MS * settings.value::<i64>("offsets.retention.minutes")?,
+        retention_check_interval_ms: settings.value("offsets.retention.check.interval.ms")?,
+        commit_timeout_ms: settings.value("offsets.commit.timeout.ms")?,
+        load_buffer_bytes: settings.value("offsets.load.buffer.size")?,
+        batch_bytes_max: settings.value("message.max.bytes")?,
         consumer: consumer(settings)?,
     };
     if config.session_timeout_min_ms > config.session_timeout_max_ms {
@@ -56,20 +33,16 @@ pub(super) fn config(settings: &Settings<'_>) -> Result<GroupConfig, ConfigError
 
 /// Reads the settings of groups that use the consumer protocol.
 fn consumer(settings: &Settings<'_>) -> Result<ConsumerGroupConfig, ConfigError> {
-    const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
-    let default = ConsumerGroupConfig::default();
-    let protocols = settings.first(&[PROTOCOLS]).map(list);
-    let (times_min, times_max) =
-        (times(settings, "min.", default.times_min)?, times(settings, "max.", default.times_max)?);
+    let protocols = list(settings.text("group.coordinator.rebalance.protocols"));
+    let (times_min, times_max) = (times(settings, "min.")?, times(settings, "max.")?);
     Ok(ConsumerGroupConfig {
-        is_enabled: protocols
-            .is_none_or(|protocols| protocols.iter().any(|name| name.eq_ignore_ascii_case("consumer"))),
-        times: within(times(settings, "", default.times)?, &times_min, &times_max)?,
+        is_enabled: protocols.iter().any(|name| name.eq_ignore_ascii_case("consumer")),
+        times: within(times(settings, "")?, &times_min, &times_max)?,
         times_min,
         times_max,
-        group_size_max: at_least_one(settings, "group.consumer.max.size", default.group_size_max)?,
-        assignors: assignors(settings)?.unwrap_or(default.assignors),
-        migration_policy: migration_policy(settings)?.unwrap_or(default.migration_policy),
+        group_size_max: settings.value("group.consumer.max.size")?,
+        assignors: assignors(settings)?,
+        migration_policy: migration_policy(settings)?,
     })
 }
 
@@ -78,12 +51,12 @@ fn list(text: &str) -> Vec<&str> {
 }
 
 /// Reads the keys `group.consumer.{before}NAME`.
-fn times(settings: &Settings<'_>, before: &str, default: ConsumerTimes) -> Result<ConsumerTimes, ConfigError> {
-    let time = |name: &str, default| settings.kafka_value(&format!("group.consumer.{before}{name}"), None, default);
+fn times(settings: &Settings<'_>, before: &str) -> Result<ConsumerTimes, ConfigError> {
+    let time = |name: &str| settings.value(&format!("group.consumer.{before}{name}"));
     Ok(ConsumerTimes {
-        session_timeout_ms: time("session.timeout.ms", default.session_timeout_ms)?,
-        heartbeat_interval_ms: time("heartbeat.interval.ms", default.heartbeat_interval_ms)?,
-        assignment_interval_ms: time("assignment.interval.ms", default.assignment_interval_ms)?,
+        session_timeout_ms: time("session.timeout.ms")?,
+        heartbeat_interval_ms: time("heartbeat.interval.ms")?,
+        assignment_interval_ms: time("assignment.interval.ms")?,
     })
 }
 
@@ -105,9 +78,9 @@ fn within(times: ConsumerTimes, min: &ConsumerTimes, max: &ConsumerTimes) -> Res
 }
 
 /// Reads Kafka's two assignors, by name or by class.
-fn assignors(settings: &Settings<'_>) -> Result<Option<Vec<Assignor>>, ConfigError> {
+fn assignors(settings: &Settings<'_>) -> Result<Vec<Assignor>, ConfigError> {
     const KEY: &str = "group.consumer.assignors";
-    let Some(text) = settings.first(&[KEY]) else { return Ok(None) };
+    let text = settings.text(KEY);
     let refused = || ConfigError::not_allowed(KEY, text, "a list of uniform and range, separated by commas");
     let known = |name: &&str| match *name {
         "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => Ok(Assignor::Uniform),
@@ -116,46 +89,31 @@ fn assignors(settings: &Settings<'_>) -> Result<Option<Vec<Assignor>>, ConfigErr
     };
     match list(text).iter().map(known).collect::<Result<Vec<_>, _>>()? {
         none if none.is_empty() => Err(refused()),
-        assignors => Ok(Some(assignors)),
+        assignors => Ok(assignors),
     }
 }
 
-fn migration_policy(settings: &Settings<'_>) -> Result<Option<MigrationPolicy>, ConfigError> {
+fn migration_policy(settings: &Settings<'_>) -> Result<MigrationPolicy, ConfigError> {
     const KEY: &str = "group.consumer.migration.policy";
-    let Some(name) = settings.first(&[KEY]) else { return Ok(None) };
-    match name.trim().to_ascii_lowercase().as_str() {
-        "bidirectional" => Ok(Some(MigrationPolicy::Bidirectional)),
-        "upgrade" => Ok(Some(MigrationPolicy::Upgrade)),
-        "downgrade" => Ok(Some(MigrationPolicy::Downgrade)),
-        "disabled" => Ok(Some(MigrationPolicy::Disabled)),
+    let name = settings.text(KEY);
+    match name.to_ascii_lowercase().as_str() {
+        "bidirectional" => Ok(MigrationPolicy::Bidirectional),
+        "upgrade" => Ok(MigrationPolicy::Upgrade),
+        "downgrade" => Ok(MigrationPolicy::Downgrade),
+        "disabled" => Ok(MigrationPolicy::Disabled),
         _ => Err(ConfigError::not_allowed(KEY, name, "one of bidirectional, upgrade, downgrade, disabled")),
     }
 }
 
 /// Reads the settings with which a coordinator's internal topic is created.
 pub(super) fn internal_topic(settings: &Settings<'_>, prefix: &str) -> Result<InternalTopic, ConfigError> {
-    let default = InternalTopic::default();
     let key = |name: &str| format!("{prefix}.{name}");
-    let configured =
-        |name: &str| settings.first(&[&key(name)]).map(|_| at_least_one(settings, &key(name), 1)).transpose();
-    let factor = configured("replication.factor")?.map(i16::try_from).transpose();
     Ok(InternalTopic {
-        partitions: at_least_one(settings, &key("num.partitions"), default.partitions)?,
-        replication_factor: factor.map_err(|_| {
-            ConfigError::value(&key("replication.factor"), format!("{prefix}.replication.factor is too high"))
-        })?,
-        segment_bytes: at_least_one(settings, &key("segment.bytes"), default.segment_bytes)?,
-        insync_min: configured("min.isr")?,
+        partitions: settings.value(&key("num.partitions"))?,
+        replication_factor: settings.if_set(&key("replication.factor"))?,
+        segment_bytes: settings.value(&key("segment.bytes"))?,
+        insync_min: settings.if_set(&key("min.isr"))?,
     })
-}
-
-pub(super) fn at_least_one(settings: &Settings<'_>, key: &str, default: i32) -> Result<i32, ConfigError> {
-    match settings.kafka_value(key, None, default)? {
-        value if value < 1 => {
-            Err(ConfigError::not_allowed(key, &value.to_string(), &format!("a whole number from 1 to {}", i32::MAX)))
-        }
-        value => Ok(value),
-    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ pub struct MirrorSettings {
     pub to_config: String,
     /// The bandwidth limit with its unit, or empty.
     pub bandwidth: String,
+    /// `auto`, `exact` or `relay`. The program that runs the mirror checks the value.
+    pub mode: String,
 }
 
 impl MirrorSettings {
@@ -24,7 +26,7 @@ impl MirrorSettings {
     /// Other mirror settings are present without a target, so they would be ignored silently.
     pub(super) fn resolve(settings: &Settings<'_>) -> Result<Option<Self>, ConfigError> {
         let list = |key: &str| {
-            let entries = settings.first(&[key]).unwrap_or_default().split(',').map(str::trim);
+            let entries = settings.text(key).split(',').map(str::trim);
             entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect::<Vec<_>>()
         };
         let (to, mut topics) = (list("tidemark.mirror.to"), list("tidemark.mirror.topics"));
@@ -37,6 +39,7 @@ impl MirrorSettings {
                 "tidemark.mirror.prefix",
                 "tidemark.mirror.to.config",
                 "tidemark.mirror.bandwidth",
+                "tidemark.mirror.mode",
             ];
             return match others.into_iter().find(|key| settings.first(&[key]).is_some()) {
                 Some(key) => {
@@ -45,13 +48,14 @@ impl MirrorSettings {
                 None => Ok(None),
             };
         }
-        let text = |key| settings.first(&[key]).unwrap_or_default().trim().to_owned();
+        let text = |key| settings.text(key).to_owned();
         Ok(Some(Self {
             to,
             topics,
             prefix: text("tidemark.mirror.prefix"),
             to_config: text("tidemark.mirror.to.config"),
             bandwidth: text("tidemark.mirror.bandwidth"),
+            mode: text("tidemark.mirror.mode"),
         }))
     }
 }

@@ -11,13 +11,23 @@ mod connections;
 mod error;
 mod groups;
 mod mirror;
+mod placeholders;
 mod security;
 mod settings;
 mod transactions;
 mod typed;
+mod unapplied;
 
 pub use cluster::{ClusterConfig, Voter};
-pub use config::{Config, OWN_KEYS};
+pub use config::Config;
+pub use connections::http_connections_max;
 pub use error::ConfigError;
 pub use mirror::MirrorSettings;
+pub use placeholders::fill_placeholders;
 pub use security::{ListenerConfig, SecurityConfig};
+pub use settings::Settings;
+pub use typed::SettingType;
+pub use unapplied::Unapplied;
+
+#[allow(deprecated, reason = "programs may use this name")]
+pub use crate::metadata::topic_config::OWN_KEYS;

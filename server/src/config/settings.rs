@@ -1,58 +1,80 @@
 //! Validates properties and parses their values.
 
 use std::{
-    collections::BTreeMap,
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
     net::{SocketAddr, ToSocketAddrs},
     path::PathBuf,
 };
 
-use super::{
-    address::host_port, authorization::AUTHORIZER_KEYS, config::OWN_KEYS, error::ConfigError, typed::SettingType,
-};
+use super::{address::host_port, error::ConfigError, typed::SettingType};
 use crate::{
-    controller::BALANCE_INTERVAL_MS,
-    metadata::topic_config::{
-        BROKER_KEYS, BrokerDefaults, Constraint, TOPIC_KEYS, allowed_values, broker_valid, check_value,
-    },
+    metadata::topic_config::{BrokerDefaults, Constraint, allowed_values, broker_setting, check_value},
     partition::CleanerConfig,
 };
 
-/// The default data directory.
-pub(super) const DATA_DIR: &str = "tidemark-data";
-
-/// Properties whose values have been validated against their types.
-pub(super) struct Settings<'a> {
-    properties: &'a BTreeMap<String, String>,
-    pub unknown: Vec<String>,
+/// Properties whose values have been checked against their declarations. It remembers which keys were read, so that
+/// the others can be reported.
+#[derive(Debug)]
+pub struct Settings<'a> {
+    pub(super) properties: &'a BTreeMap<String, String>,
+    /// The keys whose values still have a placeholder.
+    pub(super) unfilled: BTreeSet<String>,
+    read: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Settings<'a> {
+    /// Checks the values. A key with the prefix of a listener is checked only when that listener reads it.
+    ///
+    /// # Errors
+    /// The first value that its declaration does not allow.
     pub fn check(properties: &'a BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let mut unknown = Vec::new();
         for (key, value) in properties {
-            let own = OWN_KEYS.iter().any(|(name, _)| name == key);
-            let topic = TOPIC_KEYS.iter().find(|topic| topic.broker_key == Some(key.as_str()));
-            let broker = BROKER_KEYS.iter().find(|(name, ..)| name == key);
-            let (kind, valid) = match (topic, broker) {
-                (Some(topic), _) => (topic.kind, topic.valid),
-                (None, Some(broker)) => (broker.1, broker_valid(key)),
-                (None, None) => {
-                    if !own && !AUTHORIZER_KEYS.contains(&key.as_str()) {
-                        unknown.push(key.clone());
-                    }
-                    continue;
-                }
-            };
+            let Some(setting) = broker_setting(key).filter(|setting| setting.name == key) else { continue };
+            let (kind, valid) = (setting.kind, setting.valid);
             let tolerated = tolerated(key, valid, value);
             check_value(key, kind, valid, tolerated.as_deref().unwrap_or(value))
                 .map_err(|_| ConfigError::not_allowed(key, value, &allowed_values(kind, valid)))?;
         }
-        Ok(Self { properties, unknown })
+        Ok(Self { properties, unfilled: BTreeSet::new(), read: RefCell::default() })
+    }
+
+    /// Returns the value of the first of these keys that is set.
+    pub fn first(&self, keys: &[&str]) -> Option<&'a str> {
+        let (key, value) = keys.iter().find_map(|key| self.properties.get_key_value(*key))?;
+        self.read.borrow_mut().insert(key.clone());
+        Some(value)
+    }
+
+    /// Returns the value, or else the declared default, or else an empty text.
+    pub fn text(&self, key: &str) -> &'a str {
+        self.first(&[key]).or_else(|| broker_setting(key)?.default).unwrap_or_default().trim()
+    }
+
+    /// Reads a number or a boolean that has a declared default.
+    ///
+    /// # Errors
+    /// The value does not fit the type.
+    pub fn value<T: SettingType>(&self, key: &str) -> Result<T, ConfigError> {
+        typed(key, self.text(key))
+    }
+
+    /// Reads a number whose default the caller computes.
+    ///
+    /// # Errors
+    /// The value does not fit the type.
+    pub fn if_set<T: SettingType>(&self, key: &str) -> Result<Option<T>, ConfigError> {
+        self.first(&[key]).map(|text| typed(key, text)).transpose()
+    }
+
+    /// Returns whether the value of a key has been read.
+    pub fn was_read(&self, key: &str) -> bool {
+        self.read.borrow().contains(key)
     }
 
     /// Rejects a list of directories, because all but the first would be ignored.
-    pub fn data_dir(&self) -> Result<PathBuf, ConfigError> {
-        let dir = self.first(&["log.dirs", "log.dir"]).unwrap_or(DATA_DIR);
+    pub(super) fn data_dir(&self) -> Result<PathBuf, ConfigError> {
+        let dir = self.first(&["log.dirs"]).unwrap_or_else(|| self.text("log.dir"));
         match dir.split_once(',') {
             Some(_) => {
                 let key = if self.first(&["log.dirs"]).is_some() { "log.dirs" } else { "log.dir" };
@@ -63,7 +85,7 @@ impl<'a> Settings<'a> {
     }
 
     /// Returns whether consumers are sent to replicas in their rack. Only Kafka's two selectors are accepted.
-    pub fn rack_aware(&self) -> Result<bool, ConfigError> {
+    pub(super) fn rack_aware(&self) -> Result<bool, ConfigError> {
         const KEY: &str = "replica.selector.class";
         match self.first(&[KEY]).unwrap_or_default() {
             "" | "org.apache.kafka.common.replica.LeaderSelector" => Ok(false),
@@ -76,45 +98,23 @@ impl<'a> Settings<'a> {
         }
     }
 
-    pub fn first(&self, keys: &[&str]) -> Option<&'a str> {
-        keys.iter().find_map(|key| self.properties.get(*key)).map(String::as_str)
+    pub(super) fn balance_interval_ms(&self) -> Result<Option<i64>, ConfigError> {
+        let seconds: i64 = self.value("leader.imbalance.check.interval.seconds")?;
+        Ok(self.value::<bool>("auto.leader.rebalance.enable")?.then(|| seconds.max(1).saturating_mul(1000)))
     }
 
-    /// Reads a number or a boolean from `key`, or else from its older name.
-    pub fn kafka_value<T: SettingType>(&self, key: &str, other: Option<&str>, default: T) -> Result<T, ConfigError> {
-        let key = if self.first(&[key]).is_some() { key } else { other.unwrap_or(key) };
-        self.first(&[key]).map_or(Ok(default), |text| typed(key, text))
-    }
-
-    pub fn tidemark_value<T: SettingType>(&self, key: &str) -> Result<T, ConfigError> {
-        let default = OWN_KEYS.iter().find(|(name, _)| *name == key).map_or("", |(_, default)| *default);
-        typed(key, self.first(&[key]).unwrap_or(default))
-    }
-
-    pub fn balance_interval_ms(&self) -> Result<Option<i64>, ConfigError> {
-        let on: bool = self.kafka_value("auto.leader.rebalance.enable", None, true)?;
-        let seconds: i64 =
-            self.kafka_value("leader.imbalance.check.interval.seconds", None, BALANCE_INTERVAL_MS / 1000)?;
-        Ok(on.then(|| seconds.max(1).saturating_mul(1000)))
-    }
-
-    pub fn cleaner(&self) -> Result<CleanerConfig, ConfigError> {
-        let defaults = CleanerConfig::default();
+    pub(super) fn cleaner(&self) -> Result<CleanerConfig, ConfigError> {
         Ok(CleanerConfig {
-            enabled: self.kafka_value("log.cleaner.enable", None, defaults.enabled)?,
-            backoff_ms: self.kafka_value("log.cleaner.backoff.ms", None, defaults.backoff_ms)?,
-            map_bytes: self.kafka_value("log.cleaner.dedupe.buffer.size", None, defaults.map_bytes)?,
-            bytes_per_second: self.kafka_value(
-                "log.cleaner.io.max.bytes.per.second",
-                None,
-                defaults.bytes_per_second,
-            )?,
+            enabled: self.value("log.cleaner.enable")?,
+            backoff_ms: self.value("log.cleaner.backoff.ms")?,
+            map_bytes: self.value("log.cleaner.dedupe.buffer.size")?,
+            bytes_per_second: self.value("log.cleaner.io.max.bytes.per.second")?,
         })
     }
 
     /// Returns the values that topics inherit and DescribeConfigs shows. Keys in minutes or hours apply if the key in
     /// milliseconds is absent.
-    pub fn broker_defaults(&self, node_id: i32, in_force: BTreeMap<String, String>) -> BrokerDefaults {
+    pub(super) fn broker_defaults(&self, node_id: i32, in_force: BTreeMap<String, String>) -> BrokerDefaults {
         let mut fixed = self.properties.clone();
         // The two keys are synonyms.
         if self.first(&["node.id", "broker.id"]).is_some() {
@@ -138,9 +138,19 @@ impl<'a> Settings<'a> {
 
     /// Resolves an address to listen on. An address that other machines can reach is an error unless it
     /// `may_be_public`.
-    pub fn address(&self, key: &'static str, text: &str, may_be_public: bool) -> Result<SocketAddr, ConfigError> {
+    pub(super) fn address(
+        &self,
+        key: &'static str,
+        text: &str,
+        may_be_public: bool,
+    ) -> Result<SocketAddr, ConfigError> {
         let (host, port) = host_port(key, text)?;
-        let bad = |why: String| ConfigError::Address { key, value: text.to_owned(), why };
+        let is_name = host.chars().all(|next| next.is_ascii_alphanumeric() || ".-_".contains(next))
+            && host.contains(|next: char| next.is_ascii_alphabetic());
+        let bad = |why: String| match is_name {
+            true => ConfigError::Unresolved { key, host: host.clone(), why },
+            false => ConfigError::Address { key, value: text.to_owned(), why },
+        };
         let mut addresses = (host.as_str(), port).to_socket_addrs().map_err(|error| bad(error.to_string()))?;
         let address = addresses.next().ok_or_else(|| bad("the host has no address".into()))?;
         if address.ip().is_loopback() || may_be_public {

@@ -1,7 +1,7 @@
 //! Parses the text of a setting, and describes the valid values of each type.
 
 /// A type that a setting can have.
-pub(super) trait SettingType: Sized {
+pub trait SettingType: Sized {
     /// Returns `None` if the text is invalid.
     fn read(text: &str) -> Option<Self>;
     /// Describes the valid values for an error message.

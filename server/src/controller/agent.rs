@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 use uuid::Uuid;
 
 use super::{
-    message::{ControllerReply, Leadership, Registration, RejectionReason, Request},
+    message::{CAPACITY, ControllerReply, Leadership, Registration, RejectionReason, Request},
     reports,
     sessions::Heartbeat,
 };
-use crate::metadata::{Image, Replica};
+use crate::metadata::{Format, Image, Replica};
 
-/// The heartbeat interval (Kafka `broker.heartbeat.interval.ms`).
+/// The default heartbeat interval (Kafka `broker.heartbeat.interval.ms`).
 const HEARTBEAT_MS: i64 = 2000;
 /// The pause after a failed request. A controller election takes a few such pauses.
 const RETRY_MS: i64 = 200;
@@ -57,6 +57,10 @@ pub struct Agent {
     fenced: bool,
     wants_shutdown: bool,
     may_stop: bool,
+    heartbeat_ms: i64,
+    /// The number of replicas that this process has file descriptors for.
+    capacity: Option<u32>,
+    has_sent_capacity: bool,
     /// The time of the next heartbeat, counted from the last successful one.
     heartbeat_due_ms: i64,
     /// The end of the pause after a failed request.
@@ -80,6 +84,9 @@ impl Agent {
             fenced: true,
             wants_shutdown: false,
             may_stop: false,
+            heartbeat_ms: HEARTBEAT_MS,
+            capacity: None,
+            has_sent_capacity: false,
             heartbeat_due_ms: i64::MIN,
             pause_until_ms: i64::MIN,
             waiting: false,
@@ -88,6 +95,18 @@ impl Agent {
             refused: None,
             controller: None,
         }
+    }
+
+    /// Sets the time between two heartbeats.
+    #[must_use]
+    pub fn with_heartbeat_interval(self, interval_ms: i64) -> Self {
+        Self { heartbeat_ms: interval_ms.max(1), ..self }
+    }
+
+    /// Tells the controller how many replicas this process has file descriptors for, once the level allows it.
+    #[must_use]
+    pub fn with_capacity(self, replicas_max: u32) -> Self {
+        Self { capacity: Some(replicas_max), ..self }
     }
 
     /// Returns the id of this process's incarnation.
@@ -140,6 +159,10 @@ impl Agent {
         self.reported.retain(|(_, until_ms)| view.now_ms < *until_ms);
         let request = if !self.registered {
             Request::Register(self.registration.clone())
+        } else if let Some(replicas_max) = self.new_capacity(view.image) {
+            // This precedes the heartbeat that unfences the broker, and so the first new partition.
+            let Registration { broker_id, incarnation, .. } = self.registration;
+            Request::Capacity { broker_id, incarnation, replicas_max }
         } else if view.now_ms >= self.heartbeat_due_ms {
             Request::Heartbeat(self.heartbeat(view))
         } else if let Some(leaderships) = self.news(view) {
@@ -153,6 +176,12 @@ impl Agent {
         };
         self.waiting = true;
         Step::Send(request)
+    }
+
+    fn new_capacity(&self, image: &Image) -> Option<u32> {
+        let is_known = image.capacity_of(self.registration.broker_id) == self.capacity;
+        self.capacity
+            .filter(|_| !self.has_sent_capacity && !is_known && image.allows(Format::ControllerRequest, CAPACITY))
     }
 
     fn heartbeat(&self, view: &View) -> Heartbeat {
@@ -182,10 +211,11 @@ impl Agent {
         self.pause_until_ms = i64::MIN;
         match response {
             Some(ControllerReply::Done) if matches!(request, Request::Register(_)) => {
-                (self.registered, self.refused) = (true, None);
+                (self.registered, self.refused, self.has_sent_capacity) = (true, None, false);
                 self.heartbeat_due_ms = now_ms;
             }
             Some(ControllerReply::Done) => {
+                self.has_sent_capacity |= matches!(request, Request::Capacity { .. });
                 if let Request::Report { leaderships, .. } = request {
                     let reported = leaderships.iter().cloned().map(|led| (led, now_ms + REPORT_REPEAT_MS));
                     self.reported.extend(reported);
@@ -194,7 +224,8 @@ impl Agent {
             Some(ControllerReply::Heartbeat { fenced, may_stop }) => {
                 (self.fenced, self.may_stop) = (fenced, may_stop);
                 let is_urgent = fenced || (self.wants_shutdown && !may_stop);
-                self.heartbeat_due_ms = now_ms + if is_urgent { RETRY_MS } else { HEARTBEAT_MS };
+                self.heartbeat_due_ms =
+                    now_ms + if is_urgent { RETRY_MS.min(self.heartbeat_ms) } else { self.heartbeat_ms };
             }
             Some(ControllerReply::Refused(RejectionReason::NotRegistered)) => {
                 (self.registered, self.fenced) = (false, true);

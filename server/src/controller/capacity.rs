@@ -4,8 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use super::error::ControllerError::{self, InvalidPartitions};
-use crate::metadata::Image;
+use super::{
+    controller::Controller,
+    error::ControllerError::{self, InvalidPartitions},
+};
+use crate::{
+    metadata::{Image, PartitionInfo},
+    os::descriptors,
+};
 
 /// Checks that the cluster may have `more` additional partitions.
 pub(super) fn check_partitions(image: &Image, more: usize, partitions_max: usize) -> Result<(), ControllerError> {
@@ -43,5 +49,30 @@ pub(super) fn check_replicas(
             "broker {broker} would hold {count} replicas of replicated partitions, but the limit is {replicas_max} \
             (tidemark.replicas.per.broker.max): add brokers, or use fewer partitions or replicas"
         ))),
+    }
+}
+
+impl Controller {
+    /// Checks that each broker in `new` has file descriptors for one more replica for each time that it is listed.
+    /// Below level 1 of `tidemark.version`, no broker states its limit, and that of the controller stands for all.
+    pub(super) fn check_files(&self, image: &Image, new: impl Iterator<Item = i32>) -> Result<(), ControllerError> {
+        let own = descriptors::replicas_max();
+        let limit =
+            |broker| image.capacity_of(broker).filter(|_| broker != self.config.node_id).unwrap_or(own) as usize;
+        let mut counts: BTreeMap<i32, usize> = BTreeMap::new();
+        new.for_each(|broker| *counts.entry(broker).or_default() += 1);
+        counts.retain(|broker, more| image.partition_count() + *more > limit(*broker));
+        let partitions = image.topics().filter(|_| !counts.is_empty()).flat_map(|topic| topic.partitions.iter());
+        for broker in partitions.flat_map(PartitionInfo::broker_ids).collect::<Vec<_>>() {
+            counts.entry(broker).and_modify(|count| *count += 1);
+        }
+        match counts.into_iter().find(|(broker, count)| *count > limit(*broker)) {
+            None => Ok(()),
+            Some((broker, count)) => Err(InvalidPartitions(format!(
+                "broker {broker} would hold {count} partitions, but its limit of open files allows {}: raise that \
+                 limit (`ulimit -n`, or LimitNOFILE for systemd) and restart the broker, or use fewer partitions",
+                limit(broker)
+            ))),
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::{
+    broker_configs,
     controller::Controller,
     error::ControllerError::{self, InvalidConfig, InvalidRequest},
     warnings,
@@ -10,8 +11,8 @@ use super::{
 use crate::metadata::{
     ConfigOwner, Image, MetadataRecord, check_topic_name,
     topic_config::{
-        BROKER_KEYS, BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, check_broker_value,
-        check_group_together, check_together, check_value, topic_key,
+        BrokerDefaults, CLIENT_METRICS_KEYS, ConfigKind, GROUP_KEYS, TopicKey, broker_setting, check_group_together,
+        check_together, check_value, topic_key,
     },
 };
 
@@ -72,15 +73,6 @@ pub(super) fn check_topic_configs(
 fn check_topic_config(key: &str, value: &str) -> Result<(), ControllerError> {
     let known = topic_key(key).ok_or_else(|| InvalidConfig(format!("Unknown topic config name: {key}")))?;
     check_value(known.name, known.kind, known.valid, value).map_err(InvalidConfig)
-}
-
-fn check_broker_config(key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), ControllerError> {
-    match BROKER_KEYS.iter().find(|(name, ..)| *name == key) {
-        Some(known @ (.., true)) => check_broker_value(known, value).map_err(InvalidRequest),
-        // Kafka stores unknown keys, because they may belong to a plugin.
-        None if !broker.in_force.contains_key(key) => Ok(()),
-        _ => Err(InvalidRequest(format!("Cannot update these configs dynamically: [{key}]"))),
-    }
 }
 
 fn check_owner_config(
@@ -153,7 +145,7 @@ impl Resource {
     fn check(&self, key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), ControllerError> {
         match self {
             Self::Topic(_) => check_topic_config(key, value),
-            Self::Broker(_) => check_broker_config(key, value, broker),
+            Self::Broker(_) => broker_configs::check(key, value),
             Self::Owner(owner) => check_owner_config(owner, key, value, broker),
         }
     }
@@ -169,9 +161,7 @@ impl Resource {
     fn default_list(&self, key: &str) -> Option<String> {
         match self {
             Self::Topic(_) => topic_key(key).map(|known| known.default.to_owned()),
-            Self::Broker(_) => {
-                BROKER_KEYS.iter().find(|(name, ..)| *name == key).and_then(|known| known.2.map(str::to_owned))
-            }
+            Self::Broker(_) => broker_setting(key)?.default.map(str::to_owned),
             Self::Owner(_) => None,
         }
     }
@@ -179,7 +169,7 @@ impl Resource {
     fn is_list(&self, key: &str) -> bool {
         match self {
             Self::Topic(_) => topic_key(key).is_some_and(|known| known.kind == ConfigKind::List),
-            Self::Broker(_) => BROKER_KEYS.iter().any(|(name, kind, ..)| *name == key && *kind == ConfigKind::List),
+            Self::Broker(_) => broker_setting(key).is_some_and(|known| known.kind == ConfigKind::List),
             // Kafka does not allow list operations on these resources.
             Self::Owner(_) => false,
         }

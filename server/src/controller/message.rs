@@ -17,6 +17,8 @@ use crate::metadata::{Endpoint, FieldReader, FieldWriter, Format, ListenerEndpoi
 const VERSION: u8 = 0;
 /// The kind of a registration that ends with a list of listeners.
 const REGISTER_WITH_LISTENERS: u8 = 16;
+/// The kind of [`Request::Capacity`].
+pub(super) const CAPACITY: u8 = 6;
 
 /// The bytes are not a valid message of this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -93,6 +95,15 @@ pub enum Request {
         /// The replica to replace.
         replica: Replica,
     },
+    /// States how many replicas the sender has file descriptors for.
+    Capacity {
+        /// The id of the sender.
+        broker_id: i32,
+        /// The incarnation of the sender's process.
+        incarnation: Uuid,
+        /// The number of replicas of all partitions.
+        replicas_max: u32,
+    },
 }
 
 impl Request {
@@ -101,7 +112,9 @@ impl Request {
         match self {
             Self::Register(registration) => registration.broker_id,
             Self::Heartbeat(heartbeat) => heartbeat.broker_id,
-            Self::Report { broker_id, .. } | Self::TakeProducerIds { broker_id, .. } => *broker_id,
+            Self::Report { broker_id, .. }
+            | Self::TakeProducerIds { broker_id, .. }
+            | Self::Capacity { broker_id, .. } => *broker_id,
             Self::ReplaceReplica { replica, .. } => replica.broker_id,
         }
     }
@@ -113,6 +126,7 @@ impl Request {
             Self::Heartbeat(heartbeat) => heartbeat.incarnation,
             Self::Report { incarnation, .. }
             | Self::TakeProducerIds { incarnation, .. }
+            | Self::Capacity { incarnation, .. }
             | Self::ReplaceReplica { incarnation, .. } => *incarnation,
         }
     }
@@ -148,6 +162,12 @@ impl Request {
                 out.uuid(topic_id);
                 out.int(*partition);
                 write_replica(&mut out, replica);
+            }
+            Self::Capacity { broker_id, incarnation, replicas_max } => {
+                out.byte(CAPACITY);
+                out.int(*broker_id);
+                out.uuid(incarnation);
+                out.uint(*replicas_max);
             }
         }
         out.finish()
@@ -200,6 +220,7 @@ fn read_request(body: &mut FieldReader) -> Option<Request> {
             partition: body.int()?,
             replica: read_replica(body)?,
         },
+        CAPACITY => Request::Capacity { broker_id: body.int()?, incarnation: body.uuid()?, replicas_max: body.uint()? },
         _ => return None,
     })
 }

@@ -11,6 +11,7 @@
 
 mod agent;
 mod balance;
+mod broker_configs;
 mod capacity;
 mod client_quotas;
 mod configs;

@@ -39,6 +39,9 @@ impl Controller {
         for wanted in moves {
             let planned = plan(&image, wanted, allow_factor_change).and_then(|planned| {
                 let new = added(&image, wanted).into_iter();
+                let info = image.topic(&wanted.topic).and_then(|topic| topic.partition(wanted.partition));
+                let held = info.map(PartitionInfo::broker_ids).unwrap_or_default();
+                self.check_files(&image, wanted.brokers.iter().flatten().copied().filter(|id| !held.contains(id)))?;
                 check_replicas(&image, new, self.config.replicas_per_broker_max).map(|()| planned)
             });
             responses.push(planned.map(|planned| {

@@ -10,7 +10,7 @@ use super::{
     reports,
     role::Role,
 };
-use crate::metadata::Image;
+use crate::metadata::{Image, MetadataRecord};
 
 impl Controller {
     /// Responds to a broker's message. A message that is malformed or names another sender is rejected.
@@ -45,6 +45,14 @@ impl Controller {
                 }
                 let (first, count) = self.take_producer_ids().await?;
                 Ok(ControllerReply::ProducerIds { first, count })
+            }
+            Request::Capacity { broker_id, incarnation, replicas_max } => {
+                let _guard = self.lock_changes().await?;
+                if !self.is_registered(broker_id, incarnation) {
+                    return Ok(ControllerReply::Refused(RejectionReason::NotRegistered));
+                }
+                self.commit(&[MetadataRecord::BrokerCapacity { broker_id, replicas_max }]).await?;
+                Ok(ControllerReply::Done)
             }
             Request::ReplaceReplica { incarnation, topic_id, partition, replica } => {
                 if !self.is_registered(replica.broker_id, incarnation) {

@@ -141,6 +141,10 @@ impl Controller {
         let assignments = self.assignments(image, topic)?;
         check_partitions(image, assignments.len(), self.config.partitions_max)?;
         check_replicas(image, of_groups(&assignments), self.config.replicas_per_broker_max)?;
+        // The files that remain for other uses also cover these two topics, without which no group could work.
+        if !["__consumer_offsets", "__transaction_state"].contains(&name.as_str()) {
+            self.check_files(image, assignments.iter().flatten().copied())?;
+        }
         let configs = check_topic_configs(&topic.configs)?;
         let topic_id = self.random.uuid();
         let mut records = vec![MetadataRecord::CreateTopic { topic_id, name: name.clone() }];
@@ -253,6 +257,7 @@ impl Controller {
             None => Placer::new(image, &leaving).place(more, factor as i16, growth_start(image, known))?,
         };
         check_replicas(image, of_groups(&assignments), self.config.replicas_per_broker_max)?;
+        self.check_files(image, assignments.iter().flatten().copied())?;
         let partitions = (have..).zip(assignments);
         Ok(partitions
             .flat_map(|(partition, replicas)| new_partition(image, &leaving, (known.id, partition), &replicas))

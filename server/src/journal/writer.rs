@@ -163,7 +163,7 @@ impl Journal {
         }));
         if !start.config.inline_sync {
             let shared = journal.0.clone();
-            let handle = at(&journal.0.dir, thread::spawn("journal-sync", move || shared.run()))?;
+            let handle = at(&journal.0.dir, thread::spawn_vital("journal-sync", move || shared.run()))?;
             *lock(&journal.0.thread) = Some(handle);
         }
         Ok(journal)
@@ -297,8 +297,13 @@ impl Journal {
         // Advance the generation only on success, or the next checkpoint would replace the only good file.
         self.0.lock().generation = generation;
         self.0.recycle(checkpoint.replay_from)?;
-        emergency::keep(&self.0.disk, &self.0.dir, self.0.config.initial_file_bytes);
+        self.reserve_space();
         Ok(())
+    }
+
+    /// Reserves the disk space that a start on a full disk needs, unless it is reserved or the disk is nearly full.
+    pub fn reserve_space(&self) {
+        emergency::keep(&self.0.disk, &self.0.dir, self.0.config.initial_file_bytes);
     }
 
     /// Remembers the current end as a possible replay start for a checkpoint.

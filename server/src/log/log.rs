@@ -57,6 +57,8 @@ pub struct Log {
     pub(super) snapshot_good: i64,
     /// Segments from this base offset on are kept, regardless of the log start offset.
     pub(super) kept_from: i64,
+    /// The log start offset that a crash would restore, while a higher one is on its way to the disk.
+    pub(super) durable_start: Option<i64>,
 }
 
 /// The files that a checkpoint must sync before it may record `end`.
@@ -150,6 +152,7 @@ impl Log {
             snapshot_written: 0,
             snapshot_good: 0,
             kept_from: i64::MAX,
+            durable_start: None,
         }
     }
 

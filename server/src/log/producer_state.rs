@@ -23,6 +23,11 @@ const IDLE_MAX: usize = 3000;
 /// How many producers are evicted at once, so that one scan makes space for many new ids.
 const FORGOTTEN_AT_ONCE: usize = IDLE_MAX / 10;
 
+/// The epoch of the markers with which a promotion ends the producers of the source.
+const FORGOTTEN: i16 = -1;
+/// Kafka's default of `producer.id.expiration.ms`.
+const DAY_MS: i64 = 86_400_000;
+
 /// One batch of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Batch {
@@ -91,6 +96,10 @@ pub struct ProducerConditions {
     /// Earlier batches of the producer are unacknowledged. If the producer is unknown, they are not in the log, and
     /// this batch must not overtake them.
     pub behind_unacknowledged: bool,
+    /// Set for a promoted copy, whose log has producer ids that this cluster also gives out. A producer whose last
+    /// timestamp is before this time had expired at the source, so a new one with its id is somebody else, even if a
+    /// replay of the log has brought its state back.
+    pub foreign_before_ms: Option<i64>,
 }
 
 /// A verification of a producer on one partition, valid until its next marker (Kafka's `VerificationGuard`).
@@ -139,7 +148,13 @@ impl ProducerStates {
         if !header.has_producer_id() {
             return Ok(SequenceCheck::Fresh);
         }
-        let known = self.producers.get(&header.producer_id);
+        // A producer's first batch has sequence 0, and a repeat has the timestamp of its original.
+        let is_repeat = |known: &Producer| known.batches.iter().any(|batch| batch.timestamp == header.max_timestamp);
+        let known = self.producers.get(&header.producer_id).filter(|known| {
+            !known.is_foreign(terms.foreign_before_ms)
+                || header.base_sequence > 0
+                || (!header.is_control() && is_repeat(known))
+        });
         if header.is_control() {
             let checked = known.zip(marker).map_or(Ok(()), |(known, marker)| known.check_marker(header, marker, terms));
             return checked.map(|()| SequenceCheck::Fresh);
@@ -170,10 +185,12 @@ impl ProducerStates {
     fn check_verified(&self, header: &BatchHeader, terms: &ProducerConditions) -> Result<(), SequenceError> {
         let (producer_id, epoch) = (header.producer_id, header.producer_epoch);
         match terms.verified {
-            Some(verified) if header.attributes.is_transactional() => match self.verify(producer_id, epoch)? {
-                Some(now) if now != verified => Err(SequenceError::NotInTransaction { producer_id }),
-                _ => Ok(()),
-            },
+            Some(verified) if header.attributes.is_transactional() => {
+                match self.verify_own(producer_id, epoch, terms.foreign_before_ms)? {
+                    Some(now) if now != verified => Err(SequenceError::NotInTransaction { producer_id }),
+                    _ => Ok(()),
+                }
+            }
             _ => Ok(()),
         }
     }
@@ -185,7 +202,18 @@ impl ProducerStates {
     /// A stale epoch is reported before the coordinator is asked, because clients can recover from that error
     /// (KAFKA-19690).
     pub fn verify(&self, producer_id: i64, producer_epoch: i16) -> Result<Option<VerifiedAt>, SequenceError> {
-        let Some(known) = self.producers.get(&producer_id) else { return Ok(Some(VerifiedAt(-1))) };
+        self.verify_own(producer_id, producer_epoch, None)
+    }
+
+    /// Like [`Self::verify`], under [`ProducerConditions::foreign_before_ms`].
+    pub fn verify_own(
+        &self,
+        producer_id: i64,
+        producer_epoch: i16,
+        foreign_before_ms: Option<i64>,
+    ) -> Result<Option<VerifiedAt>, SequenceError> {
+        let known = self.producers.get(&producer_id).filter(|known| !known.is_foreign(foreign_before_ms));
+        let Some(known) = known else { return Ok(Some(VerifiedAt(-1))) };
         known.check_epoch(producer_id, producer_epoch)?;
         let is_open = known.txn_start_offset.is_some() && known.epoch == producer_epoch;
         Ok((!is_open).then_some(VerifiedAt(known.last_marker_offset)))
@@ -214,7 +242,21 @@ impl ProducerStates {
         } else {
             self.undoable_from = self.undoable_from.max(header.next_offset());
         }
+        if marker.is_some() && header.producer_epoch == FORGOTTEN {
+            // Replicas evict different producers, so the leader's markers may not name all that this one knows.
+            let count = self.producers.len();
+            let stays = |id: &i64, own: &mut Producer| {
+                *id == producer_id || own.epoch == FORGOTTEN || own.txn_start_offset.is_some()
+            };
+            self.producers.retain(stays);
+            if self.producers.len() < count {
+                self.undoable_from = self.undoable_from.max(header.next_offset());
+            }
+        }
         let producer = self.producers.entry(producer_id).or_insert_with(|| Producer::new(header.producer_epoch));
+        if marker.is_none() && producer.is_replaced_by(header) {
+            *producer = Producer::new(header.producer_epoch);
+        }
         match marker {
             Some(marker) => producer.note_marker(header, marker),
             None => producer.note_batch(header),
@@ -324,6 +366,19 @@ impl Producer {
             last_marker_offset: -1,
             batches: VecDeque::new(),
         }
+    }
+
+    fn is_foreign(&self, before_ms: Option<i64>) -> bool {
+        self.txn_start_offset.is_none() && before_ms.is_some_and(|before_ms| self.last_timestamp <= before_ms)
+    }
+
+    /// Whether a batch in the log shows that the leader had forgotten this producer, and took the batch for the first
+    /// of a new one. The batches of the old one must not make later batches look like repeats.
+    fn is_replaced_by(&self, header: &BatchHeader) -> bool {
+        let follows = header.producer_epoch > self.epoch
+            || (header.producer_epoch == self.epoch && increment_sequence(self.last_sequence(), 1) == 0);
+        let has_paused = self.last_timestamp >= 0 && header.max_timestamp.saturating_sub(self.last_timestamp) >= DAY_MS;
+        header.base_sequence == 0 && self.txn_start_offset.is_none() && (!follows || has_paused)
     }
 
     fn last_sequence(&self) -> i32 {

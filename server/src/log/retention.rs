@@ -1,6 +1,8 @@
 //! Computes the log start offset that retention calls for, and deletes old segments. The caller must journal the new
 //! offset before deleting.
 
+use std::ops::Range;
+
 use super::{
     append::unless_lacking,
     error::{LogError, ReadError, at},
@@ -14,6 +16,19 @@ impl Log {
     /// # Errors
     /// Fails if a segment's largest timestamp cannot be read.
     pub fn expired_log_start(&self, now_ms: i64) -> Result<Option<i64>, ReadError> {
+        self.expired_log_start_by(now_ms, |_, timestamp| timestamp)
+    }
+
+    /// Like [`Self::expired_log_start`]. `aged_from` turns a segment's offsets and largest timestamp into the time from
+    /// which its age counts.
+    ///
+    /// # Errors
+    /// As [`Self::expired_log_start`].
+    pub fn expired_log_start_by(
+        &self,
+        now_ms: i64,
+        aged_from: impl Fn(Range<i64>, i64) -> i64,
+    ) -> Result<Option<i64>, ReadError> {
         if !self.config.deletes {
             return Ok(None);
         }
@@ -38,7 +53,7 @@ impl Log {
             }
             let old = self.config.retention_ms >= 0
                 && timestamp >= 0
-                && now_ms.saturating_sub(timestamp) > self.config.retention_ms;
+                && now_ms.saturating_sub(aged_from(segment.base_offset..end, timestamp)) > self.config.retention_ms;
             let size = i64::from(segment.size);
             let over = self.config.retention_bytes >= 0 && bytes_left - size >= self.config.retention_bytes;
             if !(old || over) {
@@ -54,9 +69,13 @@ impl Log {
     /// segments, because producers choose the timestamps of their records.
     pub fn first_offset_written_since(&self, time_ms: i64) -> i64 {
         let mut offset = self.next_offset;
-        for segment in self.segments.iter().rev() {
+        for (place, segment) in self.segments.iter().enumerate().rev() {
             let modified_ms = segment.file(&*self.disk, &self.dir).ok().and_then(|file| file.modified_ms().ok()?);
-            if modified_ms.is_some_and(|modified_ms| modified_ms < time_ms) {
+            // A file that was written under a clock that was behind has an earlier time than its records.
+            let is_old = |modified_ms: i64| {
+                modified_ms < time_ms && self.max_timestamp_of(place).is_ok_and(|largest| largest < time_ms)
+            };
+            if modified_ms.is_some_and(is_old) {
                 break;
             }
             offset = segment.base_offset;
@@ -77,6 +96,24 @@ impl Log {
         self.log_start_offset
     }
 
+    /// Like [`Self::set_log_start`], for an offset that is not durable yet. No segment above the previous log start
+    /// offset is deleted until [`Self::confirm_log_start`].
+    pub fn begin_log_start(&mut self, offset: i64) {
+        self.durable_start.get_or_insert(self.log_start_offset);
+        self.set_log_start(offset);
+    }
+
+    /// Records that a log start offset from [`Self::begin_log_start`] is durable.
+    pub fn confirm_log_start(&mut self, offset: i64) {
+        self.durable_start =
+            self.durable_start.map(|start| start.max(offset)).filter(|start| *start < self.log_start_offset);
+    }
+
+    /// The highest log start offset that is known to be durable.
+    pub fn durable_log_start(&self) -> i64 {
+        self.durable_start.unwrap_or(self.log_start_offset)
+    }
+
     /// Keeps the segments from this base offset on, regardless of the log start offset, because recovery needs them to
     /// rebuild the producer state. `i64::MAX` keeps none.
     pub fn keep_from(&mut self, base_offset: i64) {
@@ -92,7 +129,7 @@ impl Log {
 
     /// A segment may be deleted if the next one starts at or below this offset.
     fn deletable_below(&self) -> i64 {
-        self.log_start_offset.min(self.kept_from)
+        self.durable_log_start().min(self.kept_from)
     }
 
     /// Deletes the segments entirely below the log start offset and returns their number. Reads in progress can finish.

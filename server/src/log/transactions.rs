@@ -42,6 +42,20 @@ impl Log {
         self.producers.verify(producer_id, producer_epoch)
     }
 
+    /// Like [`Self::verify_transaction`], under
+    /// [`ProducerConditions::foreign_before_ms`](super::ProducerConditions::foreign_before_ms).
+    ///
+    /// # Errors
+    /// As [`Self::verify_transaction`].
+    pub fn verify_own_transaction(
+        &self,
+        producer_id: i64,
+        producer_epoch: i16,
+        foreign_before_ms: Option<i64>,
+    ) -> Result<Option<VerifiedAt>, SequenceError> {
+        self.producers.verify_own(producer_id, producer_epoch, foreign_before_ms)
+    }
+
     /// The aborted transactions that overlap these slices from offset `from` on, and possibly a few later ones.
     ///
     /// # Errors

@@ -40,7 +40,7 @@ pub enum Format {
 
 /// The kinds, their versions, and the first level.
 static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] =
-    &[(1..=23, 0..=0, 0), (2..=2, 1..=2, 0), (4..=4, 1..=1, 0)];
+    &[(1..=23, 0..=0, 0), (2..=2, 1..=2, 0), (4..=4, 1..=1, 0), (24..=24, 0..=0, 1)];
 
 /// The family, its numbers, and the first level.
 static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
@@ -48,6 +48,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::PeerProtocol, 2..=2, 1),
     (Format::PeerCall, 1..=6, 0),
     (Format::ControllerRequest, 1..=5, 0),
+    (Format::ControllerRequest, 6..=6, 1),
     (Format::ControllerRequest, 16..=16, 0),
     (Format::LeaderRequest, 1..=1, 0),
     (Format::ForwardedRequest, 1..=2, 0),

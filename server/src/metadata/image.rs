@@ -34,6 +34,8 @@ pub struct Image {
     brokers: BTreeMap<i32, Broker>,
     /// The directory ids of unregistered brokers, to which replicas may still be assigned.
     former_directories: BTreeMap<i32, Uuid>,
+    /// How many replicas each broker has file descriptors for, if it has said so.
+    capacities: BTreeMap<i32, u32>,
     topics: BTreeMap<String, Arc<Topic>>,
     names: BTreeMap<Uuid, String>,
     /// Maps metric names to topic names, for the topics whose names can collide.
@@ -105,6 +107,7 @@ impl Image {
             | MetadataRecord::FenceBroker { .. }
             | MetadataRecord::UnfenceBroker { .. }
             | MetadataRecord::UnregisterBroker { .. }
+            | MetadataRecord::BrokerCapacity { .. }
             | MetadataRecord::BrokerConfig { .. } => self.apply_to_broker(record),
             MetadataRecord::CreatePartition { .. }
             | MetadataRecord::PartitionState { .. }
@@ -142,7 +145,11 @@ impl Image {
             }
             MetadataRecord::FenceBroker { broker_id, incarnation } => self.fence(*broker_id, incarnation, true),
             MetadataRecord::UnfenceBroker { broker_id, incarnation } => self.fence(*broker_id, incarnation, false),
+            MetadataRecord::BrokerCapacity { broker_id, replicas_max } => {
+                self.capacities.insert(*broker_id, *replicas_max);
+            }
             MetadataRecord::UnregisterBroker { broker_id } => {
+                self.capacities.remove(broker_id);
                 let gone = self.brokers.remove(broker_id).filter(|gone| !gone.directory_id.is_nil());
                 self.former_directories.extend(gone.map(|gone| (gone.id, gone.directory_id)));
             }
@@ -255,6 +262,11 @@ impl Image {
     pub fn directory_of(&self, broker_id: i32) -> Option<Uuid> {
         let registered = self.broker(broker_id).map(|broker| broker.directory_id);
         registered.or_else(|| self.former_directories.get(&broker_id).copied()).filter(|id| !id.is_nil())
+    }
+
+    /// How many replicas a broker has file descriptors for, if it has said so.
+    pub fn capacity_of(&self, broker_id: i32) -> Option<u32> {
+        self.capacities.get(&broker_id).copied()
     }
 
     /// Whether a broker is registered and not fenced.

@@ -181,6 +181,13 @@ pub enum MetadataRecord {
         /// The first offset that is not mirrored yet, by partition.
         offsets: Vec<i64>,
     },
+    /// States how many replicas a broker has file descriptors for. Its next registration keeps the number.
+    BrokerCapacity {
+        /// The broker.
+        broker_id: i32,
+        /// The number of replicas of all partitions.
+        replicas_max: u32,
+    },
     /// Changes an ACL, a credential or the login secret.
     Security(SecurityRecord),
 }

@@ -33,6 +33,8 @@ pub struct ListenerSecurity {
     pub logins: LoginConfig,
     /// The listener's own `max.connection.creation.rate`, which applies in addition to the broker's.
     pub connections_per_s: Option<u32>,
+    /// The listener's own `max.connections`, which applies in addition to the broker's.
+    pub connections_max: Option<u32>,
 }
 
 impl ListenerSecurity {
@@ -84,6 +86,11 @@ impl ClientEndpoint {
             security,
             clock: broker.clock.clone(),
         })
+    }
+
+    /// Returns the listener's own value of a limit: the one that was set at run time, or else the one from the file.
+    pub(super) fn limit(&self, net: &Net, key: &str, from_file: Option<u32>) -> Option<u32> {
+        net.dispatcher.changed_setting(&format!("listener.name.{}.{key}", self.name.to_lowercase())).or(from_file)
     }
 
     pub(super) fn connection_info(&self, peer: IpAddr) -> ConnectionInfo {

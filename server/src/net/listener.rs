@@ -10,7 +10,7 @@ use tokio::{
 use super::{
     close::Close,
     connection::Connection,
-    endpoint::{Channel, ClientEndpoint},
+    endpoint::{Channel, ClientEndpoint, ListenerSecurity},
     quota::{Admission, AdmissionError, next_turn},
     serve::Net,
 };
@@ -57,8 +57,15 @@ pub(super) async fn accept_loop(
         match accepted {
             Ok((stream, peer)) => {
                 let peer = peer.to_canonical();
-                if let Some(per_s) = endpoint.security.connections_per_s {
+                let ListenerSecurity { connections_per_s, connections_max, .. } = endpoint.security;
+                if let Some(per_s) = endpoint.limit(&net, "max.connection.creation.rate", connections_per_s) {
                     sleep(next_turn(&mut even_until, per_s)).await;
+                }
+                let limit = endpoint.limit(&net, "max.connections", connections_max);
+                // This loop holds one sender, and each open connection another.
+                if limit.is_some_and(|limit| alive.strong_count() > limit as usize) {
+                    record_refusal(&net, peer, AdmissionError::Total);
+                    continue;
                 }
                 match admitted(&net, &stream, peer).await {
                     Ok(admission) => {

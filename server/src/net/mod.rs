@@ -28,5 +28,7 @@ mod tests;
 pub use config::NetConfig;
 pub use endpoint::{ClientEndpoint, ListenerSecurity};
 pub use listener::TrustedConnection;
-pub use login::{Authenticator, LoginConfig, TlsAcceptor, TokenConfig, TokenVerifier};
+pub use login::{
+    Authenticator, ClientCertificate, HttpAdmission, LoginConfig, Requirements, TlsAcceptor, TokenConfig, TokenVerifier,
+};
 pub use serve::Net;

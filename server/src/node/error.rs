@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
+    config::ConfigError,
     controller::ControllerError,
     raft::{RaftGroupError, StorageError},
 };
@@ -13,6 +14,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// Settings are unsafe to ignore, and the data directory is new or above level 0.
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))]
+    UnsafeSettings(Vec<ConfigError>),
     /// The metadata log is damaged or has a newer format.
     #[error("the metadata log cannot be read: {0}")]
     Metadata(String),

@@ -8,6 +8,7 @@ mod cluster;
 mod error;
 mod local_connector;
 mod metadata_log;
+mod metrics_page;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod node;
 mod ports;

@@ -2,6 +2,7 @@
 
 use std::{future::Future, sync::Arc};
 
+use tidemark_wire::broker::kind;
 use tokio::sync::{mpsc, watch};
 
 use super::{
@@ -17,11 +18,11 @@ use crate::{
     controller::{Controller, ControllerConfig, ImageHandle, Registration, own_release},
     group::GroupCoordinator,
     metadata::{Endpoint, ListenerEndpoint},
-    metrics::{Gauge, Registry},
-    net::{Authenticator, TlsAcceptor},
+    metrics::Registry,
+    net::{Authenticator, HttpAdmission, TlsAcceptor},
     os::{clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
-    raft::{CompactionTotals, ReplicaKind, Storage, StorageConfig},
+    raft::{MetaProperties, ReplicaKind, Storage, StorageConfig},
     tasks::TaskKind,
     txn::TxnCoordinator,
 };
@@ -29,9 +30,9 @@ use crate::{
 /// A broker that is ready: its log is recovered and its listeners serve.
 #[derive(Debug)]
 pub struct Node {
-    storage: Arc<Storage>,
-    partitions: Arc<Partitions>,
-    registry: Registry,
+    pub(super) storage: Arc<Storage>,
+    pub(super) partitions: Arc<Partitions>,
+    pub(super) registry: Registry,
     stop: watch::Sender<bool>,
     ports: Ports,
     cluster: Option<Cluster>,
@@ -54,8 +55,31 @@ impl Node {
         clock: Clock,
         random: Random,
     ) -> Result<Self, StartError> {
+        Self::start_with(disk, config, (listeners, raft), clock, random, Self::new_registry()).await
+    }
+
+    /// Returns a registry for [`Self::start_with`], which can be rendered while the broker starts.
+    pub fn new_registry() -> Registry {
+        let (registry, version) = (Registry::new(), [("version", env!("CARGO_PKG_VERSION"))]);
+        registry.gauge("tidemark_build_info", "always 1; the label holds the version", &version).set(1);
+        registry
+    }
+
+    /// Like [`Self::start`], with the caller's registry.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        disk: SharedDisk,
+        config: &Config,
+        (listeners, raft): (Vec<Listener>, RaftListener),
+        clock: Clock,
+        random: Random,
+        registry: Registry,
+    ) -> Result<Self, StartError> {
+        let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
+        starting.set(1);
         descriptors::raise_limit();
-        let registry = Registry::new();
         let storage = open_storage(disk, config, &random)?;
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);
@@ -110,6 +134,7 @@ impl Node {
             clock,
             config: config.api.clone(),
         });
+        broker.controller.setting_problems().iter().for_each(|problem| tracing::error!("{}", problem.message));
         if let Some(cluster) = &cluster {
             cluster.serve_forwarded(&broker);
         }
@@ -117,6 +142,7 @@ impl Node {
         let ports = Ports::open(config, listeners, broker, cluster.as_ref(), (&random, &registry), &stop)?;
         until_stopped(TaskKind::Retention, stop.subscribe(), partitions.clone().run_retention());
         until_stopped(TaskKind::Compaction, stop.subscribe(), partitions.clone().run_compaction());
+        starting.set(0);
         Ok(Self { storage, partitions, registry, stop, ports, cluster })
     }
 
@@ -130,7 +156,13 @@ impl Node {
         self.ports.http_tls.clone()
     }
 
-    /// Returns the authenticator for the passwords and tokens of HTTP clients.
+    /// Returns the rules by which HTTP callers are admitted.
+    pub fn http_admission(&self) -> Arc<HttpAdmission> {
+        self.ports.http_admission.clone()
+    }
+
+    /// Returns an authenticator that accepts the passwords and tokens of all listeners.
+    #[deprecated = "use `http_admission`, which also applies what the listeners require beside a login"]
     pub fn http_authenticator(&self) -> Arc<Authenticator> {
         self.ports.http_authenticator.clone()
     }
@@ -144,51 +176,6 @@ impl Node {
     /// Every metric of this broker.
     pub fn registry(&self) -> &Registry {
         &self.registry
-    }
-
-    /// Returns a function that updates the sampled metrics and renders all metrics as Prometheus text.
-    pub fn metrics_page(&self) -> impl Fn() -> String + Send + Sync + 'static {
-        let (registry, partitions, storage) = (self.registry.clone(), self.partitions.clone(), self.storage.clone());
-        let gauge = |name, help| -> Gauge { registry.gauge(name, help, &[]) };
-        let count = gauge("tidemark_partitions", "partitions on this broker");
-        let bytes = gauge("tidemark_log_bytes", "bytes of all segments");
-        let usable = gauge("tidemark_disk_usable_bytes", "free bytes on the disk of the data directory");
-        let syncs = registry.counter("tidemark_journal_syncs_total", "syncs of the journal", &[]);
-        let scrubbed = registry.counter(
-            "tidemark_scrubbed_bytes_total",
-            "bytes of sealed segments that were checked for corruption",
-            &[],
-        );
-        let compacted = |name, help| registry.counter(name, help, &[]);
-        let compacted = [
-            compacted("tidemark_compaction_read_bytes_total", "bytes of segments read by compaction"),
-            compacted("tidemark_compaction_written_bytes_total", "bytes of segments written by compaction"),
-            compacted("tidemark_compaction_milliseconds_total", "time that compactions took, their pauses included"),
-            compacted("tidemark_compactions_total", "completed log compactions"),
-        ];
-        let damaged = gauge("tidemark_log_damages", "offset ranges and whole logs that are damaged and refused");
-        let down = gauge(
-            "tidemark_replicas_down",
-            "replicas that are offline because their Raft group stopped or their log is damaged",
-        );
-        let version = [("version", env!("CARGO_PKG_VERSION"))];
-        registry.gauge("tidemark_build_info", "always 1; the label holds the version", &version).set(1);
-        move || {
-            let dir = partitions.log_dir();
-            let sizes = dir.partitions.iter().map(|partition| partition.size_bytes).sum::<u64>();
-            count.set(dir.partitions.len() as i64);
-            down.set(dir.partitions.iter().filter(|partition| partition.is_down).count() as i64);
-            bytes.set(i64::try_from(sizes).unwrap_or(i64::MAX));
-            usable.set(dir.usable_bytes);
-            syncs.raise_to(storage.journal_syncs());
-            scrubbed.raise_to(storage.scrubbed_bytes());
-            let CompactionTotals { bytes_read, bytes_written, micros, logs } = storage.compaction_totals();
-            for (counter, total) in compacted.iter().zip([bytes_read, bytes_written, micros / 1000, logs]) {
-                counter.raise_to(total);
-            }
-            damaged.set(i64::try_from(storage.damage_count()).unwrap_or(i64::MAX));
-            registry.render()
-        }
     }
 
     /// Serves until `shutdown` resolves, then sends the pending responses and writes a last checkpoint.
@@ -221,6 +208,7 @@ impl Node {
         if let Some(cluster) = &self.cluster {
             cluster.leave(&self.partitions).await;
         }
+        self.partitions.remember_time(true);
         Ok(self.storage.close()?)
     }
 }
@@ -228,6 +216,7 @@ impl Node {
 /// Opens the data directory. A new single broker takes its cluster id from its broker certificate, if it has one, so
 /// that the certificate stays valid when other brokers join.
 fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Arc<Storage>, StartError> {
+    check_settings(&disk, config)?;
     let tls = config.security.peers.as_ref();
     let settings = StorageConfig { standalone: config.storage.standalone && tls.is_none(), ..config.storage.clone() };
     let storage = Storage::open(disk, &settings, random)?;
@@ -236,6 +225,26 @@ fn open_storage(disk: SharedDisk, config: &Config, random: &Random) -> Result<Ar
     }
     check_certified_id(&storage, tls.filter(|_| !config.storage.standalone))?;
     Ok(storage)
+}
+
+/// Refuses the settings that are unsafe to ignore, before anything is written. A directory at level 0 may have been
+/// running with them, and an upgrade must not take it down.
+fn check_settings(disk: &SharedDisk, config: &Config) -> Result<(), StartError> {
+    let (dir, unsafe_settings) = (&config.storage.dir, &config.unapplied.unsafe_to_ignore);
+    if !unsafe_settings.is_empty() {
+        let known = MetaProperties::are_in(disk, dir).then(|| MetaProperties::of(disk, dir)).transpose()?;
+        if known.is_none_or(|known| known.level > 0 || known.cluster_id.is_empty()) {
+            return Err(StartError::UnsafeSettings(unsafe_settings.clone()));
+        }
+    }
+    for problem in &config.api.problems {
+        match problem.kind.as_str() {
+            kind::UNSAFE_SETTING => tracing::error!("{}", problem.message),
+            kind::OPEN_PORT => tracing::warn!("{}", problem.message),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Registers this broker, in a cluster or alone.

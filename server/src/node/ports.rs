@@ -18,7 +18,7 @@ use crate::{
     config::{Config, SecurityConfig},
     metadata::ListenerEndpoint,
     metrics::Registry,
-    net::{Authenticator, ClientEndpoint, Net, TlsAcceptor, TokenVerifier},
+    net::{Authenticator, ClientEndpoint, HttpAdmission, Net, TlsAcceptor, TokenVerifier},
     os::{clock::Clock, network::Listener, random::Random},
     tasks::TaskKind,
 };
@@ -34,6 +34,7 @@ pub(super) struct Ports {
     pub connector: LocalConnector,
     pub http_tls: Option<TlsAcceptor>,
     pub http_authenticator: Arc<Authenticator>,
+    pub http_admission: Arc<HttpAdmission>,
     bridge_streams: Mutex<Option<mpsc::Receiver<BridgeStream>>>,
 }
 
@@ -47,7 +48,7 @@ impl Ports {
         (random, registry): (&Random, &Registry),
         stop: &watch::Sender<bool>,
     ) -> Result<Self, StartError> {
-        let SecurityConfig { listeners, http, .. } = &config.security;
+        let SecurityConfig { listeners, http, http_ways_in, .. } = &config.security;
         let advertised = advertised_endpoints(config, &sockets);
         let net = Net::new(config.net.clone(), Dispatcher::new(broker.clone(), registry), registry);
         let ((to_broker, trusted), (to_bridge, bridge_streams)) = (mpsc::channel(BACKLOG), mpsc::channel(BACKLOG));
@@ -58,13 +59,15 @@ impl Ports {
             tasks.push(net.serve(socket.listen().map_err(StartError::Listen)?, endpoint, stop.subscribe()));
         }
         let http_authenticator = Arc::new(Authenticator::new(http.logins.clone(), broker.clone(), random.clone()));
+        let http_admission =
+            Arc::new(HttpAdmission::new(http_ways_in.clone(), &http.logins, broker.clone(), random.clone()));
         let transport = cluster.map(|cluster| cluster.links.transport.clone());
         let connector = LocalConnector { broker, transport, to_broker, to_bridge };
         if let Some(cluster) = cluster {
             cluster.accept_tunnels(connector.clone());
         }
         let bridge_streams = Mutex::new(config.http_listener.map(|_| bridge_streams));
-        Ok(Self { tasks, connector, http_tls: http.tls.clone(), http_authenticator, bridge_streams })
+        Ok(Self { tasks, connector, http_tls: http.tls.clone(), http_authenticator, http_admission, bridge_streams })
     }
 
     pub fn take_bridge_streams(&self) -> mpsc::Receiver<BridgeStream> {

@@ -1,4 +1,4 @@
-//! The limit on open files: raised once, at start.
+//! The limit on open files, and how many replicas it allows.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
@@ -9,4 +9,16 @@ pub fn raise_limit() -> Option<u64> {
     // This fails only if the hard limit exceeds the kernel's, and the old soft limit then stays.
     let _ = setrlimit(Resource::Nofile, limit);
     getrlimit(Resource::Nofile).current
+}
+
+/// Returns the limit that [`raise_limit`] can reach.
+pub fn limit() -> u64 {
+    getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)
+}
+
+/// Returns how many replicas this process can keep open. Each needs two files. A quarter of the limit, and at least 64
+/// files, remain for connections, the journal and older segments.
+pub fn replicas_max() -> u32 {
+    let files = limit();
+    u32::try_from(files.saturating_sub((files / 4).max(64)) / 2).unwrap_or(u32::MAX)
 }

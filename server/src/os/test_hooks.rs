@@ -4,6 +4,7 @@
 //! - `TIDEMARK_TEST_DISK=cut` makes `kill -9` act like a power cut (`disk::CutDisk`).
 //! - `TIDEMARK_TEST_LIES=FILE` makes that disk skip file or directory syncs while the file contains `bytes` or `names`.
 //! - `TIDEMARK_TEST_CLOCK=FILE` shifts the wall clock by the number of milliseconds in the file.
+//! - `TIDEMARK_TEST_PANIC=NAME` makes the vital thread of that name panic.
 //! - `TIDEMARK_TEST_LEVEL=N` makes the broker register as a release whose highest level of `tidemark.version` is N.
 
 use std::{fs, os::unix::fs::FileExt, path::Path, sync::OnceLock};
@@ -31,4 +32,9 @@ pub(super) fn clock_jump_ms() -> i64 {
 /// The highest level that the broker claims to support, if the environment limits it.
 pub(crate) fn level_max() -> Option<i16> {
     std::env::var("TIDEMARK_TEST_LEVEL").ok()?.parse().ok()
+}
+
+/// Panics if the environment names this thread.
+pub(super) fn panic_in(thread: &str) {
+    assert!(std::env::var_os("TIDEMARK_TEST_PANIC").is_none_or(|named| named != thread), "a test asked for this panic");
 }

@@ -1,7 +1,13 @@
 //! Starts named threads. The broker has only a few, chiefly the journal's sync thread.
 
-use std::{io, thread};
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    process, thread,
+};
 
+/// The exit code after a panic in a vital thread, which is the same as for a vital task.
+const EXIT_PANIC: i32 = 70;
 /// The `nice` value of background threads.
 const BACK: i32 = 10;
 
@@ -14,6 +20,26 @@ pub fn spawn<T: Send + 'static>(
     run: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<thread::JoinHandle<T>> {
     thread::Builder::new().name(name.to_owned()).spawn(run)
+}
+
+/// Starts a named thread without which the broker would only appear to work. A panic in it ends the process.
+///
+/// # Errors
+/// As [`spawn`].
+pub fn spawn_vital(name: &'static str, run: impl FnOnce() + Send + 'static) -> io::Result<thread::JoinHandle<()>> {
+    spawn(name, move || {
+        let run = || {
+            #[cfg(feature = "test-hooks")]
+            super::test_hooks::panic_in(name);
+            run();
+        };
+        if catch_unwind(AssertUnwindSafe(run)).is_err() {
+            eprintln!(
+                "tidemark: thread {name} panicked; exiting so that a supervisor can restart it (exit code {EXIT_PANIC})"
+            );
+            process::exit(EXIT_PANIC);
+        }
+    })
 }
 
 /// Lowers the priority of the calling thread permanently.

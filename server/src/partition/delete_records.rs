@@ -45,7 +45,7 @@ impl DeletedRecords {
     /// The partition failed or was removed in the meantime.
     pub async fn low_watermark(self) -> Result<i64, CommitError> {
         self.durable.await.map_err(|_| CommitError::Storage)?;
-        match self.replica.delete_old_segments() {
+        match self.replica.delete_segments_below(self.low_watermark) {
             Ok(_) | Err(ReplicaError::Deleted) => Ok(self.low_watermark),
             Err(_) => Err(CommitError::Storage),
         }

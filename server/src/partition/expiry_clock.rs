@@ -4,11 +4,11 @@
 //! An edge clock without a battery starts in 1970 and jumps to the present. A clock with a bad time server can jump
 //! years ahead, which would expire everything on every replica.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use super::{partition::Partition, partitions::Partitions};
+use super::{clock_history::ClockHistory, partition::Partition, partitions::Partitions};
 use crate::{log::Log, os::clock::Clock};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -34,18 +34,23 @@ struct Trust {
 }
 
 impl Trust {
+    /// Returns how far the wall clock has jumped ahead since the last check, if that is more than a drift.
+    fn jump_ms(&self, wall_ms: i64, monotonic_ms: i64) -> Option<i64> {
+        let (wall, monotonic) = self.last?;
+        Some(wall_ms.saturating_sub(wall).saturating_sub(monotonic_ms - monotonic)).filter(|ms| *ms > JUMP_MS_MAX)
+    }
+
     /// Whether the clock may let anything expire now.
     fn evaluate(&mut self, wall_ms: i64, monotonic_ms: i64, newest_record_ms: impl FnOnce() -> i64) -> bool {
         let (newest_ms, checked_ms) = self.newest;
         let is_far = |newest_ms: i64| newest_ms >= 0 && wall_ms.saturating_sub(newest_ms) > GAP_MS_MAX;
+        let has_jumped = self.jump_ms(wall_ms, monotonic_ms).is_some();
         match self.last.replace((wall_ms, monotonic_ms)) {
             None => {
                 self.newest = (newest_record_ms(), monotonic_ms);
                 self.held_since_ms = is_far(self.newest.0).then_some(monotonic_ms);
             }
-            Some((wall, monotonic))
-                if wall_ms.saturating_sub(wall).saturating_sub(monotonic_ms - monotonic) > JUMP_MS_MAX =>
-            {
+            Some((wall, _)) if has_jumped => {
                 let was_behind = wall.saturating_add(JUMP_MS_MAX) < newest_ms;
                 if !was_behind || is_far(newest_ms) {
                     self.held_since_ms = Some(monotonic_ms);
@@ -68,11 +73,16 @@ pub(super) struct ExpiryClock {
     clock: Clock,
     began: Instant,
     trust: Mutex<Trust>,
+    history: Mutex<ClockHistory>,
 }
 
 impl ExpiryClock {
     pub(super) fn new(clock: Clock) -> Self {
-        Self { clock, began: Instant::now(), trust: Mutex::default() }
+        Self { clock, began: Instant::now(), trust: Mutex::default(), history: Mutex::default() }
+    }
+
+    pub(super) fn history(&self) -> MutexGuard<'_, ClockHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -80,12 +90,15 @@ impl Partitions {
     /// Returns the time for expiry in milliseconds since 1970, or `None` while the clock cannot be trusted. The first
     /// call happens before anything is written.
     pub fn expiry_ms(&self) -> Option<i64> {
-        let ExpiryClock { clock, began, trust } = &self.expiry;
-        let wall_ms = clock.wall_ms();
+        let ExpiryClock { clock, began, trust, .. } = &self.expiry;
+        // The clock is read under the lock, so that the looks are in order.
+        let mut trust = trust.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = clock.read();
+        let wall_ms = now.machine_ms;
         let monotonic_ms = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);
         let newest_of = |partition: &Arc<Partition>| partition.replica.with_log(Log::newest_timestamp).unwrap_or(-1);
         let newest = || self.all().iter().map(newest_of).max().unwrap_or(-1);
-        let mut trust = trust.lock().unwrap_or_else(PoisonError::into_inner);
+        self.note_clock(now, trust.jump_ms(wall_ms, monotonic_ms));
         let before = trust.held_since_ms;
         let trusted = trust.evaluate(wall_ms, monotonic_ms, newest);
         if !trusted && trust.held_since_ms != before {
@@ -96,7 +109,15 @@ impl Partitions {
                 "the clock jumped ahead, so time-based expiry is suspended for a day"
             );
         }
-        trusted.then_some(wall_ms)
+        // The floor may come from a clock that was ahead, so it counts only against a time that is certainly wrong.
+        trusted.then_some(if clock.precedes_build(wall_ms) { now.wall_ms } else { wall_ms })
+    }
+
+    /// Stores the time for the next start, if it can be trusted. Unless `is_final`, this happens once an hour.
+    pub fn remember_time(&self, is_final: bool) {
+        if let Some(now_ms) = self.expiry_ms().filter(|now_ms| self.clock.wall_ms().abs_diff(*now_ms) < 60_000) {
+            self.store_trusted_time(now_ms, is_final);
+        }
     }
 }
 

@@ -38,11 +38,13 @@ impl Partition {
             self.check_in_sync(needed)?;
         }
         self.replica.check_free_space(records.len())?;
-        let now_ms = self.clock.wall_ms();
+        let now = self.clock.read();
+        let now_ms = now.wall_ms;
         let (mut end, mut appended) = (expected_end, Vec::with_capacity(batches.len()));
         for batch in &batches {
             appended.push(self.propose(batch, AppendCondition::EndsAt(end), (AckLevel::All, needed), now_ms)?);
             end = batch.header.next_offset();
+            self.note_age(&batch.header, &settings, now);
         }
         Ok(appended)
     }

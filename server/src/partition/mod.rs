@@ -16,11 +16,13 @@
 //! held across an await.
 
 mod append;
+mod clock_history;
 mod compaction;
 mod conditional;
 mod damaged;
 mod dedup;
 mod delete_records;
+mod expired_arrivals;
 mod expiry_clock;
 mod fetch;
 mod groups;
@@ -33,9 +35,11 @@ mod offsets;
 mod partition;
 mod partitions;
 mod presence;
+mod problems;
 mod reassignment;
 mod retention;
 mod settings;
+mod throttles;
 mod unreadable;
 mod validate;
 mod waiters;

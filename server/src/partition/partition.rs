@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::{
     append::{AckLevel, Append, AppendError, AppendOptions, AppendOrigin, ProposedAppend, appended},
     dedup::DedupSlot,
+    expired_arrivals::ExpiredArrivals,
     leadership::LeadershipCache,
     partitions::PartitionsConfig,
     presence::ExpectedReplica,
@@ -20,7 +21,7 @@ use super::{
     waiters::{CommitError, FetchWaiter, WaitCondition, Waiters},
 };
 use crate::{
-    log::{SequenceError, VerifiedAt},
+    log::{Log, ProducerConditions, SequenceError, VerifiedAt},
     os::clock::Clock,
     raft::{AppendCondition, ProposalOutcome, RaftGroups, Replica, ReplicaError, ReplicaKey, Role},
 };
@@ -51,6 +52,7 @@ pub struct Partition {
     pub(super) waiters: Arc<Waiters>,
     pub(super) settings: ArcSwap<PartitionSettings>,
     pub(super) clock: Clock,
+    pub(super) expired: Arc<ExpiredArrivals>,
     pub(super) broker_id: i32,
     /// `replica.lag.time.max.ms`.
     pub(super) lag_ms_max: u64,
@@ -69,6 +71,7 @@ pub(super) struct Shared<'a> {
     pub clock: Clock,
     pub roles: Arc<Notify>,
     pub groups: Arc<OnceLock<RaftGroups>>,
+    pub expired: Arc<ExpiredArrivals>,
     pub config: &'a PartitionsConfig,
 }
 
@@ -80,7 +83,7 @@ impl Partition {
         settings: Arc<PartitionSettings>,
         shared: Shared<'_>,
     ) -> Self {
-        let Shared { clock, roles, groups, config } = shared;
+        let Shared { clock, roles, groups, expired, config } = shared;
         let waiters = Arc::new(Waiters::new(replica.high_watermark(), roles));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
@@ -92,6 +95,7 @@ impl Partition {
             waiters,
             settings: ArcSwap::new(settings),
             clock,
+            expired,
             broker_id,
             lag_ms_max,
             groups,
@@ -138,8 +142,13 @@ impl Partition {
         options: &AppendOptions,
     ) -> Result<Append, AppendError> {
         let settings = self.settings.load();
-        let now_ms = self.clock.wall_ms();
-        let validated = validate(batch, header, &settings, options, now_ms)?;
+        let now = self.clock.read();
+        let now_ms = now.wall_ms;
+        // A clock that is behind would refuse the producers whose clocks are right.
+        let (timestamp_before_max_ms, timestamp_after_max_ms) = (i64::MAX, i64::MAX);
+        let lenient = || PartitionSettings { timestamp_before_max_ms, timestamp_after_max_ms, ..(**settings).clone() };
+        let validated =
+            validate(batch, header, now.is_behind().then(lenient).as_ref().unwrap_or(&settings), options, now_ms)?;
         if !self.role().leads() {
             return Err(AppendError::NotLeader);
         }
@@ -157,10 +166,12 @@ impl Partition {
                 self.check_hold(hold, validated.batch.len())?;
             }
         }
+        let terms = ProducerConditions { foreign_before_ms: settings.foreign_before_ms(now_ms), ..options.terms };
         let condition = match options.origin {
-            AppendOrigin::Client => AppendCondition::Follows(options.terms),
-            AppendOrigin::Coordinator => AppendCondition::Decided(options.terms),
+            AppendOrigin::Client => AppendCondition::Follows(terms),
+            AppendOrigin::Coordinator => AppendCondition::Decided(terms),
         };
+        self.note_age(&validated.header, &settings, now);
         self.propose(&validated, condition, (acks, needed), now_ms)
     }
 
@@ -227,8 +238,9 @@ impl Partition {
     /// [`AppendError::InvalidProducerEpoch`]: the batch will be refused regardless of the coordinator's response.
     pub fn verify_transaction(&self, producer_id: i64, producer_epoch: i16) -> Result<Option<VerifiedAt>, AppendError> {
         // If the replica has no log, the append reports that.
-        let found =
-            self.replica.with_log(|log| log.verify_transaction(producer_id, producer_epoch)).unwrap_or(Ok(None));
+        let foreign_before_ms = self.settings.load().foreign_before_ms(self.clock.wall_ms());
+        let verify = |log: &Log| log.verify_own_transaction(producer_id, producer_epoch, foreign_before_ms);
+        let found = self.replica.with_log(verify).unwrap_or(Ok(None));
         found.map_err(|error| ReplicaError::Sequence(error).into())
     }
 
@@ -244,12 +256,12 @@ impl Partition {
 
     /// Returns the first offset in the log.
     pub fn log_start_offset(&self) -> i64 {
-        self.replica.with_log(crate::log::Log::log_start_offset).unwrap_or(-1)
+        self.replica.with_log(Log::log_start_offset).unwrap_or(-1)
     }
 
     /// Offset after the last record, committed or not.
     pub fn log_end_offset(&self) -> i64 {
-        self.replica.with_log(crate::log::Log::log_end_offset).unwrap_or(-1)
+        self.replica.with_log(Log::log_end_offset).unwrap_or(-1)
     }
 
     /// Returns the role of this broker's replica.
@@ -264,7 +276,7 @@ impl Partition {
 
     /// Bytes of all segments.
     pub fn size_bytes(&self) -> u64 {
-        self.replica.with_log(crate::log::Log::size_bytes).unwrap_or(0)
+        self.replica.with_log(Log::size_bytes).unwrap_or(0)
     }
 
     /// `max.message.bytes`.
@@ -289,7 +301,7 @@ impl Partition {
 
     /// Producers with state here, by id.
     pub fn producers(&self) -> Vec<ProducerDescription> {
-        let producers = self.replica.with_log(crate::log::Log::producers).unwrap_or_default();
+        let producers = self.replica.with_log(Log::producers).unwrap_or_default();
         let describe = |known: crate::log::ProducerInfo| ProducerDescription {
             producer_id: known.producer_id,
             producer_epoch: known.producer_epoch,

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::{
     compaction::CleanerConfig,
     damaged::Orphans,
+    expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
     partition::{Partition, Shared},
     presence::{ExpectedReplica, LogOrigin},
@@ -121,6 +122,7 @@ pub struct Partitions {
     /// Set only if the broker is part of a cluster.
     pub(super) groups: Arc<OnceLock<RaftGroups>>,
     pub(super) orphans: Orphans,
+    pub(super) expired_arrivals: Arc<ExpiredArrivals>,
 }
 
 impl Partitions {
@@ -150,9 +152,12 @@ impl Partitions {
         };
         let (metadata_roles, groups) = (Arc::<Notify>::default(), Arc::default());
         let roles = metadata_roles.clone();
-        let shared = Shared { clock: clock.clone(), roles, groups: Arc::clone(&groups), config: &config };
+        storage.protect(&replica);
+        let expired_arrivals = Arc::<ExpiredArrivals>::default();
+        let expired = expired_arrivals.clone();
+        let shared = Shared { clock: clock.clone(), roles, groups: Arc::clone(&groups), expired, config: &config };
         let metadata_log = Arc::new(Partition::new(key, replica, Arc::new(settings), shared));
-        Ok(Self {
+        let partitions = Self {
             cleaner: watch::Sender::new(config.cleaner),
             config,
             expiry: ExpiryClock::new(clock.clone()),
@@ -169,7 +174,10 @@ impl Partitions {
             metadata_roles,
             groups,
             orphans: Orphans::default(),
-        })
+            expired_arrivals,
+        };
+        partitions.recall_clock();
+        Ok(partitions)
     }
 
     /// Opens the partitions of the first metadata image. Replicas of topics for which `is_deleted` is true are deleted,
@@ -206,6 +214,10 @@ impl Partitions {
     /// Deletes, creates and configures partitions after a metadata change. A disk error is logged, and the partition is
     /// treated as absent until a retry succeeds.
     pub fn apply(&self, old: &Image, new: &Image) {
+        // The throttles come first, because the changes below can start a copy.
+        if let Some(groups) = self.groups.get() {
+            groups.throttle(super::throttles::of(new, self.config.node_id, &self.config.broker_defaults));
+        }
         let defaults_changed =
             [-1, self.config.node_id].iter().any(|id| old.broker_configs(*id) != new.broker_configs(*id));
         if defaults_changed {
@@ -238,6 +250,13 @@ impl Partitions {
         }
     }
 
+    /// Returns the topic of each partition that could not be created for lack of disk space or file descriptors.
+    pub(super) fn missing(&self) -> Vec<Arc<Topic>> {
+        let missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let failed = missing.iter().filter(|((_, index), own)| !self.is_deleting(&dir_name(&own.topic, *index)));
+        failed.map(|(_, own)| own.topic.clone()).collect()
+    }
+
     /// Retries the partitions that could not be created.
     pub(super) fn make_missing(&self) {
         let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -264,6 +283,8 @@ impl Partitions {
         let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
         let mut settings =
             PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
+        settings.is_copy = topic.is_read_only();
+        settings.was_copy = topic.mirror.is_some() && !settings.is_copy;
         if let Some(hold) = &mut settings.hold {
             hold.apply_metadata(topic);
             self.hold_configured.notify_one();
@@ -344,7 +365,8 @@ impl Partitions {
             }
         };
         let (roles, groups) = (self.roles.clone(), Arc::clone(&self.groups));
-        let shared = Shared { clock: self.clock.clone(), roles, groups, config: &self.config };
+        let expired = self.expired_arrivals.clone();
+        let shared = Shared { clock: self.clock.clone(), roles, groups, expired, config: &self.config };
         if let (ExpectedReplica::Member { node, .. }, true) = (presence, replica.has_lost_node_id()) {
             replica.set_unreadable_member(*node);
         }

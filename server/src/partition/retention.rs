@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{partition::Partition, partitions::Partitions};
+use super::{clock_history::SegmentTimes, partition::Partition, partitions::Partitions};
 use crate::raft::Role;
 
 /// How often partitions are checked against `tidemark.hold.bytes` for `drop-oldest`.
@@ -16,6 +16,7 @@ impl Partitions {
         let every = Duration::from_millis(self.config.retention_check_interval_ms.max(1));
         let retention = async {
             loop {
+                self.remember_time(false);
                 tokio::time::sleep(every).await;
                 self.apply_retention().await;
             }
@@ -41,7 +42,7 @@ impl Partitions {
     pub async fn apply_retention(&self) {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
-            partition.retain(now_ms).await;
+            partition.retain(now_ms, &self.segment_times(partition.key())).await;
         }
         self.trim_dedup_tables();
         self.make_missing();
@@ -50,15 +51,17 @@ impl Partitions {
 
 impl Partition {
     /// Deletes the expired records. Without a trusted time, only the size limit applies.
-    async fn retain(&self, now_ms: Option<i64>) {
-        if let Some(now_ms) = now_ms {
+    async fn retain(&self, now_ms: Option<i64>, times: &SegmentTimes) {
+        // A promotion must find every producer of the source that a replay of the log could bring back.
+        if let Some(now_ms) = now_ms.filter(|_| !self.settings.load().is_copy) {
             self.replica.expire_producers(now_ms);
         }
         // Followers take their log start offset from the leader.
         if !self.role().leads() {
             return;
         }
-        let expired = self.replica.with_log(|log| log.expired_log_start(now_ms.unwrap_or(i64::MIN)));
+        let aged_from = |offsets, timestamp_ms| times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms));
+        let expired = self.replica.with_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from));
         // Nothing is deleted if the replica has no log or a segment cannot be read.
         let Ok(Ok(Some(start))) = expired else { return };
         let start = start.min(self.high_watermark()).min(self.first_held_offset());

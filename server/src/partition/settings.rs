@@ -76,11 +76,20 @@ pub struct PartitionSettings {
     pub flush_ms: i64,
     /// `tidemark.hold.*`, if the topic holds records for a mirror.
     pub hold: Option<Hold>,
+    /// The topic is a mirror's read-only copy.
+    pub is_copy: bool,
+    /// The topic was such a copy, so its log has producer ids of another cluster.
+    pub was_copy: bool,
     /// The settings of the log.
     pub log: LogConfig,
 }
 
 impl PartitionSettings {
+    /// Returns the value of [`ProducerConditions::foreign_before_ms`](crate::log::ProducerConditions).
+    pub(super) fn foreign_before_ms(&self, now_ms: i64) -> Option<i64> {
+        self.was_copy.then(|| now_ms.saturating_sub(self.log.producer_id_expiration_ms))
+    }
+
     /// Builds the settings from those of the topic and the broker's `producer.id.expiration.ms`.
     pub fn of(settings: &TopicSettings, producer_id_expiration_ms: i64) -> Self {
         let mut log = LogConfig {
@@ -129,6 +138,8 @@ impl PartitionSettings {
             compacted: settings.compacts,
             compaction: (settings.compacts && !settings.volatile).then_some(compaction),
             deletes: settings.deletes,
+            is_copy: false,
+            was_copy: false,
             min_insync_replicas: settings.min_insync_replicas,
             write_caching: settings.write_caching && !settings.volatile,
             volatile: settings.volatile,

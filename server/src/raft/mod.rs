@@ -22,6 +22,7 @@ mod commit;
 mod condition;
 mod consensus;
 mod error;
+mod log_start;
 mod node_id;
 mod replica;
 mod role;
@@ -31,13 +32,14 @@ pub use commit::{CommitListener, VisibleData};
 pub use condition::AppendCondition;
 pub use consensus::{
     FollowerStatus, Lane, MemberProgress, Proposal, ProposalOutcome, RaftGroupError, RaftGroupStatus, RaftGroupTiming,
-    RaftGroups, RaftTransport, RaftTransportError, ReplicationWaitError, ServeError,
+    RaftGroups, RaftTransport, RaftTransportError, ReplicationWaitError, ServeError, ThrottleKind, Throttles,
 };
 pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;
 pub use replica::{BatchPosition, Durability, Replica};
 pub use role::Role;
 pub use storage::{
+    CLOCK_FILE, Misdated, StoredClock,
     compaction::{CompactionOrder, CompactionTotals},
     directory::{ReplicaKey, ReplicaKind, Storage, StorageConfig},
     meta_properties::{MetaProperties, random_id, random_incarnation},

@@ -17,7 +17,6 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tidemark_record::{BatchHeader, batch::PATCHED_LEN};
-use tokio::sync::oneshot;
 
 use super::{
     commit::{CommitListener, VisibleData},
@@ -486,67 +485,6 @@ impl Replica {
         }
     }
 
-    /// Advances the log start offset to `offset`. It never decreases. In a Raft group, every member applies the change
-    /// once it is committed. The receiver is notified when the change is durable here, after which
-    /// [`Self::delete_old_segments`] may run.
-    ///
-    /// # Errors
-    /// Fails if there is no log, this replica is not the leader, or the journal has failed.
-    pub fn move_log_start(&self, offset: i64) -> Result<(i64, oneshot::Receiver<()>), ReplicaError> {
-        if !matches!(self.role(), Role::Solo { .. }) {
-            return self.propose_log_start(offset);
-        }
-        let (sender, receiver) = oneshot::channel();
-        let mut held = self.write_alone()?;
-        let log = held.state.log_mut()?;
-        let before = log.log_start_offset();
-        let start = before.max(offset.min(log.log_end_offset()));
-        if self.durability() == Durability::Volatile || start == before {
-            log.set_log_start(start);
-            // The receiver may have been dropped.
-            let _ = sender.send(());
-            return Ok((start, receiver));
-        }
-        let record = Record::LogStart { replica: self.id, log_start_offset: start };
-        let on_synced = Box::new(move |result: Result<(), JournalFailure>| {
-            if result.is_ok() {
-                let _ = sender.send(());
-            }
-        });
-        match self.shared.write_record(&record, Some(on_synced)) {
-            Ok(_) => {
-                log.set_log_start(start);
-                Ok((start, receiver))
-            }
-            // Nothing was written, and the offset is unchanged.
-            Err(error @ JournalError::Full { .. }) => Err(ReplicaError::Storage(error.to_string())),
-            Err(error) => Err(self.fail(&mut held.state, &error.to_string())),
-        }
-    }
-
-    /// Deletes the segments below the log start offset, which must already be durable. Under `write.caching`, it
-    /// deletes only segments that a checkpoint covers and requests a checkpoint for the rest. A Raft member's segments
-    /// are deleted by the purge instead, once no member needs them.
-    ///
-    /// # Errors
-    /// Fails if there is no log or the disk fails.
-    pub fn delete_old_segments(&self) -> Result<usize, ReplicaError> {
-        let mut held = self.write();
-        if held.member.is_some() {
-            return Ok(0);
-        }
-        let log = held.state.log_mut()?;
-        match log.delete_old_segments() {
-            Ok(deleted) => {
-                if log.holds_back() {
-                    self.shared.scheduler.request();
-                }
-                Ok(deleted)
-            }
-            Err(error) => Err(self.fail(&mut held.state, &error.to_string())),
-        }
-    }
-
     /// Quarantines a range that the scrub found corrupt. Returns true if the damage was not known before.
     pub(super) fn set_aside(&self, bad: &CorruptRange) -> bool {
         match &mut self.write().state {
@@ -583,7 +521,7 @@ impl Replica {
     }
 
     /// Takes the write lock of a solo replica. Fails for a Raft member.
-    fn write_alone(&self) -> Result<RwLockWriteGuard<'_, LockedState>, ReplicaError> {
+    pub(super) fn write_alone(&self) -> Result<RwLockWriteGuard<'_, LockedState>, ReplicaError> {
         let held = self.write();
         if held.member.is_some() { Err(self.not_leader()) } else { Ok(held) }
     }

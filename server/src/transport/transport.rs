@@ -117,6 +117,11 @@ impl Transport {
         end(former.iter().flatten(), &CallError::Stopped);
     }
 
+    /// Returns what every broker must present to be admitted, for the audit log.
+    pub fn credential(&self) -> &'static str {
+        if self.shared.config.tls.as_ref().is_some_and(|tls| tls.is_required) { "certificate" } else { "none" }
+    }
+
     /// Shuts out the brokers that do not speak this version of the protocol. The version never falls.
     pub fn require_version(&self, version: u8) {
         self.shared.oldest_version.fetch_max(version, std::sync::atomic::Ordering::AcqRel);

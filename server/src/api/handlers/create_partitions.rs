@@ -10,7 +10,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        await_leaders::await_leaders,
+        await_leaders::{await_leaders, check_created},
         context::RequestContext,
         error_code::ErrorCode,
         reply::HandlerAction,
@@ -69,6 +69,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreatePartitions
         let mut seen = HashSet::new();
         let once = request.topics.into_iter().zip(grown).filter(|(topic, _)| seen.insert(topic.name.clone()));
         let results = once.map(|(topic, grown)| {
+            let grown = grown.and_then(|()| check_created(&context, &topic.name));
             let result = CreatePartitionsTopicResult::default().with_name(topic.name);
             let (code, message) = code_and_message(&grown);
             // Kafka sends no message for an unknown topic.

@@ -14,7 +14,7 @@ use tidemark_wire::shape::{Kind, Shape, field};
 
 use crate::{
     api::{
-        await_leaders::await_leaders,
+        await_leaders::{await_leaders, check_created},
         config_entry::{ConfigEntry, TopicEntries},
         context::RequestContext,
         error_code::NONE,
@@ -79,6 +79,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateTopicsRequ
             .collect();
         let throttle_ms = charge.settle(&names);
         await_leaders(controller, &names, if request.validate_only { 0 } else { request.timeout_ms }).await;
+        let created = topics
+            .iter()
+            .zip(created)
+            .map(|(topic, created)| created.and_then(|created| check_created(&context, &topic.name).map(|()| created)));
+        let created: Vec<_> = created.collect();
         // A repeated name gets one error.
         let mut seen = HashSet::new();
         let entries = TopicEntries::new(controller);

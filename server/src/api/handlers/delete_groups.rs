@@ -38,5 +38,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteGroupsRequ
 
 async fn delete(context: &RequestContext, group: &str) -> Result<(), ResponseError> {
     context.authorize_group(Operation::Delete, group)?;
-    context.broker.groups.delete_group(group).await.map_err(|error| error.response_error())
+    context.broker.groups.delete_group(group).await.map_err(|error| error.response_error())?;
+    context.audit("group deleted", group);
+    Ok(())
 }

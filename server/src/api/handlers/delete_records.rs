@@ -97,7 +97,13 @@ fn start(
     if is_internal(topic) {
         return Err(ResponseError::InvalidTopicException);
     }
-    partition.delete_records(requested.offset).map_err(|error| error.response_error())
+    let deleted = partition.delete_records(requested.offset).map_err(|error| error.response_error())?;
+    // Kafka Streams deletes the records of these topics every 30 seconds.
+    if !topic.ends_with("-repartition") {
+        let DeleteRecordsPartition { partition_index, offset, .. } = requested;
+        context.audit("records deleted", format_args!("{topic}-{partition_index} before offset {offset}"));
+    }
+    Ok(deleted)
 }
 
 async fn finish(topics: Vec<(TopicName, Moves)>, deadline: Instant) -> DeleteRecordsResponse {

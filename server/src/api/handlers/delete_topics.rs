@@ -69,6 +69,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DeleteTopicsRequ
         let delete = |topics: Vec<_>| async move { controller.delete_topics(&topics).await };
         let deleted = resource::decided(checked.collect(), delete).await;
         let throttle_ms = charge.settle(&deleted.iter().flatten().map(|(name, _)| name.as_str()).collect::<Vec<_>>());
+        deleted.iter().flatten().for_each(|(name, _)| context.audit("topic deleted", name));
         let results = requested.into_iter().zip(deleted).map(|(topic, deleted)| match deleted {
             Ok((name, id)) => gone(name, id),
             Err(error) => refused(topic, error.code, &error.message),

@@ -7,7 +7,7 @@ use kafka_protocol::{
     error::ResponseError,
     messages::{
         IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-        incremental_alter_configs_request::AlterConfigsResource,
+        incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
         incremental_alter_configs_response::AlterConfigsResourceResponse,
     },
     protocol::Decodable,
@@ -23,7 +23,7 @@ use crate::{
         topic::text,
     },
     controller::{ConfigChange, ConfigOp, Resource},
-    metadata::Operation,
+    metadata::{Operation, topic_config::split_listener_prefix},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -48,10 +48,32 @@ pub(in crate::api) static REQUEST: Shape = Shape {
     ],
 };
 
-/// Whether a request changes only log levels. The receiving broker handles such a request instead of the controller.
-pub(in crate::api) fn is_about_loggers(body: Bytes, version: i16) -> bool {
-    let request = IncrementalAlterConfigsRequest::decode(&mut { body }, version);
-    request.is_ok_and(|request| !request.resources.is_empty() && request.resources.iter().all(is_logger))
+/// Whether the receiving broker handles a request instead of the controller.
+pub(in crate::api) fn is_local(context: &RequestContext, body: Bytes) -> bool {
+    let request = IncrementalAlterConfigsRequest::decode(&mut { body }, context.version);
+    request.is_ok_and(|request| {
+        !request.resources.is_empty() && request.resources.iter().all(|resource| is_local_resource(context, resource))
+    })
+}
+
+fn is_local_resource(context: &RequestContext, resource: &AlterConfigsResource) -> bool {
+    is_logger(resource) || asks_for_reload(context, resource)
+}
+
+/// Kafka reloads a keystore or a truststore when its settings are set to the values that they have already. This broker
+/// reloads the files by itself, so the request succeeds and changes nothing.
+fn asks_for_reload(context: &RequestContext, resource: &AlterConfigsResource) -> bool {
+    let is_repeated = |config: &AlterableConfig| {
+        config.config_operation == 0
+            && ["ssl.key", "ssl.truststore."]
+                .iter()
+                .any(|family| split_listener_prefix(&config.name).1.starts_with(family))
+            && config.value.as_ref().is_some_and(|value| context.broker.controller.is_in_file(&config.name, value))
+    };
+    let own = resource::parse(resource.resource_type, &resource.resource_name);
+    own == Ok(Resource::Broker(Some(context.broker.node_id)))
+        && !resource.configs.is_empty()
+        && resource.configs.iter().all(is_repeated)
 }
 
 fn is_logger(resource: &AlterConfigsResource) -> bool {
@@ -60,22 +82,26 @@ fn is_logger(resource: &AlterConfigsResource) -> bool {
 
 pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlterConfigsRequest) -> HandlerAction {
     let (controller, received_by) = (context.broker.controller.clone(), context.received_by);
-    let loggers = request.resources.iter().filter(|resource| is_logger(resource));
+    let local = request.resources.iter().filter(|resource| is_local_resource(context, resource));
     let mut named: HashMap<&str, usize> = HashMap::new();
-    loggers.clone().for_each(|resource| *named.entry(&resource.resource_name).or_default() += 1);
-    let of_loggers = loggers.map(|resource| match named[&*resource.resource_name] {
-        2.. => Err(doubled()),
+    let loggers = local.clone().filter(|resource| is_logger(resource));
+    loggers.for_each(|resource| *named.entry(&resource.resource_name).or_default() += 1);
+    let of_local = local.map(|resource| match named.get(&*resource.resource_name) {
+        _ if !is_logger(resource) => {
+            resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)
+        }
+        Some(2..) => Err(doubled()),
         _ => resource::authorize(context, Operation::AlterConfigs, BROKER_LOGGER, &resource.resource_name)
             .and_then(|()| check_logger_owner(context, &resource.resource_name))
             .and_then(|()| context.broker.config.loggers.alter(resource, request.validate_only)),
     });
-    let mut of_loggers = of_loggers.collect::<Vec<_>>().into_iter();
+    let mut of_local = of_local.collect::<Vec<_>>().into_iter();
     let context = context.clone();
     HandlerAction::decided(context.version, async move {
         let parsed = request
             .resources
             .iter()
-            .filter(|resource| !is_logger(resource))
+            .filter(|resource| !is_local_resource(&context, resource))
             .map(|resource| parse(&context, resource))
             .collect();
         let decide = |readable: Vec<_>| async move {
@@ -83,7 +109,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IncrementalAlter
         };
         let mut outcomes = resource::decided(parsed, decide).await.into_iter();
         let responses = request.resources.into_iter().map(|resource| {
-            let outcome = if is_logger(&resource) { of_loggers.next() } else { outcomes.next() };
+            let outcome = if is_local_resource(&context, &resource) { of_local.next() } else { outcomes.next() };
             if outcome == Some(Ok(())) && !request.validate_only {
                 let keys = resource.configs.iter().map(|config| config.name.as_str());
                 resource::audit_change(&context, resource.resource_type, &resource.resource_name, keys);

@@ -6,7 +6,7 @@ use super::{listeners::ListenerConfig, sasl, scope::Scope, tls};
 use crate::{
     auth::sasl::Mechanism,
     config::{error::ConfigError, settings::Settings},
-    net::{ListenerSecurity, LoginConfig},
+    net::{ListenerSecurity, LoginConfig, Requirements},
 };
 
 const KEY: &str = "tidemark.http.listener";
@@ -20,7 +20,7 @@ pub(super) fn resolve(
     listeners: &[ListenerConfig],
     allow_plaintext: bool,
 ) -> Result<Option<(SocketAddr, ListenerSecurity)>, ConfigError> {
-    let text = settings.first(&[KEY]).unwrap_or("127.0.0.1:8080").trim();
+    let text = settings.text(KEY);
     if text == "none" {
         return Ok(None);
     }
@@ -32,15 +32,61 @@ pub(super) fn resolve(
         _ => (inherits_tls || tls::has_keystore(&scope.prefixed_only()), text),
     };
     let address = settings.address(KEY, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
-    let tls = has_tls.then(|| tls::acceptor(&scope, false)).transpose()?;
+    let asking = listeners.iter().filter(|listener| requirements(listener).tls.is_some());
+    let asking: Vec<_> = asking.map(|listener| Scope::new(settings, &listener.name)).collect();
+    let tls = has_tls.then(|| tls::http_acceptor(&scope, &asking)).transpose()?;
     Ok(Some((address, ListenerSecurity { tls, logins: logins(&scope, listeners)?, ..ListenerSecurity::default() })))
+}
+
+fn requirements(listener: &ListenerConfig) -> Requirements {
+    Requirements::of(&listener.security, listener.address.ip())
+}
+
+/// Returns the ways in which an HTTP caller can be admitted: one for each listener, and one for the port's own settings.
+pub(super) fn ways_in(
+    settings: &Settings<'_>,
+    listeners: &[ListenerConfig],
+    http: &ListenerSecurity,
+) -> Result<Vec<Requirements>, ConfigError> {
+    let scope = Scope::new(settings, "http").prefixed_only();
+    let mut ways: Vec<_> = listeners.iter().map(requirements).collect();
+    let mut own = Requirements { is_own: true, ..Requirements::default() };
+    if scope.get("sasl.enabled.mechanisms").is_some() {
+        own.mechanisms = sasl::mechanisms(&scope, true)?;
+    }
+    // The port's own accounts and its own identity provider replace those of the listeners.
+    let replaced = own_mechanisms(&scope);
+    if replaced.contains(&Mechanism::Plain) || own.mechanisms.contains(&Mechanism::Plain) {
+        own.accounts.clone_from(&http.logins.accounts);
+        ways.iter_mut().for_each(|way| way.accounts.clear());
+    }
+    if replaced.contains(&Mechanism::OAuthBearer) || own.mechanisms.contains(&Mechanism::OAuthBearer) {
+        own.tokens.clone_from(&http.logins.tokens);
+        ways.iter_mut().for_each(|way| way.tokens = None);
+    }
+    if let Some(acceptor) = http.tls.as_ref().filter(|tls| tls.context.asks_for_client_certificate()) {
+        let is_meant = scope.get("ssl.client.auth").is_some() || listeners.iter().all(|own| own.security.tls.is_none());
+        if tls::has_truststore(&scope) || (is_meant && ways.iter().all(|way| way.tls.is_none())) {
+            own.tls = Some(acceptor.clone());
+        }
+        if scope.get(tls::MAPPING_RULES).is_some() {
+            ways.iter_mut().filter_map(|way| way.tls.as_mut()).for_each(|tls| tls.rules = acceptor.rules.clone());
+        }
+    }
+    ways.insert(0, own);
+    Ok(ways)
+}
+
+/// Returns the mechanisms for which the port has its own accounts or its own identity provider.
+fn own_mechanisms(scope: &Scope<'_>) -> Vec<Mechanism> {
+    let own = [(Mechanism::Plain, sasl::JAAS), (Mechanism::OAuthBearer, sasl::JWKS_URL)].into_iter();
+    let own = own.filter(|(mechanism, key)| scope.prefixed_only().for_mechanism(mechanism.name()).get(key).is_some());
+    own.map(|(mechanism, _)| mechanism).collect()
 }
 
 /// Unless the port has its own settings, it takes the accounts and the identity provider of the Kafka listeners.
 fn logins(scope: &Scope<'_>, listeners: &[ListenerConfig]) -> Result<LoginConfig, ConfigError> {
-    let own = [(Mechanism::Plain, sasl::JAAS), (Mechanism::OAuthBearer, sasl::JWKS_URL)].into_iter();
-    let own = own.filter(|(mechanism, key)| scope.prefixed_only().for_mechanism(mechanism.name()).get(key).is_some());
-    let own: Vec<Mechanism> = own.map(|(mechanism, _)| mechanism).collect();
+    let own = own_mechanisms(scope);
     let mut config = sasl::logins(scope, &own)?;
     let mut inherited = listeners.iter().map(|listener| &listener.security.logins);
     if !own.contains(&Mechanism::Plain) {

@@ -43,7 +43,7 @@ impl ListenerConfig {
 
 /// Returns the listeners for clients, of which there is at least one.
 pub(super) fn resolve(settings: &Settings<'_>, allow_plaintext: bool) -> Result<Vec<ListenerConfig>, ConfigError> {
-    let text = settings.first(&[LISTENERS]).unwrap_or("127.0.0.1:9092");
+    let text = settings.text(LISTENERS);
     let mut listeners: Vec<ListenerConfig> = Vec::new();
     for (name, address) in client_entries(settings, LISTENERS, text, DEFAULT_LISTENER)? {
         let new = listener(settings, name, address, allow_plaintext)?;
@@ -77,6 +77,19 @@ pub(super) fn resolve(settings: &Settings<'_>, allow_plaintext: bool) -> Result<
 pub(in crate::config) fn controller_address(settings: &Settings<'_>) -> Option<String> {
     let mut entries = list_items(settings.first(&[LISTENERS])?).filter_map(|entry| entry.split_once("://"));
     entries.find(|(name, _)| is_controller(settings, name)).map(|(_, address)| address.to_owned())
+}
+
+/// Returns the name of the controller's entry in `listeners` if its protocol has TLS or SASL.
+pub(in crate::config) fn secured_controller(settings: &Settings<'_>) -> Option<String> {
+    let names = list_items(settings.text("controller.listener.names")).chain(["CONTROLLER"]);
+    let is_secured = |name: &&str| protocol(settings, name).is_ok_and(|protocol| protocol != DEFAULT_LISTENER);
+    names.filter(|name| is_controller(settings, name)).find(is_secured).map(str::to_owned)
+}
+
+/// Returns the hosts under which `listeners` and `advertised.listeners` name this broker.
+pub(in crate::config) fn own_hosts(settings: &Settings<'_>) -> Vec<String> {
+    let entries = [LISTENERS, ADVERTISED].into_iter().flat_map(|key| list_items(settings.text(key)));
+    entries.filter_map(|entry| Some(host_port(LISTENERS, entry.rsplit("://").next()?).ok()?.0)).collect()
 }
 
 fn is_controller(settings: &Settings<'_>, name: &str) -> bool {
@@ -128,11 +141,11 @@ fn listener(
     // Clients compare the advertised host with the certificate, so a TLS listener keeps its host name.
     let host = if has_tls { host_port(LISTENERS, text)?.0 } else { address.ip().to_string() };
     let scope = Scope::new(settings, &name);
-    let rate = scope.prefixed_only().number("max.connection.creation.rate", u32::MAX)?;
-    let mut security =
-        ListenerSecurity { connections_per_s: (rate < u32::MAX).then_some(rate), ..ListenerSecurity::default() };
+    let limit = |key| scope.prefixed_only().get(key).map(|entry| entry.number()).transpose();
+    let (connections_per_s, connections_max) = (limit("max.connection.creation.rate")?, limit("max.connections")?);
+    let mut security = ListenerSecurity { connections_per_s, connections_max, ..ListenerSecurity::default() };
     if has_tls || has_sasl {
-        scope.reject_plugin("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
+        scope.reject_plugin("principal.builder.class")?;
     }
     if has_tls {
         security.tls = Some(tls::acceptor(&scope, has_sasl)?);

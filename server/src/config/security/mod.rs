@@ -12,5 +12,5 @@ mod security;
 mod tls;
 
 pub use listeners::ListenerConfig;
-pub(super) use listeners::controller_address;
+pub(super) use listeners::{controller_address, own_hosts, secured_controller};
 pub use security::SecurityConfig;

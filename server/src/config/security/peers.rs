@@ -21,7 +21,7 @@ pub(super) fn resolve(settings: &Settings<'_>, node_id: i32) -> Result<Option<Pe
         "required" => true,
         _ => return Err(ConfigError::not_allowed(MODE, mode, "off, accept or required")),
     };
-    let context = tls::context(&scope, ClientAuth::Required, vec![TlsVersion::Tls13])?;
+    let context = tls::context((&scope, &scope), ClientAuth::Required, vec![TlsVersion::Tls13])?;
     let names = Certificate::parse(&context.certificate()).map(|certificate| certificate.dns_names).unwrap_or_default();
     let problem = match names.iter().find_map(|name| PeerName::parse(name)) {
         Some(name) if name.broker_id == node_id => return Ok(Some(PeerTls { context, name, is_required })),

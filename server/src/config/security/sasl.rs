@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_properties::jaas;
+use tidemark_properties::{jaas, placeholders};
 
 use super::scope::{Entry, Scope};
 use crate::{
@@ -18,14 +18,12 @@ use crate::{
 
 pub(super) const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 pub(super) const JAAS: &str = "sasl.jaas.config";
-const BUILT_IN_HANDLERS: &[&str] =
-    &["PlainServerCallbackHandler", "ScramServerCallbackHandler", "OAuthBearerValidatorCallbackHandler"];
 
 /// Returns the enabled mechanisms. `is_private` tells whether the listener is encrypted or on the loopback interface.
 pub(super) fn mechanisms(scope: &Scope<'_>, is_private: bool) -> Result<Vec<Mechanism>, ConfigError> {
     const KEY: &str = "sasl.enabled.mechanisms";
     const SUPPORTED: &str = "a list out of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER";
-    let entry = scope.get(KEY).unwrap_or_else(|| Entry { key: KEY.into(), value: "SCRAM-SHA-256,SCRAM-SHA-512" });
+    let entry = scope.or_default(KEY);
     let parse = |name: &str| match Mechanism::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(name)) {
         Some(Mechanism::Plain | Mechanism::OAuthBearer) if !is_private => {
             Err(entry.error(format!("{name} would send secrets over the network unencrypted; use SASL_SSL, or SCRAM")))
@@ -43,12 +41,12 @@ pub(super) fn mechanisms(scope: &Scope<'_>, is_private: bool) -> Result<Vec<Mech
 
 /// Reads the settings of the given mechanisms.
 pub(super) fn logins(listener: &Scope<'_>, mechanisms: &[Mechanism]) -> Result<LoginConfig, ConfigError> {
-    let delay_ms: i32 = listener.number("connection.failed.authentication.delay.ms", 100)?;
+    let delay_ms: i32 = listener.number("connection.failed.authentication.delay.ms")?;
     let failure_delay = Duration::from_millis(delay_ms.max(0).unsigned_abs().into());
     let mut config = LoginConfig { failure_delay, ..LoginConfig::default() };
     for &mechanism in mechanisms {
         let scope = listener.for_mechanism(mechanism.name());
-        scope.reject_plugin("sasl.server.callback.handler.class", BUILT_IN_HANDLERS)?;
+        scope.reject_plugin("sasl.server.callback.handler.class")?;
         let options = jaas_options(&scope, mechanism)?;
         match mechanism {
             Mechanism::Scram(_) => {}
@@ -75,7 +73,9 @@ fn jaas_options(scope: &Scope<'_>, mechanism: Mechanism) -> Result<Vec<(String, 
     if module.simple_name() != expected {
         return Err(entry.error(format!("the login module must be Kafka's {expected}, because no plugins are loaded")));
     }
-    Ok(module.options)
+    // The text of a placeholder is known to everybody who has seen the template, so it must not be a password.
+    let is_usable = |(_, value): &(String, String)| !scope.is_unfilled(&entry) || placeholders::find(value).is_none();
+    Ok(module.options.into_iter().filter(is_usable).collect())
 }
 
 /// The options `username` and `password` are Kafka's login to other brokers, so they do not create an account.
@@ -86,7 +86,7 @@ fn accounts(options: Vec<(String, String)>) -> Accounts {
 
 fn tokens(scope: &Scope<'_>, options: Vec<(String, String)>) -> Result<TokenConfig, ConfigError> {
     const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
-    scope.reject_plugin("sasl.oauthbearer.jwt.validator.class", &["DefaultJwtValidator", "BrokerJwtValidator"])?;
+    scope.reject_plugin("sasl.oauthbearer.jwt.validator.class")?;
     let advice = "name the keys of the identity provider, because unsigned tokens are not accepted";
     let url = scope.get(JWKS_URL).ok_or_else(|| scope.missing(JWKS_URL, advice))?;
     let truststore = options.into_iter().find(|(name, _)| name == "ssl.truststore.location");
@@ -104,21 +104,21 @@ fn tokens(scope: &Scope<'_>, options: Vec<(String, String)>) -> Result<TokenConf
         keys.map_err(|problem| url.error(format!("cannot load the key set {source}: {problem}")))?;
     }
     let text = |name: &str| scope.get(&format!("sasl.oauthbearer.{name}")).map(|entry| entry.value.to_owned());
-    let interval = |name: &str, default: u64| {
-        let ms = scope.number(&format!("sasl.oauthbearer.jwks.endpoint.{name}"), default);
+    let interval = |name: &str| {
+        let ms = scope.number::<u64>(&format!("sasl.oauthbearer.jwks.endpoint.{name}"));
         ms.map(|ms| Duration::from_millis(ms.max(10)))
     };
     let rules = ClaimRules {
         audiences,
         issuer: text("expected.issuer"),
-        subject_claim: text("sub.claim.name").unwrap_or_else(|| "sub".to_owned()),
-        clock_skew_ms: i64::from(scope.number("sasl.oauthbearer.clock.skew.seconds", 30_u32)?) * 1000,
+        subject_claim: scope.or_default("sasl.oauthbearer.sub.claim.name").value.to_owned(),
+        clock_skew_ms: i64::from(scope.number::<u32>("sasl.oauthbearer.clock.skew.seconds")?) * 1000,
     };
     Ok(TokenConfig {
         source,
         rules,
-        refresh_interval: interval("refresh.ms", 3_600_000)?,
-        retry_backoff: interval("retry.backoff.ms", 100)?,
-        retry_backoff_max: interval("retry.backoff.max.ms", 10_000)?,
+        refresh_interval: interval("refresh.ms")?,
+        retry_backoff: interval("retry.backoff.ms")?,
+        retry_backoff_max: interval("retry.backoff.max.ms")?,
     })
 }

@@ -2,7 +2,10 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::config::{error::ConfigError, settings::Settings, typed::SettingType};
+use crate::{
+    config::{error::ConfigError, settings::Settings, typed::SettingType},
+    metadata::topic_config::broker_setting,
+};
 
 /// The settings as one listener sees them.
 #[derive(Clone)]
@@ -48,24 +51,34 @@ impl<'a> Scope<'a> {
         entry.filter(|entry| !entry.value.is_empty())
     }
 
-    pub fn number<T: SettingType>(&self, key: &str, default: T) -> Result<T, ConfigError> {
-        self.get(key).map_or(Ok(default), |entry| T::read(entry.value).ok_or_else(|| entry.not_allowed(&T::allowed())))
+    /// Returns the most specific entry, or else the declared default.
+    pub fn or_default(&self, key: &str) -> Entry<'a> {
+        let default = || Entry {
+            key: key.to_owned(),
+            value: broker_setting(key).and_then(|own| own.default).unwrap_or_default(),
+        };
+        self.get(key).unwrap_or_else(default)
+    }
+
+    pub fn number<T: SettingType>(&self, key: &str) -> Result<T, ConfigError> {
+        self.or_default(key).number()
+    }
+
+    /// Returns whether an entry has a placeholder that could not be filled in.
+    pub fn is_unfilled(&self, entry: &Entry<'_>) -> bool {
+        self.settings.unfilled.contains(&entry.key)
     }
 
     /// Returns `connections.max.reauth.ms`, or `None` if sessions are unlimited.
     pub fn session_max(&self) -> Result<Option<Duration>, ConfigError> {
-        let ms: i64 = self.number("connections.max.reauth.ms", 0)?;
+        let ms: i64 = self.number("connections.max.reauth.ms")?;
         Ok((ms > 0).then(|| Duration::from_millis(ms.unsigned_abs())))
     }
 
     /// Rejects a setting that names a Java class, unless it is one of Kafka's classes whose behaviour is built in.
-    pub fn reject_plugin(&self, key: &str, built_in: &[&str]) -> Result<(), ConfigError> {
-        let is_built_in = |class: &str| {
-            class.starts_with("org.apache.kafka.")
-                && class.rsplit_once('.').is_some_and(|(_, name)| built_in.contains(&name))
-        };
+    pub fn reject_plugin(&self, key: &str) -> Result<(), ConfigError> {
         match self.get(key) {
-            Some(entry) if !is_built_in(entry.value) => {
+            Some(entry) if broker_setting(key).is_some_and(|setting| setting.unsafe_with(entry.value).is_some()) => {
                 Err(entry.error("it names a Java class, and no plugins are loaded; remove the setting"))
             }
             _ => Ok(()),
@@ -83,6 +96,10 @@ impl<'a> Scope<'a> {
 impl<'a> Entry<'a> {
     pub fn items(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         list_items(self.value)
+    }
+
+    pub fn number<T: SettingType>(&self) -> Result<T, ConfigError> {
+        T::read(self.value).ok_or_else(|| self.not_allowed(&T::allowed()))
     }
 
     /// Returns an error that omits the value, which may be a secret.

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     config::{error::ConfigError, settings::Settings},
-    metadata::{DEFAULT_LISTENER, topic_config::BROKER_KEYS},
-    net::ListenerSecurity,
+    metadata::DEFAULT_LISTENER,
+    net::{ListenerSecurity, Requirements},
     transport::PeerTls,
 };
 
@@ -23,6 +23,8 @@ pub struct SecurityConfig {
     pub listeners: Vec<ListenerConfig>,
     /// The TLS and login settings of the HTTP port.
     pub http: ListenerSecurity,
+    /// The ways in which an HTTP caller can be admitted.
+    pub http_ways_in: Vec<Requirements>,
     /// The TLS settings between brokers.
     pub peers: Option<PeerTls>,
 }
@@ -36,7 +38,9 @@ impl SecurityConfig {
     ) -> Result<(Self, Option<SocketAddr>), ConfigError> {
         let listeners = listeners::resolve(settings, allow_plaintext)?;
         let (http_address, http) = http::resolve(settings, &listeners, allow_plaintext)?.unzip();
-        let config = Self { listeners, http: http.unwrap_or_default(), peers: peers::resolve(settings, node_id)? };
+        let http = http.unwrap_or_default();
+        let http_ways_in = http::ways_in(settings, &listeners, &http)?;
+        let config = Self { listeners, http, http_ways_in, peers: peers::resolve(settings, node_id)? };
         if !config.has_only_default_listener() {
             config.check_inter_broker_settings(settings)?;
         }
@@ -49,10 +53,22 @@ impl SecurityConfig {
     /// # Errors
     /// A setting is invalid, or a store cannot be loaded.
     pub fn for_bridge(properties: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let settings = Settings::check(properties)?;
-        let scope = Scope::new(&settings, "http");
+        Self::of_bridge(&Settings::check(properties)?)
+    }
+
+    /// Like [`Self::for_bridge`], for settings that are checked already.
+    ///
+    /// # Errors
+    /// A setting is invalid, or a store cannot be loaded.
+    pub fn of_bridge(settings: &Settings<'_>) -> Result<Self, ConfigError> {
+        let scope = Scope::new(settings, "http");
         let tls = tls::has_keystore(&scope).then(|| tls::acceptor(&scope, false)).transpose()?;
-        Ok(Self { listeners: Vec::new(), http: ListenerSecurity { tls, ..ListenerSecurity::default() }, peers: None })
+        Ok(Self {
+            listeners: Vec::new(),
+            http_ways_in: Vec::new(),
+            http: ListenerSecurity { tls, ..ListenerSecurity::default() },
+            peers: None,
+        })
     }
 
     /// Returns whether the only listener is named PLAINTEXT and has neither TLS nor SASL.
@@ -65,28 +81,7 @@ impl SecurityConfig {
         self.peers.as_ref().map_or("off", |tls| if tls.is_required { "required" } else { "accept" })
     }
 
-    /// Returns whether a key is a security setting with the prefix of an existing port. Any other prefixed key is
-    /// reported as unknown, so that a typing error does not go unnoticed.
-    pub(in crate::config) fn is_listener_key(&self, key: &str) -> bool {
-        const MECHANISMS: [&str; 4] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer."];
-        const FAMILIES: [&str; 6] = [
-            "max.connection.creation.",
-            "ssl.",
-            "sasl.",
-            "principal.",
-            "connections.max.reauth.",
-            "connection.failed.",
-        ];
-        let Some((name, key)) = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) else {
-            return false;
-        };
-        let key = MECHANISMS.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
-        (["http", "raft"].contains(&name) || self.listeners.iter().any(|known| known.name.to_lowercase() == name))
-            && FAMILIES.iter().any(|family| key.starts_with(family))
-            && BROKER_KEYS.iter().any(|(known, ..)| *known == key)
-    }
-
-    /// Kafka's settings for replication have no effect, but an operator may expect them to encrypt it.
+    /// Checks Kafka's settings for replication as Kafka does. `unapplied` reports that they have no effect.
     fn check_inter_broker_settings(&self, settings: &Settings<'_>) -> Result<(), ConfigError> {
         const KEYS: [&str; 2] = ["inter.broker.listener.name", "security.inter.broker.protocol"];
         let (key, name) = match KEYS.map(|key| settings.first(&[key]).map(|name| (key, name.trim()))) {
@@ -99,12 +94,6 @@ impl SecurityConfig {
         if !self.listeners.iter().any(|listener| listener.name.eq_ignore_ascii_case(name)) {
             return Err(invalid(key, &format!("there is no listener {name}; remove the setting")));
         }
-        let tls = self.peer_tls_mode();
-        tracing::warn!(
-            key,
-            tls,
-            "the setting has no effect: brokers use their own port, which tidemark.raft.tls secures"
-        );
         Ok(())
     }
 }

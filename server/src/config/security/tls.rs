@@ -4,12 +4,21 @@ use std::sync::Arc;
 
 use super::scope::{Entry, Scope};
 use crate::{
+    auth::MappingRules,
     config::error::ConfigError,
     net::TlsAcceptor,
     os::network::{ClientAuth, PemSource, TlsContext, TlsError, TlsSettings, TlsVersion, cipher_suite_names},
 };
 
 const ALL_VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
+
+pub(super) const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
+const TRUSTSTORE_KEYS: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
+
+/// Returns whether a truststore is configured.
+pub(super) fn has_truststore(scope: &Scope<'_>) -> bool {
+    TRUSTSTORE_KEYS.iter().any(|key| scope.get(key).is_some())
+}
 
 /// Returns whether a keystore is configured.
 pub(super) fn has_keystore(scope: &Scope<'_>) -> bool {
@@ -21,21 +30,45 @@ pub(super) fn has_keystore(scope: &Scope<'_>) -> bool {
 /// Builds the acceptor of a port for clients. With SASL, `ssl.client.auth` counts only with the listener's prefix
 /// (KIP-684), and the mapping rules do not apply because the login names the user.
 pub(super) fn acceptor(scope: &Scope<'_>, has_sasl: bool) -> Result<TlsAcceptor, ConfigError> {
-    const RULES: &str = "ssl.principal.mapping.rules";
     let client_auth = if has_sasl { client_auth(&scope.prefixed_only()) } else { client_auth(scope) }?;
-    let rules = scope.get(RULES).filter(|_| !has_sasl).unwrap_or_else(|| Entry { key: RULES.into(), value: "DEFAULT" });
-    let rules = Arc::new(rules.value.parse().map_err(|problem: String| rules.error(problem))?);
-    Ok(TlsAcceptor { context: context(scope, client_auth, versions(scope)?)?, rules })
+    Ok(TlsAcceptor {
+        context: context((scope, scope), client_auth, versions(scope)?)?,
+        rules: mapping_rules(Some(scope).filter(|_| !has_sasl))?,
+    })
 }
 
+/// Builds the acceptor of a broker's HTTP port. `asking` has the listeners that ask for client certificates. Unless the
+/// port's own settings say otherwise, it asks too, and leaves the mapping of names to those listeners.
+pub(super) fn http_acceptor(scope: &Scope<'_>, asking: &[Scope<'_>]) -> Result<TlsAcceptor, ConfigError> {
+    let (own, Some(first)) = (scope.prefixed_only(), asking.first()) else { return acceptor(scope, false) };
+    let client_auth = match client_auth(scope)? {
+        ClientAuth::None if own.get("ssl.client.auth").is_none() => ClientAuth::Requested,
+        configured => configured,
+    };
+    let is_shared = asking.iter().any(|listener| !has_truststore(&listener.prefixed_only()));
+    let trusted = if is_shared || has_truststore(&own) { scope } else { first };
+    let maps_itself = has_truststore(&own) || own.get(MAPPING_RULES).is_some();
+    Ok(TlsAcceptor {
+        context: context((scope, trusted), client_auth, versions(scope)?)?,
+        rules: mapping_rules(Some(scope).filter(|_| maps_itself))?,
+    })
+}
+
+fn mapping_rules(scope: Option<&Scope<'_>>) -> Result<Arc<MappingRules>, ConfigError> {
+    let rules = scope.and_then(|scope| scope.get(MAPPING_RULES));
+    let rules = rules.unwrap_or_else(|| Entry { key: MAPPING_RULES.into(), value: "DEFAULT" });
+    Ok(Arc::new(rules.value.parse().map_err(|problem: String| rules.error(problem))?))
+}
+
+/// Loads the stores. The truststore is the one that `trusted` names.
 pub(super) fn context(
-    scope: &Scope<'_>,
+    (scope, trusted): (&Scope<'_>, &Scope<'_>),
     client_auth: ClientAuth,
     versions: Vec<TlsVersion>,
 ) -> Result<Arc<TlsContext>, ConfigError> {
-    scope.reject_plugin("ssl.engine.factory.class", &["DefaultSslEngineFactory"])?;
+    scope.reject_plugin("ssl.engine.factory.class")?;
     let keystore = keystore(scope)?;
-    let truststore = (client_auth != ClientAuth::None).then(|| truststore(scope)).transpose()?;
+    let truststore = (client_auth != ClientAuth::None).then(|| truststore(trusted)).transpose()?;
     let cipher_suites = cipher_suites(scope, &versions)?;
     // The stores are loaded first, because the error for a JKS file explains how to convert it.
     let context = TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?;
@@ -77,9 +110,9 @@ pub(super) fn keystore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
 }
 
 fn truststore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
-    const KEYS: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
+    const KEYS: [&str; 2] = TRUSTSTORE_KEYS;
     let own = scope.prefixed_only();
-    let scope = if KEYS.iter().any(|key| own.get(key).is_some()) { &own } else { scope };
+    let scope = if has_truststore(&own) { &own } else { scope };
     match KEYS.map(|key| scope.get(key)) {
         [Some(location), None] => Ok(PemSource::File { key: location.key, path: location.value.into() }),
         [None, Some(text)] => Ok(PemSource::Inline { key: text.key, text: text.value.into() }),

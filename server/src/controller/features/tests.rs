@@ -68,14 +68,16 @@ fn the_level_of_formats_rises_only_if_every_stopped_broker_supports_it_and_never
     assert!(plan(&image, &lower).unwrap_err().to_string().contains("cannot fall"));
 }
 
-/// Every record of this release has level 0, so the test puts the cluster below that.
 #[tokio::test]
 async fn no_record_above_the_level_reaches_the_log() {
     let (controller, log) = crate::controller::tests::controller().await;
-    let below = MetadataRecord::FeatureLevel { name: TIDEMARK_VERSION.into(), level: -1 };
-    controller.commit(&[below]).await.unwrap();
+    let level = |level| MetadataRecord::FeatureLevel { name: TIDEMARK_VERSION.into(), level };
+    let capacity = MetadataRecord::BrokerCapacity { broker_id: 1, replicas_max: 5 };
+    controller.commit(&[level(0)]).await.unwrap();
     let written = log.0.lock().unwrap().len();
-    let refused = controller.commit(&[MetadataRecord::registers(7)]).await.unwrap_err();
+    let refused = controller.commit(std::slice::from_ref(&capacity)).await.unwrap_err();
     assert!(refused.to_string().contains("`tidemark cluster upgrade`"), "{refused}");
     assert_eq!(log.0.lock().unwrap().len(), written);
+    controller.commit(&[level(1), capacity]).await.unwrap();
+    assert_eq!(check_level(&Image::default(), &controller.image().to_records()), Ok(()), "a snapshot is allowed, too");
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::os::disk::{Disk, MemoryDisk, OpenMode};
 
 const TERMS: ProducerConditions =
-    ProducerConditions { verified: None, epoch_bumped: false, behind_unacknowledged: false };
+    ProducerConditions { verified: None, epoch_bumped: false, behind_unacknowledged: false, foreign_before_ms: None };
 
 fn built(builder: tidemark_record::BatchBuilder, count: i32, base_offset: i64) -> BatchHeader {
     let mut builder = builder.base_offset(base_offset);

@@ -71,6 +71,11 @@ impl Image {
         let features = self.feature_levels.iter();
         records
             .extend(features.map(|(name, level)| MetadataRecord::FeatureLevel { name: name.clone(), level: *level }));
+        // These follow the feature level that allows them.
+        let capacities = self.capacities.iter();
+        records.extend(
+            capacities.map(|(&broker_id, &replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
+        );
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         self.topics.values().for_each(|topic| topic_records(topic, &mut records));
         if self.next_producer_id > 0 {

@@ -42,7 +42,8 @@ const FEATURE_LEVEL: u8 = 17;
 const OWNER_CONFIG: u8 = 18;
 const TOPIC_MIRROR: u8 = 19;
 const MIRRORED_OFFSETS: u8 = 23;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=MIRRORED_OFFSETS;
+const BROKER_CAPACITY: u8 = 24;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=BROKER_CAPACITY;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -85,6 +86,7 @@ impl MetadataRecord {
             Self::OwnerConfig { .. } => OWNER_CONFIG,
             Self::TopicMirror { .. } => TOPIC_MIRROR,
             Self::MirroredOffsets { .. } => MIRRORED_OFFSETS,
+            Self::BrokerCapacity { .. } => BROKER_CAPACITY,
             Self::Security(record) => record.kind(),
         }
     }
@@ -112,6 +114,7 @@ impl MetadataRecord {
             Self::RegisterBroker { .. }
             | Self::FenceBroker { .. }
             | Self::UnfenceBroker { .. }
+            | Self::BrokerCapacity { .. }
             | Self::UnregisterBroker { .. } => self.encode_registration(&mut out),
             Self::CreateTopic { topic_id, name } => {
                 out.uuid(topic_id);
@@ -194,6 +197,10 @@ impl MetadataRecord {
                 out.uuid(incarnation);
             }
             Self::UnregisterBroker { broker_id } => out.int(*broker_id),
+            Self::BrokerCapacity { broker_id, replicas_max } => {
+                out.int(*broker_id);
+                out.uint(*replicas_max);
+            }
             _ => {}
         }
     }
@@ -297,6 +304,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
             MetadataRecord::MirroredOffsets { topic_id: body.uuid()?, offsets: body.list(8, FieldReader::long)? }
         }
         TOPIC_MIRROR => MetadataRecord::TopicMirror { topic_id: body.uuid()?, mirror: read_mirror(body)? },
+        BROKER_CAPACITY => MetadataRecord::BrokerCapacity { broker_id: body.int()?, replicas_max: body.uint()? },
         ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },
         _ => MetadataRecord::UnregisterBroker { broker_id: body.int()? },

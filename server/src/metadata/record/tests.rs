@@ -93,6 +93,8 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
     let offsets = proptest::collection::vec(any::<i64>(), 0..4);
     prop_oneof![
         (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
+        (0..4, any::<u32>())
+            .prop_map(|(broker_id, replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
         (id(), offsets).prop_map(|(topic_id, offsets)| MetadataRecord::MirroredOffsets { topic_id, offsets }),
     ]
 }

@@ -1,6 +1,6 @@
 //! The definition of a setting, and the validation of its values.
 
-use super::{broker_keys::BrokerKey, keys::TOPIC_KEYS};
+use super::keys::TOPIC_KEYS;
 
 /// Types of settings; the numbers are DescribeConfigs' `config_type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,23 +144,6 @@ pub fn parsed_text(name: &str, kind: ConfigKind, value: &str) -> String {
             items.join(",")
         }
         _ => value.to_owned(),
-    }
-}
-
-/// Checks a value against the key's type, and its form where it has one.
-///
-/// # Errors
-/// As [`check_value`].
-pub fn check_broker_value((name, kind, ..): &BrokerKey, value: &str) -> Result<(), String> {
-    check_value(name, *kind, broker_valid(name), value)
-}
-
-/// The valid values of a broker setting. A default for topics has the same restriction as the topic setting.
-pub fn broker_valid(name: &str) -> Constraint {
-    match name {
-        "max.connections.per.ip.overrides" => Constraint::PerHost,
-        "max.connection.creation.rate" | "group.consumer.assignment.interval.ms" => Constraint::Min(0),
-        _ => TOPIC_KEYS.iter().find(|key| key.broker_key == Some(name)).map_or(Constraint::Any, |key| key.valid),
     }
 }
 

@@ -100,8 +100,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         default: "",
         broker_key: None,
         valid: Constraint::Replicas,
-        acts: false,
-        doc: "replicas whose catching up is throttled",
+        acts: true,
+        doc: "replicas, as PARTITION:BROKER or *, that receive at follower.replication.throttled.rate while they are not in sync",
     },
     TopicKey {
         name: "index.interval.bytes",
@@ -118,8 +118,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         default: "",
         broker_key: None,
         valid: Constraint::Replicas,
-        acts: false,
-        doc: "replicas whose leader is throttled",
+        acts: true,
+        doc: "leaders, as PARTITION:BROKER or *, that send at leader.replication.throttled.rate to replicas that are not in sync",
     },
     TopicKey {
         name: "local.retention.bytes",

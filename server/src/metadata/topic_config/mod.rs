@@ -1,19 +1,16 @@
 //! The settings of topics, brokers and consumer groups: tables of keys, validation, and inheritance from the broker.
 
-mod broker_docs;
-mod broker_keys;
+mod broker;
 mod group_keys;
 mod key;
 mod keys;
 mod settings;
 
-pub use broker_docs::broker_doc;
-pub use broker_keys::{BROKER_KEYS, BrokerKey};
+#[allow(deprecated, reason = "programs may use these names")]
+pub use broker::{BROKER_KEYS, BrokerKey, OWN_KEYS, broker_doc, broker_valid, check_broker_value};
+pub use broker::{BROKER_SETTINGS, BrokerSetting, Effect, broker_setting, split_listener_prefix};
 pub use group_keys::{CLIENT_METRICS_KEYS, GROUP_KEYS};
-pub use key::{
-    ConfigKind, Constraint, TopicKey, allowed_values, broker_valid, check_broker_value, check_value, parsed_text,
-    topic_key,
-};
+pub use key::{ConfigKind, Constraint, TopicKey, allowed_values, check_value, parsed_text, topic_key};
 pub use keys::{BATCH_BYTES_MAX, TOPIC_KEYS};
 pub use settings::{
     BrokerDefaults, TopicSettings, Value, ValueSource, check_group_together, check_together, effective,

@@ -236,7 +236,8 @@ mod tests {
     fn each_acting_key_changes_the_settings() {
         let broker = BrokerDefaults::default();
         let plain = TopicSettings::resolve(&BTreeMap::new(), None, &broker);
-        for key in TOPIC_KEYS.iter().filter(|key| key.acts) {
+        // `partition::throttles` reads the lists of replicas from the metadata.
+        for key in TOPIC_KEYS.iter().filter(|key| key.acts && key.valid != Constraint::Replicas) {
             let other = match key.valid {
                 Constraint::OneOf(names) | Constraint::ListOf(names) => {
                     names.iter().find(|name| **name != key.default).unwrap().to_string()

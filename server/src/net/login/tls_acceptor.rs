@@ -44,7 +44,7 @@ impl TlsAcceptor {
         Ok((stream, Some(login)))
     }
 
-    fn login(&self, certificate: Option<&Certificate>) -> Result<Login, LoginError> {
+    pub(super) fn login(&self, certificate: Option<&Certificate>) -> Result<Login, LoginError> {
         let certificate = certificate.ok_or(LoginError::Invalid("the certificate cannot be parsed"))?;
         let unmapped = LoginError::Invalid("no rule in ssl.principal.mapping.rules matches the certificate");
         Login::new(&self.rules.user_name(&certificate.subject).ok_or(unmapped)?, Some(certificate.not_after_ms))

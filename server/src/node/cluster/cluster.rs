@@ -149,6 +149,7 @@ impl Cluster {
             partitions: partitions.clone(),
             controller: controller.clone(),
             registration,
+            heartbeat_interval_ms: self.config.heartbeat_interval_ms,
             stop: self.leaving.subscribe(),
             stopped: self.stopped.clone(),
         };

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::{kind::Kind, links::Links, member::NO_MAJORITY, peer_service::Modules};
 use crate::{
+    auth::audit,
     config::ClusterConfig,
     metadata::Endpoint,
     node::StartError,
@@ -174,8 +175,15 @@ pub(super) async fn admit(modules: &Modules, from: Caller, body: &[u8]) -> Resul
     if joining.was_in && log.role().leads() && log.is_replaced(joining.node) {
         return Ok(vec![Bytes::from_static(REPLACED)]);
     }
+    let (voters, learners) = log.members();
     match log.admit(joining.node).await {
-        Ok(()) => Ok(vec![Bytes::from_static(IN)]),
+        Ok(()) => {
+            if !voters.contains(&joining.node) && !learners.contains(&joining.node) {
+                let Endpoint { host, port } = &joining.raft;
+                audit::broker_joined(from.broker_id, &format!("{host}:{port}"), modules.links.transport.credential());
+            }
+            Ok(vec![Bytes::from_static(IN)])
+        }
         Err(RaftGroupError::NotLeader { leader }) => {
             let leader = leader.and_then(|leader| image.broker(leader.broker()));
             let place = leader.and_then(|leader| Some((leader.id, leader.raft.as_ref()?)));

@@ -14,6 +14,7 @@ use crate::{
         Agent, Controller, ControllerReply, DamagedReplica, Leadership, Registration, RejectionReason, Request, Step,
         View,
     },
+    os::descriptors,
     partition::Partitions,
     transport::Lane,
 };
@@ -35,6 +36,7 @@ pub(in crate::node) struct Member {
     pub partitions: Arc<Partitions>,
     pub controller: Arc<Controller>,
     pub registration: Registration,
+    pub heartbeat_interval_ms: i64,
     pub stop: watch::Receiver<bool>,
     /// Set once this broker may stop.
     pub stopped: watch::Sender<bool>,
@@ -43,7 +45,8 @@ pub(in crate::node) struct Member {
 impl Member {
     /// Runs until the broker may stop.
     pub async fn run(mut self) {
-        let mut agent = Agent::new(self.registration.clone());
+        let mut agent = Agent::new(self.registration.clone()).with_heartbeat_interval(self.heartbeat_interval_ms);
+        agent = agent.with_capacity(descriptors::replicas_max());
         let started = Instant::now();
         let now_ms = || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let mut shutdown_deadline: Option<Instant> = None;

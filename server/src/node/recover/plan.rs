@@ -3,10 +3,16 @@
 use super::group::{RaftGroupReport, RecoveryAction};
 use crate::metadata::{Image, MetadataRecord, NO_BROKER, Replica};
 
+/// The surviving metadata may lack the last blocks of producer ids. If they were given out again, the batches of a new
+/// producer would count as repeats of an old one's.
+const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
+
 /// Returns the records for all groups that survive in one log. Other brokers get new replicas in place of their old
 /// ones.
 pub(super) fn records(image: &Image, groups: &[RaftGroupReport]) -> Vec<MetadataRecord> {
-    groups.iter().flat_map(|group| of_group(image, group).unwrap_or_default()).collect()
+    let producer_ids =
+        MetadataRecord::ProducerIds { next_producer_id: image.next_producer_id() + PRODUCER_IDS_SKIPPED };
+    groups.iter().flat_map(|group| of_group(image, group).unwrap_or_default()).chain([producer_ids]).collect()
 }
 
 /// Returns the replica id of the surviving log. It is new only if the log gave up its id or had none.

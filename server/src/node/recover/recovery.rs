@@ -197,9 +197,6 @@ impl Recovery {
             _ => epoch_above(&self.metadata.found, 0),
         };
         let records = plan::records(&self.image, &self.partitions);
-        if records.is_empty() {
-            return Ok(SoleVoter { key: METADATA_LOG, node, epoch, batch: None });
-        }
         let (mut builder, now_ms) = (BatchBuilder::new(), Clock::system().wall_ms());
         records.iter().for_each(|record| builder.append_plain(now_ms, None, Some(&record.encode())));
         let batch = builder.build().map_err(|error| StartError::Metadata(error.to_string()))?;

@@ -6,7 +6,7 @@ use std::{
     num::NonZeroU64,
     os::{
         fd::{AsFd, BorrowedFd},
-        unix::fs::{FileExt, MetadataExt},
+        unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt},
     },
     path::Path,
     sync::Arc,
@@ -52,13 +52,31 @@ impl Disk for RealDisk {
         match mode {
             OpenMode::Read => options.read(true),
             OpenMode::ReadWrite => options.read(true).write(true),
-            OpenMode::Create => options.read(true).write(true).create(true).truncate(true),
+            OpenMode::Create => {
+                options.read(true).write(true).create(true).truncate(true).mode(mode_of(path.parent()) & 0o666)
+            }
         };
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         fs::create_dir_all(path)
+    }
+
+    fn create_dir_like(&self, path: &Path, model: &Path) -> io::Result<()> {
+        fs::DirBuilder::new().recursive(true).mode(mode_of(Some(model))).create(path)
+    }
+
+    fn protect(&self, dir: &Path) -> io::Result<()> {
+        let files = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
+        for path in files.chain([Ok(dir.to_path_buf())]) {
+            let path = path?;
+            let mode = mode_of(Some(&path));
+            if mode & 0o077 != 0 && path.exists() {
+                fs::set_permissions(&path, fs::Permissions::from_mode(mode & 0o700))?;
+            }
+        }
+        Ok(())
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
@@ -121,6 +139,11 @@ impl Disk for RealDisk {
         rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
         Ok(Box::new(file))
     }
+}
+
+/// Returns the permission bits of a file, or all of them if there is no such file.
+fn mode_of(path: Option<&Path>) -> u32 {
+    path.and_then(|path| path.metadata().ok()).map_or(0o777, |metadata| metadata.mode() & 0o777)
 }
 
 /// Whether syncfs(2) reports writeback errors, which it does since Linux 5.8.

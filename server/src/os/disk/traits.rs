@@ -105,6 +105,22 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// `WouldBlock` if another process holds it.
     fn lock(&self, path: &Path) -> io::Result<DiskLock>;
+
+    /// Lets only the owner use a directory, its files and the files that are created in it later.
+    ///
+    /// # Errors
+    /// The process does not own them, or the file system has no modes.
+    fn protect(&self, _: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Creates a directory that is as accessible as `model`.
+    ///
+    /// # Errors
+    /// As [`Self::create_dir_all`].
+    fn create_dir_like(&self, path: &Path, _model: &Path) -> io::Result<()> {
+        self.create_dir_all(path)
+    }
 }
 
 /// A whole file system.

@@ -75,7 +75,13 @@ async fn start(net: &Arc<Net>, id: i32, disk: SimDisk) -> Member {
     let timing = RaftGroupTiming { heartbeat_ms: 100, election_ms_min: 300, election_ms_max: 500 };
     let groups = RaftGroups::new(Arc::new(Wire(id, net.clone())), timing).unwrap();
     let known = Arc::new(OnceLock::new());
-    let shared = Shared { clock: Clock::manual(NOW), roles: Arc::default(), groups: known, config: &config };
+    let shared = Shared {
+        clock: Clock::manual(NOW),
+        roles: Arc::default(),
+        groups: known,
+        expired: Arc::default(),
+        config: &config,
+    };
     let partition = Arc::new(Partition::new((ID, 0), replica.clone(), Arc::new(settings), shared));
     net.members.lock().unwrap().insert(id, (groups.clone(), partition.clone()));
     groups.start(&replica).await.unwrap();

@@ -14,6 +14,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+use super::throttle::Throttle;
 use crate::raft::node_id::NodeId;
 
 /// The maximum number of concurrent snapshot transfers to one broker.
@@ -30,6 +31,8 @@ const PACE: u64 = 64 << 20;
 #[derive(Debug, Clone)]
 struct Link {
     copies: Arc<Semaphore>,
+    /// Throttled snapshots can take days, so they must not hold the permits of the others.
+    throttled_copies: Arc<Semaphore>,
     appends: Arc<Semaphore>,
     /// The time at which the rate limit allows more data.
     free_at: Arc<Mutex<Option<Instant>>>,
@@ -37,13 +40,18 @@ struct Link {
 
 /// The limits that all local Raft groups share, by destination broker.
 #[derive(Debug, Default)]
-pub(super) struct CatchUpLimits(Mutex<HashMap<i32, Link>>);
+pub(super) struct CatchUpLimits {
+    links: Mutex<HashMap<i32, Link>>,
+    /// The limits that an operator has set.
+    pub throttle: Throttle,
+}
 
 impl CatchUpLimits {
     /// Waits for a permit to send a snapshot. Permits are granted in FIFO order.
-    pub async fn turn(&self, to: NodeId) -> Option<OwnedSemaphorePermit> {
-        // The semaphore is never closed.
-        self.way(to).copies.acquire_owned().await.ok()
+    pub async fn turn(&self, to: NodeId, is_throttled: bool) -> Option<OwnedSemaphorePermit> {
+        let Link { copies, throttled_copies, .. } = self.way(to);
+        // The semaphores are never closed.
+        (if is_throttled { throttled_copies } else { copies }).acquire_owned().await.ok()
     }
 
     /// Waits for a permit to send a catch-up append.
@@ -66,9 +74,10 @@ impl CatchUpLimits {
     }
 
     fn way(&self, to: NodeId) -> Link {
-        let mut brokers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut brokers = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Link {
             copies: Arc::new(Semaphore::new(AT_ONCE)),
+            throttled_copies: Arc::new(Semaphore::new(AT_ONCE)),
             appends: Arc::new(Semaphore::new(APPENDS_AT_ONCE)),
             free_at: Arc::default(),
         };

@@ -122,6 +122,11 @@ impl RaftGroups {
         Ok(Self(Arc::new(Shared { transport, config, timing, copies, running, missed })))
     }
 
+    /// Sets the replication throttles of all groups.
+    pub fn throttle(&self, throttles: super::Throttles) {
+        self.0.copies.throttle.set(throttles);
+    }
+
     /// Starts Raft for a replica that was recovered or created as a member. The replica starts as a follower.
     ///
     /// # Errors

@@ -73,6 +73,19 @@ impl Peer {
         Head { key: self.key, kind, to: self.target }
     }
 
+    /// Returns the rate to which an operator has limited this member's catching up.
+    pub(super) fn throttled_rate(&self) -> Option<f64> {
+        self.copies.throttle.rate(self.key, self.target.broker())
+    }
+
+    /// Waits until the throttles allow these bytes.
+    pub(super) async fn pass_throttle(&self, bytes: u64) {
+        if self.throttled_rate().is_some() {
+            // The future is boxed, so that the appends without a throttle do not carry its size.
+            Box::pin(self.copies.throttle.pass(self.key, self.target.broker(), bytes)).await;
+        }
+    }
+
     /// Sends a request immediately and waits up to `within` for the response.
     fn call(
         &self,
@@ -95,7 +108,11 @@ impl Peer {
         self,
         request: AppendEntriesRequest<RaftTypes>,
     ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> + Send + 'static {
-        let turn = if fills(&request) { self.copies.append_turn(self.target).await } else { None };
+        let bytes = catch_up_bytes(&request);
+        if bytes > 0 {
+            self.pass_throttle(bytes as u64).await;
+        }
+        let turn = if fills(&request, bytes) { self.copies.append_turn(self.target).await } else { None };
         let response = self.send_append(request);
         async move {
             let response = response.await;
@@ -126,14 +143,20 @@ impl Peer {
     }
 }
 
-/// Whether an append is catch-up traffic: large, and made of entries that are already committed.
-fn fills(request: &AppendEntriesRequest<RaftTypes>) -> bool {
-    let last = request.entries.last().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
+/// Returns the size of an append that begins with a committed entry, or else 0. No producer waits for such an append.
+fn catch_up_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
+    let first = request.entries.first().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
     let sizes = request.entries.iter().map(|entry| match &entry.payload {
         Payload::Frame(frame) => frame.size,
         _ => 0,
     });
-    last < request.leader_commit.map(|committed| committed.index) && sizes.sum::<usize>() >= FILLING_BYTES
+    if first <= request.leader_commit.map(|committed| committed.index) { sizes.sum() } else { 0 }
+}
+
+/// Whether an append of this size needs a permit: it is large, and made of entries that are already committed.
+fn fills(request: &AppendEntriesRequest<RaftTypes>, bytes: usize) -> bool {
+    let last = request.entries.last().map(|entry| openraft::entry::RaftEntry::log_id(entry).index);
+    last < request.leader_commit.map(|committed| committed.index) && bytes >= FILLING_BYTES
 }
 
 impl RaftNetworkV2<RaftTypes> for Peer {

@@ -104,6 +104,8 @@ impl Drop for ReceivedLog {
 pub struct StagingDir {
     pub disk: SharedDisk,
     pub dir: PathBuf,
+    /// The directory of the log that the snapshot will replace.
+    pub replaces: PathBuf,
     pub identity: LogIdentity,
     pub config: crate::log::LogConfig,
 }
@@ -164,7 +166,8 @@ impl Replica {
         let name = log.dir().file_name().unwrap_or_default().to_string_lossy().into_owned();
         let number = self.shared.installs.fetch_add(1, Ordering::Relaxed);
         let dir = log.dir().with_file_name(with_ending(&name, &format!(".{number}-install")));
-        Ok(StagingDir { disk: self.shared.disk.clone(), dir, identity: log.identity(), config: log.config() })
+        let replaces = log.dir().to_path_buf();
+        Ok(StagingDir { disk: self.shared.disk.clone(), dir, replaces, identity: log.identity(), config: log.config() })
     }
 
     /// Replaces the log with a snapshot, unless the log already contains the snapshot's last frame. Blocks for one

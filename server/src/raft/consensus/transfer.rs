@@ -70,7 +70,7 @@ impl Peer {
         let sending = pin!(async {
             match snapshot.snapshot {
                 Snapshot::Pinned(pinned) => {
-                    let _turn = self.copies.turn(self.target).await;
+                    let _turn = self.copies.turn(self.target, self.throttled_rate().is_some()).await;
                     self.send_pinned(vote, snapshot.meta, pinned).await
                 }
                 Snapshot::Withheld(why) => Err(withheld(&why).await),
@@ -102,7 +102,11 @@ impl Peer {
         for (number, PinnedFile { file, len, .. }) in files.iter().enumerate() {
             let mut offset = 0;
             while offset < *len {
-                let mut bytes = vec![0; CHUNK_BYTES.min(len - offset) as usize];
+                // Under a throttle, a chunk takes about a second.
+                let chunk_bytes =
+                    self.throttled_rate().map_or(CHUNK_BYTES, |rate| (rate as u64).clamp(4096, CHUNK_BYTES));
+                self.pass_throttle(chunk_bytes.min(len - offset)).await;
+                let mut bytes = vec![0; chunk_bytes.min(len - offset) as usize];
                 file.read_exact_at(&mut bytes, offset).map_err(|error| NetworkError::new(&error))?;
                 let read = bytes.len() as u64;
                 let piece = Chunk { last, file: number as u16, offset, bytes: Bytes::from(bytes) };
@@ -147,6 +151,7 @@ async fn withheld(why: &WithholdReason) -> StreamingError<RaftTypes> {
 
 /// A snapshot that comes from another broker.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "a replica has at most one, and only while a snapshot arrives")]
 pub enum IncomingSnapshot {
     /// Chunks are still arriving.
     Chunks(Download),
@@ -201,7 +206,7 @@ impl Download {
             return Err(MalformedMessage("the snapshot has an invalid file name").into());
         }
         let staging = replica.new_staging_dir().map_err(failed)?;
-        staging.disk.create_dir_all(&staging.dir).map_err(failed)?;
+        staging.disk.create_dir_like(&staging.dir, &staging.replaces).map_err(failed)?;
         let open = |(name, len): &(String, u64)| {
             let file = staging.disk.open(&staging.dir.join(name), OpenMode::Create)?;
             Ok(DownloadFile { file, len: *len, received: 0 })

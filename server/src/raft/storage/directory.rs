@@ -21,6 +21,7 @@ use super::{
     compaction::CompactionThread,
     free_space::FreeSpace,
     meta_properties::MetaProperties,
+    placement,
     recovery::{self, RecoveredReplica, RecoveryContext},
 };
 use crate::{
@@ -244,10 +245,7 @@ impl Storage {
     /// damaged log does not fail the startup, but its replica returns storage errors.
     pub fn open(disk: SharedDisk, config: &StorageConfig, random: &Random) -> Result<Arc<Self>, StorageError> {
         let dir = &config.dir;
-        StorageError::at(dir, disk.create_dir_all(dir))?;
-        if let Some(above) = dir.parent().filter(|above| !above.as_os_str().is_empty()) {
-            StorageError::at(above, disk.sync_dir(above))?;
-        }
+        placement::create(&disk, dir)?;
         let lock = disk.lock(&dir.join(".lock")).map_err(|cause| match cause.kind() {
             std::io::ErrorKind::WouldBlock => StorageError::InUse { path: dir.clone() },
             _ => StorageError::Io { path: dir.clone(), cause },
@@ -260,6 +258,7 @@ impl Storage {
         let file_system = disk.file_system(dir);
         let context = RecoveryContext { ended: boot::last(&disk, dir), opens_given_up: config.recovers };
         let recovered = recovery::recover(&disk, dir, config.journal, random, context)?;
+        placement::protect(&disk, &dir.join("journal"));
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
         let shared = Arc::new(Shared {
             free_space: FreeSpace::new(disk.clone(), dir.clone(), config.reserve_bytes),
@@ -308,8 +307,11 @@ impl Storage {
         boot::begin(&storage.shared.disk, dir)?;
         if !config.journal.inline_sync {
             let (scheduler, interval) = (storage.clone(), config.scrub_interval);
-            let run = move || checkpoint::run(&scheduler, interval);
-            let handle = StorageError::at(dir, thread::spawn("checkpoint", run))?;
+            let run = move || {
+                scheduler.shared.journal.reserve_space();
+                checkpoint::run(&scheduler, interval);
+            };
+            let handle = StorageError::at(dir, thread::spawn_vital("checkpoint", run))?;
             *storage.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
         }
         Ok(storage)

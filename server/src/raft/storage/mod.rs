@@ -5,12 +5,14 @@
 mod boot;
 mod captured_state;
 mod checkpoint;
+mod clock_file;
 pub(super) mod compaction;
 pub(super) mod directory;
 mod flush;
 mod free_space;
 mod leftovers;
 pub(super) mod meta_properties;
+mod placement;
 pub(super) mod recovery;
 mod reopen;
 mod scrub;
@@ -19,3 +21,4 @@ mod whole_file;
 
 #[cfg(test)]
 mod tests;
+pub use clock_file::{CLOCK_FILE, Misdated, StoredClock};

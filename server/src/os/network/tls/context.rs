@@ -61,6 +61,11 @@ impl TlsContext {
         self.settings.client_auth == ClientAuth::Required
     }
 
+    /// Returns whether the handshake asks the client for a certificate.
+    pub fn asks_for_client_certificate(&self) -> bool {
+        self.settings.client_auth != ClientAuth::None
+    }
+
     /// Reads the stores again and returns whether they have changed. `check` may reject a new certificate.
     ///
     /// # Errors

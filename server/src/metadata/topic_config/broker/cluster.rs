@@ -1,0 +1,86 @@
+//! The settings that connect a broker to other brokers and to other clusters.
+
+use super::setting::{BrokerSetting, setting};
+use crate::metadata::topic_config::{
+    ConfigKind::{Boolean, Int, List, Long, String},
+    Constraint::Min,
+};
+
+/// Membership and replication.
+#[rustfmt::skip]
+pub(super) const CLUSTER: &[BrokerSetting] = &[
+    setting("node.id", Int, Some("1"),
+        "The id of the broker, which must be unique in the cluster. The data directory stores it.")
+        .flag("--node-id N"),
+    setting("broker.id", Int, None, "An older name for `node.id`.").shown("`node.id`"),
+    setting("controller.quorum.voters", List, None,
+        "The voters that form a new cluster's metadata quorum; later, the brokers that this one asks for the current \
+         voters. With this setting the broker is part of a cluster.")
+        .flag("--voters ID@HOST:PORT,…"),
+    setting("tidemark.raft.listener", String, None,
+        "The address on which the broker accepts other brokers.")
+        .flag("--raft HOST:PORT").shown("the controller's entry in `listeners`, or the broker's entry in `--voters`"),
+    setting("tidemark.raft.advertised", String, None,
+        "The address that the broker gives to other brokers.")
+        .shown("the listener for brokers"),
+    setting("controller.listener.names", List, None,
+        "The entries of `listeners` that are not for clients. `CONTROLLER` never is."),
+    setting("tidemark.raft.tls", String, None,
+        "Mutual TLS between brokers: `off`, `accept` or `required`. `accept` prefers TLS but also works with brokers \
+         that have `off`, so it does not protect the port yet.")
+        .shown("`required` with a keystore for `raft`, else `off`"),
+    setting("broker.rack", String, None,
+        "The location of the broker. The replicas of a partition are spread over racks."),
+    setting("replica.selector.class", String, None,
+        "With Kafka's `RackAwareReplicaSelector`, consumers that set `client.rack` read from an in-sync replica in \
+         their rack."),
+    setting("replica.lag.time.max.ms", Long, Some("30000"),
+        "How long a replica may be behind and still count as in sync."),
+    setting("leader.replication.throttled.rate", Long, None,
+        "The bytes per second that this broker sends to replicas that are not in sync, for the partitions that a \
+         topic's `leader.replication.throttled.replicas` names with this broker.")
+        .valid(Min(0)).unlisted().shown("no limit").dynamic(),
+    setting("follower.replication.throttled.rate", Long, None,
+        "The bytes per second that this broker receives while it is not in sync, for the partitions that a topic's \
+         `follower.replication.throttled.replicas` names with this broker. The leaders share the rate evenly. A value \
+         in a leader's file applies to the followers that have no value from `kafka-configs`.")
+        .valid(Min(0)).unlisted().shown("no limit").dynamic(),
+    setting("broker.heartbeat.interval.ms", Int, Some("2000"),
+        "How often a broker sends a heartbeat to the controller."),
+    setting("broker.session.timeout.ms", Int, Some("9000"),
+        "How long a broker may miss heartbeats before others take over its partitions."),
+    setting("auto.leader.rebalance.enable", Boolean, Some("true"),
+        "Whether the leadership of partitions goes back to their preferred replicas by itself."),
+    setting("leader.imbalance.check.interval.seconds", Long, Some("300"),
+        "How often the controller looks for partitions that their preferred replica does not lead."),
+    setting("metadata.log.max.record.bytes.between.snapshots", Long, Some("20971520"),
+        "The bytes in the metadata log after which a snapshot replaces them."),
+    setting("tidemark.replicas.per.broker.max", Long, Some("4000"),
+        "The number of replicas of replicated partitions that one broker holds. 1,000 idle ones need about 150 MB and \
+         a fifth of a core.")
+        .valid(Min(0)),
+];
+
+/// The mirror that runs in the broker.
+#[rustfmt::skip]
+pub(super) const MIRROR: &[BrokerSetting] = &[
+    setting("tidemark.mirror.to", String, Some(""),
+        "The cluster to which this broker copies topics.")
+        .flag("--mirror-to HOST:PORT,…"),
+    setting("tidemark.mirror.topics", String, Some(".*"),
+        "The topics to copy, as regular expressions for whole names.")
+        .flag("--mirror-topics REGEX,…"),
+    setting("tidemark.mirror.prefix", String, Some(""),
+        "The beginning of the copies' names.")
+        .flag("--mirror-prefix PREFIX"),
+    setting("tidemark.mirror.mode", String, Some("auto"),
+        "`exact` keeps offsets and needs a Tidemark as the target, `relay` appends to any Kafka topic, and `auto` \
+         chooses for each topic.")
+        .flag("--mirror-mode MODE"),
+    setting("tidemark.mirror.to.config", String, Some(""),
+        "A `client.properties` with TLS and login settings for the target.")
+        .flag("--mirror-to-config FILE"),
+    setting("tidemark.mirror.bandwidth", String, Some(""),
+        "The bytes that the mirror sends per second, such as `500kB` or `10Mbit`.")
+        .flag("--mirror-bandwidth RATE").shown("no limit"),
+];

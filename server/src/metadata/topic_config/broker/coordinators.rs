@@ -1,0 +1,106 @@
+//! The settings of consumer groups and transactions.
+
+use super::setting::{BrokerSetting, setting};
+use crate::metadata::topic_config::{
+    ConfigKind::{Boolean, Int, List, Long, Short, String},
+    Constraint::Min,
+};
+
+/// Consumer groups and their offsets.
+#[rustfmt::skip]
+pub(super) const GROUPS: &[BrokerSetting] = &[
+    setting("offsets.topic.num.partitions", Int, Some("8"),
+        "The number of partitions of `__consumer_offsets`.")
+        .valid(Min(1)),
+    setting("offsets.topic.replication.factor", Short, Some("3"),
+        "The replicas of `__consumer_offsets`. The number is chosen once, when the first group needs the topic, and \
+         counts all registered brokers and voters, running or not. `tidemark partition move __consumer_offsets --to \
+         1,2,3` changes it later.")
+        .valid(Min(1)).shown("3, or the number of brokers in a smaller cluster"),
+    setting("offsets.topic.segment.bytes", Int, Some("104857600"),
+        "The segment size with which `__consumer_offsets` is created.")
+        .valid(Min(1)),
+    setting("offsets.retention.minutes", Int, Some("10080"),
+        "How long the broker keeps the offsets of a group without members.")
+        .valid(Min(1)),
+    setting("offsets.retention.check.interval.ms", Long, Some("600000"),
+        "How often the broker looks for committed offsets that have expired."),
+    setting("offsets.commit.timeout.ms", Int, Some("5000"), "How long a commit of offsets waits for the replicas."),
+    setting("offsets.load.buffer.size", Int, Some("5242880"),
+        "How many bytes are read at once when a coordinator loads its groups."),
+    setting("offset.metadata.max.bytes", Int, Some("4096"), "The size of the metadata beside a committed offset."),
+    setting("group.coordinator.rebalance.protocols", List, Some("classic,consumer,streams"),
+        "The protocols that groups may use. Only `consumer` can be turned off, and there are no streams groups."),
+    setting("group.initial.rebalance.delay.ms", Int, Some("3000"),
+        "How long an empty classic group waits for more members before its first rebalance."),
+    setting("group.min.session.timeout.ms", Int, Some("6000"),
+        "The shortest session timeout that a member of a classic group may ask for."),
+    setting("group.max.session.timeout.ms", Int, Some("1800000"),
+        "The longest session timeout that a member of a classic group may ask for."),
+    setting("group.max.size", Int, Some("2147483647"), "How many members a classic group may have.").valid(Min(1)),
+    setting("group.consumer.session.timeout.ms", Int, Some("45000"),
+        "For consumers with `group.protocol=consumer`: the broker removes a member that sends no heartbeat for this \
+         long."),
+    setting("group.consumer.min.session.timeout.ms", Int, Some("45000"),
+        "The lowest value that a group may have for `consumer.session.timeout.ms`."),
+    setting("group.consumer.max.session.timeout.ms", Int, Some("60000"),
+        "The highest value that a group may have for `consumer.session.timeout.ms`."),
+    setting("group.consumer.heartbeat.interval.ms", Int, Some("5000"),
+        "The heartbeat interval of consumers with `group.protocol=consumer`."),
+    setting("group.consumer.min.heartbeat.interval.ms", Int, Some("5000"),
+        "The lowest value that a group may have for `consumer.heartbeat.interval.ms`."),
+    setting("group.consumer.max.heartbeat.interval.ms", Int, Some("15000"),
+        "The highest value that a group may have for `consumer.heartbeat.interval.ms`."),
+    setting("group.consumer.assignment.interval.ms", Int, Some("1000"),
+        "The shortest time between two assignments in a group of such consumers.")
+        .valid(Min(0)).dynamic(),
+    setting("group.consumer.min.assignment.interval.ms", Int, Some("0"),
+        "The lowest value that a group may have for `consumer.assignment.interval.ms`."),
+    setting("group.consumer.max.assignment.interval.ms", Int, Some("15000"),
+        "The highest value that a group may have for `consumer.assignment.interval.ms`."),
+    setting("group.consumer.max.size", Int, Some("2147483647"),
+        "How many members a group under the consumer protocol may have.")
+        .valid(Min(1)),
+    setting("group.consumer.assignors", List, Some("uniform,range"),
+        "The partition assignors of the consumer protocol; the first name is the default."),
+    setting("group.consumer.migration.policy", String, Some("bidirectional"),
+        "Whether a group may change between the classic and the consumer protocol while it has members."),
+];
+
+/// The transaction coordinator.
+#[rustfmt::skip]
+pub(super) const TRANSACTIONS: &[BrokerSetting] = &[
+    setting("transaction.state.log.num.partitions", Int, Some("8"),
+        "The number of partitions with which `__transaction_state` is created when the first transactional producer \
+         needs it.")
+        .valid(Min(1)),
+    setting("transaction.state.log.replication.factor", Short, Some("3"),
+        "The replicas of `__transaction_state`.")
+        .valid(Min(1)).shown("as for `__consumer_offsets`"),
+    setting("transaction.state.log.min.isr", Int, Some("2"),
+        "The `min.insync.replicas` of `__transaction_state`.")
+        .valid(Min(1)).shown("2 where there are that many replicas"),
+    setting("transaction.state.log.segment.bytes", Int, Some("104857600"),
+        "The segment size with which `__transaction_state` is created.")
+        .valid(Min(1)),
+    setting("transaction.state.log.load.buffer.size", Int, Some("5242880"),
+        "How many bytes are read at once when a coordinator loads its transactions."),
+    setting("transaction.max.timeout.ms", Int, Some("900000"),
+        "The longest timeout that a producer may set for its transactions.")
+        .valid(Min(1)),
+    setting("transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, Some("10000"),
+        "How often the broker looks for transactions that have taken too long.")
+        .valid(Min(1)),
+    setting("transactional.id.expiration.ms", Int, Some("604800000"),
+        "How long the broker keeps an unused transactional id. If the ids of one partition of `__transaction_state` \
+         exceed 8 MiB, the broker first removes those that were never used, then those idle for longest.")
+        .valid(Min(1)),
+    setting("transaction.remove.expired.transaction.cleanup.interval.ms", Int, Some("3600000"),
+        "How often the broker looks for transactional ids that have expired.")
+        .valid(Min(1)),
+    setting("transaction.partition.verification.enable", Boolean, Some("true"),
+        "Whether a partition asks the transaction's coordinator before it takes a transaction's first record.")
+        .dynamic(),
+    setting("request.timeout.ms", Int, Some("30000"),
+        "How long a write of a transaction's state waits for the replicas."),
+];
