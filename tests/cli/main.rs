@@ -13,6 +13,8 @@ mod log_tools;
 mod produce;
 mod results;
 mod server;
+mod settings;
+mod starts;
 mod topic;
 mod txn;
 

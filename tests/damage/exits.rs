@@ -8,6 +8,8 @@ use crate::{
 };
 use tidemark_client::Start;
 
+/// EX_SOFTWARE.
+const DEFECT: i32 = 70;
 /// EX_IOERR.
 const DISK: i32 = 74;
 /// 128 + SIGINT, as shells show it.
@@ -47,4 +49,18 @@ fn a_second_signal_ends_the_broker_at_once_and_loses_nothing() {
     assert!(first.printed().contains("exiting without a clean shutdown"), "{}", first.printed());
     let second = broker().data(first.data()).start();
     assert_eq!(read(&second, Start::Earliest).unwrap(), (0..20).collect::<Vec<_>>(), "{TOPIC}");
+}
+
+#[test]
+fn a_panic_in_a_thread_of_the_storage_ends_the_broker() {
+    for thread in ["journal-sync", "checkpoint"] {
+        let output = match broker().environment("TIDEMARK_TEST_PANIC", thread).try_start() {
+            Ok(mut started) => {
+                assert_eq!(started.wait().code(), Some(DEFECT));
+                started.printed()
+            }
+            Err(output) => output,
+        };
+        assert!(output.contains(&format!("thread {thread} panicked; exiting")), "{output}");
+    }
 }

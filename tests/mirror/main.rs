@@ -10,6 +10,7 @@
 #[allow(dead_code, reason = "its own suite uses the rest")]
 #[path = "../replication/brokers.rs"]
 mod brokers;
+mod clocks;
 mod copying;
 mod data_loss;
 mod differences;

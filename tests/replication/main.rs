@@ -31,6 +31,7 @@ mod recover;
 mod reports;
 mod rest_consumers;
 mod retention;
+mod throttles;
 mod torn;
 mod transactions;
 mod upgrade;

@@ -1,4 +1,4 @@
-//! The feature level `tidemark.version`. `tests/compat/upgrade` does the same with the released program.
+//! The feature level `tidemark.version`. `tests/compat/upgrade/run` does the same with the released program.
 
 use std::{fs, path::Path};
 

@@ -17,3 +17,4 @@ mod listeners;
 mod mirror;
 mod permissions;
 mod quotas;
+mod secrets;

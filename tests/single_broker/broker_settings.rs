@@ -17,6 +17,10 @@ const BROKER: i8 = 4;
 
 /// Sets a dynamic broker setting, or deletes it.
 fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
+    assert_eq!(refusal(connection, key, value), None, "{key}");
+}
+
+fn refusal(connection: &mut Connection, key: &'static str, value: Option<&str>) -> Option<String> {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(key))
         .with_config_operation(i8::from(value.is_none()))
@@ -26,7 +30,27 @@ fn set(connection: &mut Connection, key: &'static str, value: Option<&str>) {
         .with_resource_name(StrBytes::from_static_str("1"))
         .with_configs(vec![config]);
     let response = connection.ask(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
-    assert_eq!(response.responses[0].error_code, 0, "{key}: {:?}", response.responses[0].error_message);
+    let result = &response.responses[0];
+    (result.error_code != 0).then(|| format!("{:?}", result.error_message))
+}
+
+#[test]
+fn a_change_that_would_not_be_applied_is_refused() {
+    let broker = broker().start();
+    let mut connection = broker.connect();
+    for (key, value, advice) in [
+        ("listener.name.plaintext.ssl.truststore.location", "other.pem", "Replace the content of the file"),
+        ("listener.name.plaintext.plain.sasl.jaas.config", "a.B required;", "restart the broker"),
+        ("listener.name.plaintext.sasl.enabled.mechanisms", "PLAIN", "restart the broker"),
+        ("listeners", "PLAINTEXT://127.0.0.1:1", "restart the broker"),
+        ("principal.builder.class", "com.example.Builder", "no Java classes"),
+        ("Max.Connections", "5", "lower case"),
+        ("tidemark.made.up", "5", "no such setting"),
+    ] {
+        let refused = refusal(&mut connection, key, Some(value));
+        assert!(refused.as_ref().is_some_and(|text| text.contains(advice)), "{key}: {refused:?}");
+    }
+    set(&mut connection, "num.io.threads", Some("9"));
 }
 
 #[test]

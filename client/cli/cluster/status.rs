@@ -34,7 +34,7 @@ voter, observer or -, a broker with problems has `problems`, each with `kind` an
 followers by their ids:
   {\"broker\":1,\"address\":\"127.0.0.1:9092\",\"rack\":null,\"state\":\"up\",\"metadata\":\"controller\",\"leads\":3,\"holds\":6}
   {\"broker\":2,\"address\":\"127.0.0.1:9094\",\"rack\":null,\"state\":\"up\",\"metadata\":\"voter\",\"leads\":3,\"holds\":6,\
-\"problems\":[{\"kind\":\"clock\",\"message\":\"the machine's clock is behind\"}]}
+\"problems\":[{\"kind\":\"clock\",\"message\":\"…\"}]}
   {\"topic\":\"orders\",\"partition\":0,\"leader\":1,\"leader_epoch\":1,\"replicas\":[1,2],\"isr\":[1],\"offline\":[],\"damaged\":[],\"lags\":\
 {\"2\":{\"records\":1500,\"caught_up_seconds\":12.5}},\"adding\":[],\"removing\":[]}";
 

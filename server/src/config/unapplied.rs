@@ -72,9 +72,8 @@ impl Unapplied {
             let message = format!("these settings are unknown and have no effect: {}", names.join(", "));
             problems.push(problem(kind::IGNORED_SETTING, message));
         }
-        let mut listeners = config.security.listeners.iter();
-        let guards_clients = config.api.authorizer.is_some() || listeners.any(|own| !own.security.is_plaintext());
-        if let Some(cluster) = config.cluster.as_ref().filter(|_| guards_clients && !requires_peer_tls(config)) {
+        if let Some(cluster) = config.cluster.as_ref().filter(|_| guards_clients(config) && !requires_peer_tls(config))
+        {
             let message = format!(
                 "the port for brokers ({}) needs no credentials, so whoever reaches it can join the cluster and read \
                  all records; set tidemark.raft.tls=required",
@@ -127,8 +126,14 @@ fn is_unsafe(setting: &BrokerSetting, value: &str, settings: &Settings<'_>, conf
                 named.map_or(value.contains("SSL") || value.contains("SASL"), |own| !own.security.is_plaintext());
             is_secured && has_open_peer_port(config)
         }
+        // These classes judge logins and certificates, of which an open broker has none.
+        _ if setting.is_per_listener && !guards_clients(config) && config.security.http.tls.is_none() => false,
         _ => setting.unsafe_with(value).is_some(),
     }
+}
+
+fn guards_clients(config: &Config) -> bool {
+    config.api.authorizer.is_some() || config.security.listeners.iter().any(|own| !own.security.is_plaintext())
 }
 
 fn has_open_peer_port(config: &Config) -> bool {

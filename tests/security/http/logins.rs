@@ -53,8 +53,8 @@ fn a_certificate_counts_unless_there_is_a_login_or_it_belongs_to_a_proxy() {
     gateway.expect(201, WRITE, "1");
     gateway.basic("bob", PASSWORD).expect(403, WRITE, "1");
     gateway.basic("bob", "wrong").expect(401, WRITE, "1");
-    gateway.header("X-Forwarded-For", "192.0.2.1").expect(403, WRITE, "1");
-    embedded(&broker).expect(403, WRITE, "1");
+    gateway.header("X-Forwarded-For", "192.0.2.1").expect(401, WRITE, "1");
+    embedded(&broker).expect(401, WRITE, "1");
     broker.run("acl allow ANONYMOUS write t").success();
     embedded(&broker).expect(201, WRITE, "1");
 }

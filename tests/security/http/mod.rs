@@ -1,5 +1,6 @@
 //! HTTPS, logins, ACLs and quotas of the HTTP bridge, inside a broker and as `tidemark bridge`.
 
+mod admission;
 mod client;
 mod logins;
 mod permissions;

@@ -11,6 +11,7 @@ fn unsafe_keys(lines: &str) -> Vec<String> {
     resolve(lines).unapplied.unsafe_to_ignore.iter().map(|error| error.key().to_owned()).collect()
 }
 
+const ACLS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const ONE_NODE: &str = "listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093 | process.roles=broker,controller";
 const CLUSTER: &str = "controller.quorum.voters=1@localhost:9093 | \
                        listeners=PLAINTEXT://localhost:9092,SASL_PLAINTEXT://localhost:9094,CONTROLLER://localhost:9093";
@@ -32,7 +33,7 @@ fn each_key_falls_into_one_class() {
 #[test]
 fn a_setting_that_would_weaken_the_broker_is_unsafe() {
     for (base, line) in [
-        ("", "principal.builder.class=com.example.DefaultKafkaPrincipalBuilder"),
+        (ACLS, "principal.builder.class=com.example.DefaultKafkaPrincipalBuilder"),
         ("", "cordoned.log.dirs=*"),
         ("", "remote.log.storage.system.enable=TRUE"),
         ("", "process.roles=controller"),
@@ -75,8 +76,6 @@ fn an_open_port_for_brokers_is_a_problem_only_if_clients_need_credentials() {
 #[test]
 fn every_applied_setting_is_read() {
     let per_port = |setting: &BrokerSetting| setting.name.starts_with("ssl.") || setting.name.starts_with("sasl.");
-    let needed =
-        "tidemark.mirror.to=a:1 | authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let applied = crate::metadata::topic_config::BROKER_SETTINGS.iter().filter(|own| own.effect == Effect::Applied);
     for setting in applied.filter(|setting| !per_port(setting)) {
         let value = match (setting.default, setting.name) {
@@ -85,9 +84,10 @@ fn every_applied_setting_is_read() {
             (_, "tidemark.raft.listener" | "tidemark.raft.advertised") => "localhost:1",
             (_, "tidemark.raft.tls") => "off",
             (_, "super.users") => "User:a",
+            (_, "replica.selector.class") => "org.apache.kafka.common.replica.LeaderSelector",
             _ => "1",
         };
-        let config = resolve(&format!("{}={value} | {CLUSTER} | {needed}", setting.name));
+        let config = resolve(&format!("{}={value} | {CLUSTER} | {ACLS} | tidemark.mirror.to=a:1", setting.name));
         assert_eq!(config.unapplied.unused, [""; 0]);
     }
 }

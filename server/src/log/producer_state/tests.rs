@@ -285,3 +285,32 @@ fn producers_are_evicted_in_bulk() {
     }
     assert!(looked_at > 0 && looked_at <= 11 * flood, "{looked_at} entries were inspected for {flood} producers");
 }
+
+fn stamped(sequence: i32, offset: i64, max_timestamp: i64) -> BatchHeader {
+    BatchHeader { max_timestamp, ..header(0, sequence, 1, offset) }
+}
+
+#[test]
+fn a_replay_does_not_mix_the_batches_of_a_forgotten_producer_with_those_of_its_namesake() {
+    let mut states = ProducerStates::default();
+    (0..4).for_each(|sequence| _ = states.update(&stamped(sequence, sequence.into(), 1), None, false));
+    states.update(&stamped(0, 4, 2), None, false);
+    assert_eq!(states.check_data(&stamped(1, 5, 2)), Ok(SequenceCheck::Fresh));
+}
+
+#[test]
+fn a_promoted_copy_takes_a_new_producer_with_an_expired_id_and_still_knows_repeats() {
+    let (mut states, terms) = (ProducerStates::default(), ProducerConditions { foreign_before_ms: Some(5), ..TERMS });
+    states.update(&stamped(0, 0, 1), None, false);
+    assert_eq!(states.check(&stamped(0, 1, 9), None, &terms), Ok(SequenceCheck::Fresh));
+    assert_ne!(states.check(&stamped(0, 1, 1), None, &terms), Ok(SequenceCheck::Fresh));
+    assert_ne!(states.check_data(&stamped(0, 1, 9)), Ok(SequenceCheck::Fresh), "other topics keep Kafka's rule");
+}
+
+#[test]
+fn a_marker_of_a_promotion_also_ends_the_producers_that_the_leader_had_evicted() {
+    let mut states = ProducerStates::default();
+    states.update(&header(0, 0, 1, 0), None, false);
+    states.end(&ending(7, FORGOTTEN, 0, 1));
+    assert_eq!(states.check_data(&header(0, 0, 1, 2)), Ok(SequenceCheck::Fresh));
+}

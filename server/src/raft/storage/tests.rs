@@ -207,6 +207,38 @@ fn the_epoch_rises_at_every_start_and_offsets_continue() {
 }
 
 #[test]
+fn the_first_of_two_overlapping_deletions_removes_only_what_is_durably_deleted() {
+    let disk = fresh();
+    let storage = open(&disk).unwrap();
+    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    (0..30).for_each(|round| assert!(append(&replica, round).is_ok()));
+    storage.checkpoint().unwrap();
+    let (first, _) = replica.move_log_start(30).unwrap();
+    storage.sync().unwrap();
+    replica.move_log_start(75).unwrap();
+    assert!(replica.move_log_start(75).unwrap().1.try_recv().is_err(), "a repeat waits for the sync, too");
+    assert!(replica.delete_segments_below(first).unwrap() > 0);
+    for seed in 0..20 {
+        let kept = rounds(&only_replica(&open(&disk.power_cut(seed)).unwrap()));
+        assert!(kept == (10..30).collect::<Vec<_>>() || kept == (25..30).collect::<Vec<_>>(), "{kept:?}");
+    }
+    let segments = disk.read_dir(&Path::new(DIR).join("t-0")).unwrap();
+    let bases = segments.iter().filter_map(|entry| entry.name.strip_suffix(".log")?.parse::<i64>().ok());
+    assert!(bases.min().unwrap() <= first);
+}
+
+#[test]
+fn the_directories_that_a_first_start_creates_survive_a_power_cut() {
+    let disk = SimDisk::new();
+    let storage = open(&disk).unwrap();
+    append(&storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap(), 0).unwrap();
+    storage.sync().unwrap();
+    for seed in 0..20 {
+        assert_eq!(rounds(&only_replica(&open(&disk.power_cut(seed)).unwrap())), [0]);
+    }
+}
+
+#[test]
 fn a_moved_log_start_and_deleted_replicas_stay_so() {
     let disk = fresh();
     let storage = open(&disk).unwrap();

@@ -36,6 +36,18 @@ fn a_checkpoint_on_a_full_disk_is_postponed() {
 }
 
 #[test]
+fn a_broker_starts_on_a_disk_that_filled_up_before_its_first_checkpoint() {
+    let disk = fresh();
+    let storage = open(&disk).unwrap();
+    let replica = storage.create_replica(KEY, "t-0", log_config(), ReplicaKind::Solo).unwrap();
+    (0..3).for_each(|round| assert!(append(&replica, round).is_ok()));
+    storage.shared.journal.reserve_space();
+    let left = disk.process_killed();
+    left.limit_free_space(Some(0));
+    assert_eq!(rounds(&only_replica(&open(&left).unwrap())), [0, 1, 2]);
+}
+
+#[test]
 fn the_reserve_allows_freeing_space_and_starting() {
     let disk = fresh();
     let storage = open(&disk).unwrap();
