@@ -98,7 +98,7 @@ fn a_restart_after_a_promotion_does_not_revive_producers_that_had_expired() {
     let mirror = pair.mirror("t");
     pair.await_equal("t");
     await_retention(&pair.core);
-    cli(&pair.core, &format!("mirror promote copy.t --to {}", pair.core.kafka())).success();
+    cli(&pair.core, &format!("mirror promote copy.t {}", pair.forward())).success();
     drop(mirror);
     pair.core = pair.core.restart();
     let end = latest(&mut pair.core.connect(), "copy.t", false);
