@@ -1,7 +1,9 @@
 //! Streaming decompression with a limit. Sizes declared in the data are never trusted, and a caller that discards the
 //! output needs only the codec's window of memory.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
+
+use bytes::{Buf, Bytes};
 
 use crate::compression::{Compression, CompressionError};
 
@@ -10,6 +12,8 @@ pub const INFLATED_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The largest zstd window, as a power of two. Level 22 and Kafka's reader use 128 MiB. Its pages are touched only as
 /// output is produced.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
+/// The tables and block buffers of a zstd decoder.
+const ZSTD_STATE_BYTES: usize = 384 * 1024;
 /// The start of snappy-java's header, which continues with the version and the lowest compatible version.
 pub(crate) const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 pub(crate) const XERIAL_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
@@ -20,14 +24,52 @@ pub struct Inflater<'a> {
     source: Source<'a>,
     cap: usize,
     left: usize,
+    /// The most output that the codec keeps, according to the header of the first frame.
+    window_bytes: usize,
 }
 
 enum Source<'a> {
-    Plain(&'a [u8]),
-    Gzip(Box<flate2::bufread::MultiGzDecoder<&'a [u8]>>),
+    Plain(Input<'a>),
+    Gzip(Box<flate2::bufread::MultiGzDecoder<Input<'a>>>),
     Snappy(SnappyBlocks<'a>),
-    Lz4(Box<lz4_flex::frame::FrameDecoder<&'a [u8]>>),
-    Zstd(Box<zstd::stream::read::Decoder<'static, &'a [u8]>>),
+    Lz4(Box<lz4_flex::frame::FrameDecoder<Input<'a>>>),
+    Zstd(Box<zstd::stream::read::Decoder<'static, Input<'a>>>),
+}
+
+/// The compressed bytes that are not read yet.
+enum Input<'a> {
+    Borrowed(&'a [u8]),
+    Owned(Bytes),
+}
+
+impl Input<'_> {
+    fn rest(&self) -> &[u8] {
+        match self {
+            Self::Borrowed(rest) => rest,
+            Self::Owned(rest) => rest,
+        }
+    }
+}
+
+impl Read for Input<'_> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        let read = self.rest().read(buf)?;
+        self.consume(read);
+        Ok(read)
+    }
+}
+
+impl BufRead for Input<'_> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        Ok(self.rest())
+    }
+
+    fn consume(&mut self, amount: usize) {
+        match self {
+            Self::Borrowed(rest) => rest.advance(amount),
+            Self::Owned(rest) => rest.advance(amount),
+        }
+    }
 }
 
 impl std::fmt::Debug for Inflater<'_> {
@@ -42,6 +84,16 @@ impl<'a> Inflater<'a> {
     /// # Errors
     /// The data does not start with a valid header of the codec.
     pub fn new(codec: Compression, bytes: &'a [u8], cap: usize) -> Result<Self, CompressionError> {
+        Self::over(codec, Input::Borrowed(bytes), cap)
+    }
+
+    /// Like [`Self::new`], for a decompressor that outlives its caller.
+    pub(crate) fn owning(codec: Compression, bytes: Bytes, cap: usize) -> Result<Self, CompressionError> {
+        Self::over(codec, Input::Owned(bytes), cap)
+    }
+
+    fn over(codec: Compression, bytes: Input<'a>, cap: usize) -> Result<Self, CompressionError> {
+        let window_bytes = window_bytes(codec, bytes.rest());
         let source = match codec {
             Compression::None => Source::Plain(bytes),
             Compression::Gzip => Source::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(bytes))),
@@ -54,7 +106,16 @@ impl<'a> Inflater<'a> {
                 Source::Zstd(Box::new(decoder))
             }
         };
-        Ok(Self { codec, source, cap, left: cap })
+        Ok(Self { codec, source, cap, left: cap, window_bytes })
+    }
+
+    /// Estimates the memory that the codec uses at present.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        match &self.source {
+            Source::Snappy(blocks) => blocks.block.capacity(),
+            Source::Zstd(_) => ZSTD_STATE_BYTES + self.window_bytes.min(self.cap - self.left),
+            _ => self.window_bytes,
+        }
     }
 
     /// Reads into `buf` and returns the number of bytes, or 0 at the end.
@@ -83,16 +144,30 @@ impl<'a> Inflater<'a> {
     }
 }
 
+/// Reads the size of the codec's buffers from the header of a frame.
+fn window_bytes(codec: Compression, frame: &[u8]) -> usize {
+    const SINGLE_SEGMENT: u8 = 0x20;
+    let (flags, size) = (frame.get(4).copied().unwrap_or(0), frame.get(5).copied().unwrap_or(0));
+    match codec {
+        Compression::None | Compression::Snappy => 0,
+        Compression::Gzip => 48 * 1024,
+        // The decoder has room for one compressed block and up to two others.
+        Compression::Lz4 => 3 << (8 + 2 * ((size >> 4) & 7)),
+        Compression::Zstd if flags & SINGLE_SEGMENT != 0 => 1 << ZSTD_WINDOW_LOG_MAX,
+        Compression::Zstd => (8 + usize::from(size & 7)) << (7 + u32::from(size >> 3).min(ZSTD_WINDOW_LOG_MAX - 10)),
+    }
+}
+
 pub(crate) fn damaged(codec: Compression, cause: &dyn std::fmt::Display) -> CompressionError {
     CompressionError::Damaged { codec: codec.name(), cause: cause.to_string() }
 }
 
 /// The decoder stops at the end of a frame, and at an empty block; more may follow.
-fn read_frames(decoder: &mut lz4_flex::frame::FrameDecoder<&[u8]>, buf: &mut [u8]) -> io::Result<usize> {
+fn read_frames(decoder: &mut lz4_flex::frame::FrameDecoder<Input<'_>>, buf: &mut [u8]) -> io::Result<usize> {
     loop {
-        let before = decoder.get_ref().len();
+        let before = decoder.get_ref().rest().len();
         let read = decoder.read(buf)?;
-        if read > 0 || buf.is_empty() || decoder.get_ref().is_empty() || decoder.get_ref().len() == before {
+        if read > 0 || buf.is_empty() || [0, before].contains(&decoder.get_ref().rest().len()) {
             return Ok(read);
         }
     }
@@ -100,28 +175,28 @@ fn read_frames(decoder: &mut lz4_flex::frame::FrameDecoder<&[u8]>, buf: &mut [u8
 
 /// Xerial's blocks one by one, or one raw block. Holds one inflated block.
 struct SnappyBlocks<'a> {
-    rest: &'a [u8],
+    input: Input<'a>,
     framed: bool,
     block: Vec<u8>,
     taken: usize,
 }
 
 impl<'a> SnappyBlocks<'a> {
-    fn new(bytes: &'a [u8]) -> Result<Self, CompressionError> {
-        let (rest, framed) = match bytes.strip_prefix(XERIAL_MAGIC) {
-            None => (bytes, false),
-            Some(behind) => (
-                behind.get(XERIAL_VERSIONS.len()..).ok_or_else(|| snappy_damage("the frame header is truncated"))?,
-                true,
-            ),
-        };
-        Ok(Self { rest, framed, block: Vec::new(), taken: 0 })
+    fn new(mut input: Input<'a>) -> Result<Self, CompressionError> {
+        let framed = input.rest().starts_with(XERIAL_MAGIC);
+        let header_len = if framed { XERIAL_MAGIC.len() + XERIAL_VERSIONS.len() } else { 0 };
+        if input.rest().len() < header_len {
+            return Err(snappy_damage("the frame header is truncated"));
+        }
+        input.consume(header_len);
+        Ok(Self { input, framed, block: Vec::new(), taken: 0 })
     }
 
     fn read(&mut self, buf: &mut [u8], cap: usize) -> Result<usize, CompressionError> {
-        while self.taken == self.block.len() && !self.rest.is_empty() {
-            let block = self.next_block()?;
-            self.inflate(block, cap)?;
+        while self.taken == self.block.len() && !self.input.rest().is_empty() {
+            let len = self.next_block_len()?;
+            self.inflate(len, cap)?;
+            self.input.consume(len);
         }
         let ready = self.block.get(self.taken..).unwrap_or_default();
         let len = ready.len().min(buf.len());
@@ -130,20 +205,19 @@ impl<'a> SnappyBlocks<'a> {
         Ok(len)
     }
 
-    fn next_block(&mut self) -> Result<&'a [u8], CompressionError> {
+    fn next_block_len(&mut self) -> Result<usize, CompressionError> {
         if !self.framed {
-            return Ok(std::mem::take(&mut self.rest));
+            return Ok(self.input.rest().len());
         }
-        let (length, after) =
-            self.rest.split_first_chunk::<4>().ok_or_else(|| snappy_damage("a block length is truncated"))?;
-        let length = u32::from_be_bytes(*length) as usize;
-        let (block, after) = after.split_at_checked(length).ok_or_else(|| snappy_damage("a block is truncated"))?;
-        self.rest = after;
-        Ok(block)
+        let length =
+            *self.input.rest().first_chunk::<4>().ok_or_else(|| snappy_damage("a block length is truncated"))?;
+        self.input.consume(length.len());
+        Ok(u32::from_be_bytes(length) as usize)
     }
 
     /// A block declares its size. Snappy encodes at most 64 bytes in 3, so a larger declared size is invalid.
-    fn inflate(&mut self, block: &[u8], cap: usize) -> Result<(), CompressionError> {
+    fn inflate(&mut self, len: usize, cap: usize) -> Result<(), CompressionError> {
+        let block = self.input.rest().get(..len).ok_or_else(|| snappy_damage("a block is truncated"))?;
         let claim = snap::raw::decompress_len(block).map_err(|cause| snappy_damage(&cause.to_string()))?;
         if claim > cap {
             return Err(CompressionError::TooLarge { cap });

@@ -8,6 +8,7 @@
 pub mod batch;
 pub mod builder;
 pub mod compression;
+pub mod decoder;
 pub mod dedup;
 pub mod fuzz;
 pub mod inflate;
@@ -19,6 +20,7 @@ pub mod varint;
 pub use batch::{Attributes, BatchError, BatchHeader, HEADER_LEN, TimestampType};
 pub use builder::BatchBuilder;
 pub use compression::{Compression, CompressionError};
+pub use decoder::{BatchDecoder, RecordHead};
 pub use marker::{EndTransactionMarker, TransactionResult};
 pub use record::{Header, Record, RecordError, Records};
 pub use stream::{RecordOutline, RecordStream, StreamError};

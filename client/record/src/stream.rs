@@ -1,6 +1,6 @@
 //! A streaming parser for compressed records. It extracts what validation needs (the deltas, and whether there is a
-//! key) through a fixed buffer, so a decompression bomb costs limited time and no memory. `record` returns whole
-//! records.
+//! key) through a fixed buffer, so a decompression bomb costs limited time and no memory. `record` and `decoder`
+//! return whole records.
 
 use crate::{
     compression::{Compression, CompressionError},
