@@ -10,6 +10,7 @@ pub mod batch_digest;
 pub mod broker;
 mod call;
 pub mod consumer_protocol;
+pub mod copy_history;
 pub mod follower_lag;
 pub mod frame;
 pub mod mirror;
