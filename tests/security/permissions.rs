@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use harness::{Broker, BrokerOptions, Connection};
-use tidemark_client::wire::{append::*, broker::DescribeBrokerRequest, mirror::*};
+use tidemark_client::wire::{
+    append::*, broker::DescribeBrokerRequest, copy_history::DescribeCopyHistoryRequest, mirror::*,
+};
 use uuid::Uuid;
 
 use crate::api_cases::{case::*, scenario};
@@ -42,6 +44,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             .needs(ALTER, COPY)
             .needs(DELETE, COPY)
             .needs(CREATE, COPY),
+        case::<DescribeCopyHistoryRequest>(|request, _| request.topic = COPY.1.into()).needs(READ, COPY),
         case::<DigestBatchesRequest>(|request, _| request.topic = TOPIC.1.into()).needs(READ, TOPIC),
         case::<ConditionalAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),
         case::<IdempotentAppendRequest>(|request, _| request.topic = TOPIC.1.into()).needs(WRITE, TOPIC),

@@ -28,6 +28,7 @@ use kafka_protocol::{
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
     broker::DescribeBrokerRequest,
+    copy_history::DescribeCopyHistoryRequest,
     mirror::{
         AlterMirrorsRequest, DescribeMirrorsRequest, DigestBatchesRequest, MirrorAppendRequest, ReportMirroredRequest,
     },
@@ -42,14 +43,15 @@ use super::{
         alter_partition_reassignments, alter_replica_log_dirs, alter_user_scram_credentials, api_versions,
         conditional_append, consumer_group_describe, consumer_group_heartbeat, create_acls, create_partitions,
         create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls, describe_broker,
-        describe_client_quotas, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
-        describe_mirrors, describe_producers, describe_quorum, describe_readiness, describe_sequence,
-        describe_topic_partitions, describe_transactions, describe_user_scram_credentials, digest_batches,
-        elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append, incremental_alter_configs,
-        init_producer_id, join_group, leave_group, list_config_resources, list_groups, list_offsets,
-        list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit, offset_delete,
-        offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, report_mirrored, sasl_authenticate,
-        sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features, write_txn_markers,
+        describe_client_quotas, describe_cluster, describe_configs, describe_copy_history, describe_groups,
+        describe_log_dirs, describe_mirrors, describe_producers, describe_quorum, describe_readiness,
+        describe_sequence, describe_topic_partitions, describe_transactions, describe_user_scram_credentials,
+        digest_batches, elect_leaders, end_txn, fetch, find_coordinator, heartbeat, idempotent_append,
+        incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources, list_groups,
+        list_offsets, list_partition_reassignments, list_transactions, metadata, mirror_append, offset_commit,
+        offset_delete, offset_fetch, offset_for_leader_epoch, produce, remove_raft_voter, report_mirrored,
+        sasl_authenticate, sasl_handshake, sync_group, txn_offset_commit, unregister_broker, update_features,
+        write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -273,6 +275,7 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),
     api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
     api!(DescribeBroker, describe_broker, DescribeBrokerRequest),
+    api!(DescribeCopyHistory, describe_copy_history, DescribeCopyHistoryRequest),
 ];
 
 impl Api {

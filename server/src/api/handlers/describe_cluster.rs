@@ -69,8 +69,16 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
     let response = match wants_mirrors {
         true => response.with_unknown_tagged_field(
             mirror::TAG,
-            mirror::encode(&[&mirror::VERSIONS[..], &append::VERSIONS, &tidemark_wire::broker::VERSIONS].concat())
-                .into(),
+            mirror::encode(
+                &[
+                    &mirror::VERSIONS[..],
+                    &append::VERSIONS,
+                    &tidemark_wire::broker::VERSIONS,
+                    &tidemark_wire::copy_history::VERSIONS,
+                ]
+                .concat(),
+            )
+            .into(),
         ),
         false => response,
     };

@@ -25,6 +25,7 @@ pub(super) mod describe_broker;
 pub(super) mod describe_client_quotas;
 pub(super) mod describe_cluster;
 pub(super) mod describe_configs;
+pub(super) mod describe_copy_history;
 pub(super) mod describe_groups;
 pub(super) mod describe_log_dirs;
 pub(super) mod describe_mirrors;

@@ -1,0 +1,76 @@
+//! DescribeCopyHistory, a Tidemark request: the gaps of a mirrored copy, and where its copied records end. It reads
+//! them from the mirror's state, so that a reader needs no permission on that topic.
+
+use kafka_protocol::error::ResponseError;
+use tidemark_wire::{
+    copy_history::{
+        DescribeCopyHistoryRequest, DescribeCopyHistoryResponse, HistoryCollector, STATE_TOPIC, state_partition,
+    },
+    shape::Shape,
+};
+
+use crate::{
+    api::{
+        context::RequestContext,
+        error_code::ErrorCode,
+        partition_lookup::{leader_of, partition_of},
+        reply::{HandlerAction, Reply},
+    },
+    metadata::Operation,
+    partition::{FetchParams, OffsetSpec, Partition},
+};
+
+pub(in crate::api) static REQUEST: Shape = DescribeCopyHistoryRequest::SHAPE;
+
+/// The handler yields to other tasks after each read of this size.
+const READ_BYTES: usize = 256 << 10;
+
+/// Any broker responds for a topic that has never been a copy. Otherwise, only the leader of the state does.
+pub(in crate::api) fn handle(context: &RequestContext, request: DescribeCopyHistoryRequest) -> HandlerAction {
+    let context = context.clone();
+    HandlerAction::Exclusive(Box::pin(async move {
+        let mut failure = DescribeCopyHistoryResponse { leader_id: -1, ..Default::default() };
+        let history = describe(&context, &request.topic, &mut failure.leader_id).await;
+        let failed = |error: ResponseError| DescribeCopyHistoryResponse { error_code: error.code(), ..failure };
+        Reply::encode(&history.unwrap_or_else(failed), context.version)
+    }))
+}
+
+async fn describe(
+    context: &RequestContext,
+    name: &str,
+    leader_id: &mut i32,
+) -> Result<DescribeCopyHistoryResponse, ResponseError> {
+    context.authorize_topic(Operation::Read, name)?;
+    let image = context.broker.controller.image();
+    let topic = image.topic(name).ok_or(ResponseError::UnknownTopicOrPartition)?;
+    let Some(mirror) = &topic.mirror else {
+        return Ok(DescribeCopyHistoryResponse { topic_id: topic.id, ..Default::default() });
+    };
+    let mut collector = HistoryCollector::new(topic.id, &mirror.source_cluster_id, mirror.source_topic_id);
+    let (state, index) = (image.topic(STATE_TOPIC), state_partition(&mirror.source_cluster_id));
+    if state.is_some_and(|state| state.partition(index).is_some()) {
+        *leader_id = leader_of(&context.broker, state, index).id.0;
+        collect(&*partition_of(&context.broker, state, index)?, &mut collector).await?;
+    }
+    Ok(collector.finish())
+}
+
+async fn collect(partition: &Partition, collector: &mut HistoryCollector) -> Result<(), ResponseError> {
+    let bound = |spec| partition.offset_for(spec, false, -1).map_err(|error| error.response_error());
+    let (mut next, end) = (Some(bound(OffsetSpec::Earliest)?.offset), bound(OffsetSpec::Latest)?.offset);
+    while let Some(offset) = next.filter(|offset| *offset < end) {
+        let params = FetchParams {
+            offset,
+            max_bytes: READ_BYTES,
+            min_one: true,
+            read_committed: false,
+            current_leader_epoch: -1,
+            follower_may_serve: false,
+        };
+        let fetched = partition.fetch(&params).map_err(|error| error.response_error())?;
+        next = collector.update(&fetched.records.read_all().map_err(|_| ResponseError::KafkaStorageError)?);
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
