@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tidemark_client::{Client, ClientConfig, Consumer, ConsumerConfig, OffsetReset};
+use tidemark_client::{Client, ClientConfig, Consumer, ConsumerConfig, ConsumerEvent, OffsetReset};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -17,13 +17,19 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let config = ConsumerConfig { offset_reset: OffsetReset::Earliest, ..ConsumerConfig::new(group) };
     let mut consumer = Consumer::subscribe(client, [topic], config);
     loop {
-        let fetched = tokio::select! {
-            fetched = consumer.poll(Duration::from_secs(60)) => fetched?,
+        let event = tokio::select! {
+            event = consumer.poll_event(Duration::from_secs(60)) => event?,
             _ = tokio::signal::ctrl_c() => break,
         };
-        for record in fetched.iter().flat_map(|fetched| fetched.records()) {
-            let record = record?;
-            println!("{} {:?}", record.offset, record.value);
+        match event {
+            Some(ConsumerEvent::Records(fetched)) => {
+                for record in fetched.records() {
+                    let record = record?;
+                    println!("{} {:?}", record.offset, record.value);
+                }
+            }
+            Some(ConsumerEvent::Missed(missed)) => eprintln!("{missed}"),
+            None => {}
         }
         // The next poll marks these records as processed.
     }

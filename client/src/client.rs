@@ -10,7 +10,7 @@ use crate::{
     config::ClientConfig,
     connection::Traffic,
     error::{ClientError, ReadError},
-    reader::{FetchLimits, Fetched, Isolation, fetch_once, fetch_partitions},
+    reader::{FetchLimits, Fetched, Isolation, SharedReads, fetch_once, fetch_partitions},
     retry::Backoff,
     security::mismatch,
 };
@@ -19,6 +19,7 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct Client {
     cluster: Arc<Cluster>,
+    reads: Arc<SharedReads>,
 }
 
 impl Client {
@@ -48,7 +49,7 @@ impl Client {
 
     async fn over(cluster: &Arc<Cluster>) -> Result<Self, ClientError> {
         match cluster.describe(Some(&[])).await {
-            Ok(_) => Ok(Self { cluster: Arc::clone(cluster) }),
+            Ok(_) => Ok(Self { cluster: Arc::clone(cluster), reads: Arc::default() }),
             Err(error) => Err(mismatch::explain(error, &cluster.config).await),
         }
     }
@@ -120,5 +121,9 @@ impl Client {
 
     pub(crate) fn cluster(&self) -> &Arc<Cluster> {
         &self.cluster
+    }
+
+    pub(crate) fn reads(&self) -> &Arc<SharedReads> {
+        &self.reads
     }
 }

@@ -156,7 +156,7 @@ async fn serve(cluster: FakeCluster, id: i32, mut stream: DuplexStream) {
     }
 }
 
-enum Reaction {
+pub(crate) enum Reaction {
     Answer(Bytes),
     Silence,
     Cut,
@@ -366,7 +366,7 @@ impl State {
     }
 }
 
-fn encoded<R: Request>(correlation_id: i32, version: i16, response: &R::Response) -> Reaction {
+pub(crate) fn encoded<R: Request>(correlation_id: i32, version: i16, response: &R::Response) -> Reaction {
     let mut body = BytesMut::new();
     if R::Response::header_version(version) >= 1 {
         body.put_u8(0);

@@ -1,8 +1,9 @@
-//! A pure Rust client for any Kafka-compatible cluster: producer, partition reader, group consumer and admin.
+//! A pure Rust client for any Kafka-compatible cluster: producer, topic reader, group consumer and admin.
 //!
 //! ```no_run
-//! use std::time::Duration;
-//! use tidemark_client::{Client, ClientConfig, Producer, ProducerConfig, ProducerRecord, Reader, ReaderConfig, Start};
+//! use tidemark_client::{
+//!     Client, ClientConfig, Event, Producer, ProducerConfig, ProducerRecord, TopicReader, TopicReaderConfig,
+//! };
 //!
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
 //! let client = Client::connect(ClientConfig::new(["127.0.0.1:9092"])).await?;
@@ -11,17 +12,20 @@
 //! let position = producer.send(ProducerRecord::new("sensors").key("roof").value(r#"{"t":21.5}"#)).await?;
 //! println!("stored at {:?} of partition {}", position.offset, position.partition);
 //!
-//! let mut reader = Reader::open(client, "sensors", position.partition, Start::Earliest, ReaderConfig::default()).await?;
-//! for record in reader.fetch(Duration::from_millis(500)).await?.records() {
-//!     let record = record?;
-//!     println!("{} {:?}", record.offset, record.value);
+//! let mut reader = TopicReader::open(client, "sensors", TopicReaderConfig::default()).await?;
+//! while let Some(event) = reader.next().await? {
+//!     match event {
+//!         Event::Record(partition, record) => println!("{partition} {} {:?}", record.offset, record.value),
+//!         Event::Missed(missed) => eprintln!("{missed}"),
+//!     }
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! A [`Reader`] reads one partition without a group. A [`Consumer`] shares partitions with the other members of its
-//! group, which may use any Kafka client, and starts at the committed offsets.
+//! A [`TopicReader`] reads a range of a topic without a group, and a [`BatchReader`] reads stored batches. A
+//! [`Consumer`] shares partitions with the other members of its group, which may use any Kafka client, and starts at
+//! the committed offsets. Each of them returns every record, or reports it as [`Missed`].
 //!
 //! ```no_run
 //! # use std::time::Duration;
@@ -80,7 +84,7 @@ pub use client::Client;
 pub use config::ClientConfig;
 pub use connection::Traffic;
 pub use connector::Connector;
-pub use consumer::{Consumer, ConsumerConfig, OffsetReset};
+pub use consumer::{Consumer, ConsumerConfig, ConsumerEvent, OffsetReset};
 pub use error::{ClientError, ConsumeError, ProduceError, ReadError};
 pub use kafka_error::KafkaError;
 pub use mirror_link::{MirrorAppendPartition, MirrorAppendedPartition, MirrorLink};
@@ -89,7 +93,9 @@ pub use producer::{
     RecordPosition,
 };
 pub use reader::{
-    Batch, FetchLimits, Fetched, Isolation, Reader, ReaderConfig, Start, Stored, StoredLimits, StoredPlace,
+    Batch, BatchEvent, BatchReader, Bound, Cursor, Event, FetchLimits, Fetched, InvalidCursor, Isolation, LogBounds,
+    MissCause, Missed, Next, Order, Position, Reader, ReaderConfig, STREAMED_BATCH_BYTES_MAX, Start, Stored,
+    StoredLimits, StoredPlace, TopicReader, TopicReaderConfig,
 };
 pub use record::{Header, Record};
 pub use retry::RetryConfig;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::FetchLimits;
 
-/// Where reading starts if a partition has no committed offset, or if that offset is out of range.
+/// Where reading starts if a partition has no committed offset, or if that offset is out of range. The consumer
+/// reports the records that it misses in this way as [`Missed`](crate::Missed).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
     /// At the start of the log.
@@ -15,7 +16,7 @@ pub enum OffsetReset {
     /// At the first record at or after this time, in milliseconds since 1970. An offset that is out of range moves to
     /// the nearest valid one.
     Timestamp(i64),
-    /// The consumer returns an error.
+    /// The consumer returns an error, also at a mirror's gap and if its topic was created again.
     None,
 }
 

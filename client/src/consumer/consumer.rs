@@ -18,7 +18,7 @@ use super::{
     start_offsets,
 };
 use crate::{
-    Client, ClientError, ConsumeError, Fetched, KafkaError,
+    Client, ClientError, ConsumeError, Fetched, KafkaError, Missed,
     admin::{CommittedOffset, Committer, commit_offsets},
     coordinator::Coordinator,
     error::Subject,
@@ -51,6 +51,15 @@ pub struct Consumer {
     has_uncommitted: bool,
     /// The group rebalanced before those offsets were committed, so other members read the records again.
     lost: bool,
+}
+
+/// One result of [`Consumer::poll_event`].
+#[derive(Debug, Clone)]
+pub enum ConsumerEvent {
+    /// The next records of one partition.
+    Records(Fetched),
+    /// Records that the consumer cannot get. Its position has moved past them.
+    Missed(Missed),
 }
 
 /// The offsets that a producer commits on behalf of the consumer.
@@ -118,13 +127,32 @@ impl Consumer {
         }
     }
 
-    /// Returns the next records of one partition, or `None` after `wait_max`. Rebalances are handled meanwhile, and
-    /// retriable errors are retried. The future is cancel-safe.
+    /// Like [`Self::poll_event`], but it logs missed records as a warning instead of returning them.
+    ///
+    /// # Errors
+    /// As [`Self::poll_event`].
+    pub async fn poll(&mut self, wait_max: Duration) -> Result<Option<Fetched>, ConsumeError> {
+        let deadline = after(wait_max);
+        loop {
+            match self.poll_event(deadline.saturating_duration_since(Instant::now())).await? {
+                Some(ConsumerEvent::Records(fetched)) => return Ok(Some(fetched)),
+                Some(ConsumerEvent::Missed(missed)) => self.warn(&missed),
+                None => return Ok(None),
+            }
+        }
+    }
+
+    fn warn(&self, missed: &Missed) {
+        tracing::warn!(group = self.config.group, %missed, "the consumer has missed records");
+    }
+
+    /// Returns the next records of one partition or a report of missed ones, or `None` after `wait_max`. Rebalances are
+    /// handled meanwhile, and retriable errors are retried. The future is cancel-safe.
     ///
     /// # Errors
     /// If the group rejects the consumer, it is unusable and must be replaced. If records cannot be read, the position
     /// is unchanged, and [`Self::seek`] can skip them.
-    pub async fn poll(&mut self, wait_max: Duration) -> Result<Option<Fetched>, ConsumeError> {
+    pub async fn poll_event(&mut self, wait_max: Duration) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let _polling = self.poll_tracker.poll();
         let deadline = after(wait_max);
         loop {
@@ -133,10 +161,10 @@ impl Consumer {
             tokio::select! {
                 biased;
                 Ok(()) = self.membership.changed() => {}
-                fetched = self.fetcher.next() => {
-                    let fetched = fetched?;
-                    self.has_uncommitted = true;
-                    return Ok(Some(fetched));
+                event = self.fetcher.next() => {
+                    let event = event?;
+                    self.has_uncommitted |= matches!(event, ConsumerEvent::Records(_));
+                    return Ok(Some(event));
                 }
                 () = sleep_until(deadline) => return Ok(None),
                 () = sleep_until(commit_at) => {}
@@ -145,14 +173,21 @@ impl Consumer {
     }
 
     /// Returns more records if they have already arrived. Unlike [`Self::poll`], it never waits, commits or gives up
-    /// partitions, so the caller can collect several results before it processes them.
+    /// partitions, so the caller can collect several results before it processes them. It stops before a report of
+    /// missed records, which the next poll returns.
     ///
     /// # Errors
     /// The records cannot be read. The position stays.
     pub fn poll_buffered(&mut self) -> Result<Option<Fetched>, ConsumeError> {
-        let fetched = self.fetcher.next().now_or_never().transpose()?;
-        self.has_uncommitted |= fetched.is_some();
-        Ok(fetched)
+        match self.fetcher.next().now_or_never().transpose()? {
+            Some(ConsumerEvent::Records(fetched)) => {
+                self.has_uncommitted = true;
+                return Ok(Some(fetched));
+            }
+            Some(ConsumerEvent::Missed(missed)) => self.fetcher.put_back_missed(missed),
+            None => {}
+        }
+        Ok(None)
     }
 
     /// Takes back the records of the last poll from `offset` on. They are not committed, and the next poll returns

@@ -36,6 +36,8 @@ pub(super) struct StartOffset {
     pub(super) offset: i64,
     /// Whether the group has committed this offset.
     pub(super) committed: bool,
+    /// The first record that the reset policy skips, if the group reads the topic already.
+    pub(super) skipped_from: Option<i64>,
 }
 
 /// The polling state of the consumer.

@@ -23,5 +23,5 @@ mod membership;
 mod start_offsets;
 
 pub use config::{ConsumerConfig, OffsetReset};
-pub use consumer::Consumer;
 pub(crate) use consumer::UncommittedOffsets;
+pub use consumer::{Consumer, ConsumerEvent};

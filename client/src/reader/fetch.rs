@@ -21,12 +21,18 @@ use crate::{
     retry::Backoff,
 };
 
+/// The first versions of Fetch with the current and with the last fetched leader epoch.
+const CURRENT_EPOCH_SINCE: i16 = 9;
+const LAST_EPOCH_SINCE: i16 = 12;
+
 /// A partition and its fetch offset.
 #[derive(Debug, Clone)]
 pub(crate) struct FetchPosition {
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
+    /// A leader epoch in which the log reached the offset.
+    pub(crate) epoch: Option<i32>,
 }
 
 /// One fetch; see [`Client::fetch_once`](crate::Client::fetch_once).
@@ -58,7 +64,7 @@ async fn from_leader(
     limits: &FetchLimits,
 ) -> Result<Fetched, ReadError> {
     let (leader, topic) = cluster.leader(topic, partition, Creation::Never).await?;
-    let place = FetchPosition { topic, partition, offset };
+    let place = FetchPosition { topic, partition, offset, epoch: None };
     let mut response = fetch_from(cluster, leader, std::slice::from_ref(&place), limits, limits.bytes_max).await?;
     response.pop().unwrap_or_else(|| Err(place.left_out().into()))
 }
@@ -71,19 +77,9 @@ pub(crate) async fn fetch_from(
     limits: &FetchLimits,
     partition_bytes_max: i32,
 ) -> Result<Vec<Result<Fetched, ReadError>>, ClientError> {
-    let response =
-        fetched_from(cluster, leader, limits.wait_max, || request(places, limits, partition_bytes_max)).await?;
-    if let Some(error) = KafkaError::from_code(response.error_code) {
-        let subject = places.first().map_or(Subject::Cluster, FetchPosition::subject);
-        return Err(ClientError::kafka(subject, error));
-    }
-    let mut responses = by_partition(response);
+    let data = fetch_data(cluster, leader, places, limits, (partition_bytes_max, false)).await?;
     let mut results = Vec::with_capacity(places.len());
-    for place in places {
-        let topic = place.topic.as_ref();
-        // Newer versions identify topics by id, and older ones by name.
-        let named = responses.remove(&(Uuid::nil(), topic.name.clone(), place.partition));
-        let data = named.or_else(|| responses.remove(&(topic.id.unwrap_or_default(), String::new(), place.partition)));
+    for (place, data) in places.iter().zip(data) {
         results.push(match data {
             Some(data) => place.outcome(cluster, data, limits).await,
             None => Err(place.left_out().into()),
@@ -92,17 +88,41 @@ pub(crate) async fn fetch_from(
     Ok(results)
 }
 
+/// Returns each partition's part of the response, in order. With `checks_epochs`, the broker refuses the fetch unless
+/// it has the leader epoch of the metadata, and reports a log that has diverged from the position (KIP-320, KIP-595).
+pub(super) async fn fetch_data(
+    cluster: &Cluster,
+    leader: i32,
+    places: &[FetchPosition],
+    limits: &FetchLimits,
+    (partition_bytes_max, checks_epochs): (i32, bool),
+) -> Result<Vec<Option<PartitionData>>, ClientError> {
+    let build = |version| request(places, limits, partition_bytes_max, checks_epochs.then_some(version));
+    let response = fetched_from(cluster, leader, limits.wait_max, build).await?;
+    if let Some(error) = KafkaError::from_code(response.error_code) {
+        let subject = places.first().map_or(Subject::Cluster, FetchPosition::subject);
+        return Err(ClientError::kafka(subject, error));
+    }
+    let mut responses = by_partition(response);
+    let data = places.iter().map(|FetchPosition { topic, partition, .. }| {
+        // Newer versions identify topics by id, and older ones by name.
+        let by_id = responses.remove(&(topic.id.unwrap_or_default(), String::new(), *partition));
+        by_id.or_else(|| responses.remove(&(Uuid::nil(), topic.name.clone(), *partition)))
+    });
+    Ok(data.collect())
+}
+
 /// Sends a Fetch request. `wait_max` is the request's maximum wait time.
 pub(super) async fn fetched_from(
     cluster: &Cluster,
     leader: i32,
     wait_max: Duration,
-    request: impl Fn() -> FetchRequest,
+    request: impl Fn(i16) -> FetchRequest,
 ) -> Result<FetchResponse, ClientError> {
     let connection = cluster.lend(leader, Purpose::Fetch).await?;
     let answer_in = cluster.config.request_timeout.saturating_add(wait_max);
     let response = loop {
-        let response = connection.call_within(answer_in, |_| request()).await?;
+        let response = connection.call_within(answer_in, &request).await?;
         // A throttled client gets a response without partitions. The next request waits for the throttle time.
         if response.throttle_time_ms <= 0 || response.error_code != 0 || !response.responses.is_empty() {
             break response;
@@ -112,11 +132,21 @@ pub(super) async fn fetched_from(
     Ok(response)
 }
 
-fn request(places: &[FetchPosition], limits: &FetchLimits, partition_bytes_max: i32) -> FetchRequest {
+/// `checked_version` is the request's version if it has leader epochs.
+fn request(
+    places: &[FetchPosition],
+    limits: &FetchLimits,
+    partition_bytes_max: i32,
+    checked_version: Option<i16>,
+) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for place in places {
+        let since = |first, epoch: Option<i32>| epoch.filter(|_| checked_version >= Some(first)).unwrap_or(-1);
+        let current = place.topic.partition(place.partition).map(|known| known.leader_epoch);
         let partition = FetchPartition::default()
             .with_partition(place.partition)
+            .with_current_leader_epoch(since(CURRENT_EPOCH_SINCE, current))
+            .with_last_fetched_epoch(since(LAST_EPOCH_SINCE, place.epoch))
             .with_fetch_offset(place.offset)
             .with_partition_max_bytes(partition_bytes_max);
         match topics.last_mut().filter(|topic| topic.topic.as_str() == place.topic.name) {
@@ -162,17 +192,13 @@ impl FetchPosition {
         }
     }
 
-    fn read(&self, data: PartitionData, limits: &FetchLimits) -> Result<Fetched, ReadError> {
+    pub(super) fn read(&self, data: PartitionData, limits: &FetchLimits) -> Result<Fetched, ReadError> {
         let mut fetched = Fetched {
-            topic: self.topic.name.clone(),
-            partition: self.partition,
-            offset: self.offset,
-            next_offset: self.offset,
             high_watermark: data.high_watermark,
             last_stable_offset: data.last_stable_offset,
             log_start_offset: data.log_start_offset,
-            batches: Vec::new(),
-            inflated_bytes_max: 0,
+            leader_epoch: self.epoch,
+            ..Fetched::empty(&self.topic.name, self.partition, self.offset)
         };
         let aborted = |aborted: Vec<kafka_protocol::messages::fetch_response::AbortedTransaction>| {
             let aborted = aborted.into_iter();
@@ -198,12 +224,12 @@ impl FetchPosition {
         Ok(ReadError::OffsetOutOfRange { topic, partition, offset, earliest, latest })
     }
 
-    fn left_out(&self) -> ClientError {
+    pub(super) fn left_out(&self) -> ClientError {
         let error = KafkaError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION);
         ClientError::kafka(self.subject(), error.with_message(Some("the response omits the partition")))
     }
 
-    fn subject(&self) -> Subject {
+    pub(super) fn subject(&self) -> Subject {
         Subject::Partition(self.topic.name.clone(), self.partition)
     }
 }

@@ -1,18 +1,17 @@
 //! The result of a fetch: checksummed batches that are slices of the response, and their decoding into records.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, ops::Range};
 
 use bytes::Bytes;
-use tidemark_record::{BatchHeader, HEADER_LEN, Records, TimestampType, batch, builder};
+use tidemark_record::{BatchHeader, HEADER_LEN, Records, batch};
 
-use super::FetchLimits;
-use crate::{
-    ReadError,
-    record::{Header, Record},
-};
+use super::{FetchLimits, Isolation, decode::BatchRecords};
+use crate::{ReadError, record::Record};
 
 /// The type of the control record that ends a transaction without committing it.
 const ABORT: i16 = 0;
+/// The type of the control record that commits a transaction.
+const COMMIT: i16 = 1;
 
 /// The result of a fetch for one partition. Records are decoded on demand.
 #[derive(Debug, Clone)]
@@ -33,6 +32,13 @@ pub struct Fetched {
     pub log_start_offset: i64,
     pub(super) batches: Vec<Batch>,
     pub(super) inflated_bytes_max: usize,
+    /// The size of the response that the batches keep in memory.
+    pub(super) response_bytes: usize,
+    /// A leader epoch in which the log reached `next_offset`.
+    pub(super) leader_epoch: Option<i32>,
+    /// The offsets that may belong to a gap: those without a batch, and those of the abort markers that a mirror writes
+    /// into a gap.
+    pub(super) unused: Vec<Range<i64>>,
 }
 
 /// A record batch as the broker stores it. Its checksum has been verified.
@@ -52,15 +58,41 @@ pub(super) struct AbortedTransaction {
 }
 
 impl Fetched {
-    /// Returns the records from `offset` on, decoded batch by batch and without control records.
+    pub(super) fn empty(topic: &str, partition: i32, offset: i64) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            partition,
+            offset,
+            next_offset: offset,
+            high_watermark: -1,
+            last_stable_offset: -1,
+            log_start_offset: -1,
+            batches: Vec::new(),
+            inflated_bytes_max: 0,
+            response_bytes: 0,
+            leader_epoch: None,
+            unused: Vec::new(),
+        }
+    }
+
+    /// Returns the records from `offset` on, without control records. They are decompressed one by one.
     ///
     /// A corrupt batch yields an error and ends the iteration.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ReadError>> + '_ {
-        let mut damaged = false;
-        self.batches.iter().flat_map(|batch| self.decoded(batch)).take_while(move |record| {
-            let continues = !damaged;
-            damaged = record.is_err();
-            continues
+        let (mut batches, mut current) = (self.batches.as_slice(), None);
+        std::iter::from_fn(move || {
+            while let [batch, rest @ ..] = batches {
+                let records = current.get_or_insert_with(|| BatchRecords::new(batch, self.inflated_bytes_max));
+                match records.as_mut().map_err(std::mem::take).and_then(|records| records.next_from(self.offset)) {
+                    Ok(Some(record)) => return Some(Ok(record)),
+                    Ok(None) => (batches, current) = (rest, None),
+                    Err(cause) => {
+                        batches = &[];
+                        return Some(Err(self.damaged(batch.header.base_offset, cause)));
+                    }
+                }
+            }
+            None
         })
     }
 
@@ -89,11 +121,21 @@ impl Fetched {
         self.batches.retain(|batch| batch.header.last_offset() >= offset);
     }
 
-    fn decoded(&self, batch: &Batch) -> Vec<Result<Record, ReadError>> {
-        match decode(batch, self.offset, self.inflated_bytes_max) {
-            Ok(records) => records.into_iter().map(Ok).collect(),
-            Err(cause) => vec![Err(self.damaged(batch.header.base_offset, cause))],
+    /// Returns the end of the records that are visible at an isolation level, or -1 if the response does not have it.
+    pub fn end(&self, isolation: Isolation) -> i64 {
+        match isolation {
+            Isolation::ReadCommitted if self.last_stable_offset >= 0 => self.last_stable_offset,
+            _ => self.high_watermark,
         }
+    }
+
+    /// Returns the part before offsets that have no records, and keeps the part after them.
+    pub(super) fn split_around(&mut self, unused: &Range<i64>) -> Self {
+        let after = self.batches.split_off(self.batches.partition_point(|it| it.header.base_offset < unused.start));
+        let batches = std::mem::take(&mut self.batches);
+        let before = Self { next_offset: unused.start, batches, response_bytes: 0, leader_epoch: None, ..self.clone() };
+        (self.offset, self.batches) = (unused.end, after);
+        before
     }
 
     fn damaged(&self, offset: i64, cause: String) -> ReadError {
@@ -111,7 +153,7 @@ impl Fetched {
         aborted: Option<Vec<AbortedTransaction>>,
         limits: &FetchLimits,
     ) -> Result<(), ReadError> {
-        self.inflated_bytes_max = limits.inflated_bytes_max;
+        (self.inflated_bytes_max, self.response_bytes) = (limits.inflated_bytes_max, records.len());
         let mut transactions = aborted.map(Transactions::new);
         while !records.is_empty() {
             let batch = match next_batch(&mut records) {
@@ -119,13 +161,27 @@ impl Fetched {
                 Err(_) if !self.is_empty() => break,
                 Err(cause) => return Err(self.damaged(self.offset, cause)),
             };
-            self.next_offset = self.next_offset.max(batch.header.next_offset());
+            self.pass(&batch);
             let given = transactions.as_mut().is_none_or(|transactions| transactions.is_committed(&batch));
             if given && !batch.header.attributes.is_control() && batch.header.last_offset() >= self.offset {
                 self.batches.push(batch);
             }
         }
         Ok(())
+    }
+
+    /// Advances `next_offset` past a batch.
+    fn pass(&mut self, batch: &Batch) {
+        let header = &batch.header;
+        let is_used = !header.attributes.is_control() || control_type(batch) == Some(COMMIT);
+        let unused = self.next_offset..if is_used { header.base_offset } else { header.next_offset() };
+        match self.unused.last_mut() {
+            _ if unused.is_empty() => {}
+            Some(last) if last.end == unused.start => last.end = unused.end,
+            _ => self.unused.push(unused),
+        }
+        self.next_offset = self.next_offset.max(header.next_offset());
+        self.leader_epoch = Some(header.partition_leader_epoch);
     }
 }
 
@@ -138,34 +194,6 @@ pub(super) fn next_batch(records: &mut Bytes) -> Result<Batch, String> {
     let bytes = records.split_to(size);
     batch::verify(&bytes).map_err(|cause| cause.to_string())?;
     Ok(Batch { header, bytes })
-}
-
-fn decode(batch: &Batch, offset_min: i64, inflated_bytes_max: usize) -> Result<Vec<Record>, String> {
-    let Batch { header, bytes } = batch;
-    let payload = match builder::inflated(header, bytes, inflated_bytes_max).map_err(|cause| cause.to_string())? {
-        std::borrow::Cow::Borrowed(_) => bytes.slice(HEADER_LEN..),
-        std::borrow::Cow::Owned(inflated) => inflated.into(),
-    };
-    let mut walk = Records::new(&payload, header.records_count);
-    let mut records = Vec::new();
-    for record in walk.by_ref() {
-        let record = record.map_err(|cause| cause.to_string())?;
-        let offset = header.base_offset.saturating_add(i64::from(record.offset_delta));
-        if offset < offset_min {
-            continue;
-        }
-        let timestamp_ms = match header.attributes.timestamp_type() {
-            TimestampType::LogAppend => header.max_timestamp,
-            TimestampType::Create => header.base_timestamp.saturating_add(record.timestamp_delta),
-        };
-        let owned = |bytes: &[u8]| payload.slice_ref(bytes);
-        let headers =
-            record.headers().map(|header| Header { name: owned(header.name), value: header.value.map(owned) });
-        let (key, value) = (record.key.map(owned), record.value.map(owned));
-        records.push(Record { offset, timestamp_ms, key, value, headers: headers.collect() });
-    }
-    walk.finish().map_err(|cause| cause.to_string())?;
-    Ok(records)
 }
 
 /// Recognises the batches of aborted transactions. Batches must be passed in offset order.
@@ -203,22 +231,12 @@ fn control_type(batch: &Batch) -> Option<i16> {
 
 #[cfg(test)]
 mod tests {
-    use tidemark_record::{BatchBuilder, Compression};
+    use tidemark_record::{BatchBuilder, Compression, builder};
 
     use super::*;
 
     fn fetched(offset: i64) -> Fetched {
-        Fetched {
-            topic: "t".to_owned(),
-            partition: 0,
-            offset,
-            next_offset: offset,
-            high_watermark: 100,
-            last_stable_offset: 100,
-            log_start_offset: 0,
-            batches: Vec::new(),
-            inflated_bytes_max: 1 << 20,
-        }
+        Fetched::empty("t", 0, offset)
     }
 
     fn batch(base_offset: i64, codec: Compression, values: &[&str]) -> BatchBuilder {

@@ -18,7 +18,12 @@ impl Client {
     ) -> Result<Vec<Result<Fetched, ReadError>>, ClientError> {
         let places: Vec<FetchPosition> = partitions
             .iter()
-            .map(|place| FetchPosition { topic: place.topic.clone(), partition: place.partition, offset: place.offset })
+            .map(|place| FetchPosition {
+                topic: place.topic.clone(),
+                partition: place.partition,
+                offset: place.offset,
+                epoch: None,
+            })
             .collect();
         fetch_from(self.cluster(), leader, &places, limits, partition_bytes_max).await
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Which transactional records a fetch returns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Isolation {
     /// All records up to the high watermark.
     #[default]

@@ -32,7 +32,7 @@ pub(crate) async fn fetch_partitions(
                 Ok((leader, topic)) => {
                     let (found, places) = by_leader.entry(leader).or_default();
                     found.push(at);
-                    places.push(FetchPosition { topic, partition, offset });
+                    places.push(FetchPosition { topic, partition, offset, epoch: None });
                 }
                 Err(error) => *outcome = Some(Err(error.into())),
             }

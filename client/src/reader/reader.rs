@@ -31,7 +31,8 @@ pub struct ReaderConfig {
     pub limits: FetchLimits,
 }
 
-/// Reads one partition and tracks its position.
+/// Reads one partition and tracks its position. Unlike [`TopicReader`](crate::TopicReader), it passes the gaps of a
+/// mirrored copy without a report.
 #[derive(Debug)]
 pub struct Reader {
     client: Client,
@@ -112,10 +113,11 @@ impl Reader {
             Start::Offset(offset) => offset,
             Start::Earliest => self.listed(OffsetSpec::Earliest).await?.unwrap_or(0),
             Start::Latest => self.listed(OffsetSpec::Latest).await?.unwrap_or(0),
-            Start::Timestamp(timestamp_ms) => match self.listed(OffsetSpec::Timestamp(timestamp_ms)).await? {
-                Some(offset) => offset,
-                None => self.listed(OffsetSpec::Latest).await?.unwrap_or(0),
-            },
+            Start::Timestamp(timestamp_ms) => {
+                // The end is looked up first, so that no record falls between the two lookups.
+                let end = self.listed(OffsetSpec::Latest).await?;
+                self.listed(OffsetSpec::Timestamp(timestamp_ms)).await?.or(end).unwrap_or(0)
+            }
         };
         self.topic_id = self.client.topic(&self.topic).await?.id;
         Ok(())

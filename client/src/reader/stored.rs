@@ -68,7 +68,7 @@ impl Client {
         limits: &StoredLimits,
     ) -> Result<Vec<Result<Stored, ReadError>>, ClientError> {
         let cluster = self.cluster();
-        let response = fetched_from(cluster, leader, limits.wait_max, || request(places, limits)).await?;
+        let response = fetched_from(cluster, leader, limits.wait_max, |_| request(places, limits)).await?;
         if let Some(error) = KafkaError::from_code(response.error_code) {
             return Err(ClientError::kafka(Subject::Named(format!("broker {leader}")), error));
         }

@@ -1,0 +1,9 @@
+//! Tests the topic reader against a seeded model of a topic that changes between any two requests.
+//!
+//! `log` is a partition, `world` changes the topic, `broker` serves it, and `trial` reads it and checks the result.
+//! `SEEDS=10000` runs more trials, and `SEED=7` repeats one.
+
+mod broker;
+mod log;
+mod trial;
+mod world;
