@@ -1,6 +1,8 @@
-//! Parses the positions of `--from` and `--to`. `consume::range` and `group::plan` resolve them to offsets.
+//! Parses the positions of `--from` and `--to`. The topic reader and `group::plan` resolve them to offsets.
 
 use std::str::FromStr;
+
+use tidemark_client::Bound;
 
 use crate::time::Moment;
 
@@ -15,6 +17,18 @@ pub(crate) enum Position {
     Offset(i64),
     /// The first record at or after this time.
     Time(Moment),
+}
+
+impl Position {
+    /// Returns the position as one end of a reader's range.
+    pub(crate) fn bound(self, now_ms: i64) -> Bound {
+        match self {
+            Self::Earliest => Bound::Earliest,
+            Self::Latest => Bound::Latest,
+            Self::Offset(offset) => Bound::Offset(offset),
+            Self::Time(moment) => Bound::Timestamp(moment.resolve(now_ms)),
+        }
+    }
 }
 
 impl FromStr for Position {

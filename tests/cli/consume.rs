@@ -43,6 +43,21 @@ fn ranges_are_cut_by_offset_and_by_time() {
 }
 
 #[test]
+fn a_range_that_ends_at_a_time_selects_by_the_timestamp_of_each_record() {
+    let broker = broker().start();
+    let line = |minute: i64| format!("{{\"value\":\"{minute}\",\"timestamp\":{}}}\n", minute * 60_000);
+    tidemark_with(&broker, &["produce", "t", "--json"], &[1, 50, 12, 13, 2].map(line).concat()).success();
+    let range = ["--from", "1970-01-01T00:10:00Z", "--to", "1970-01-01T00:20:00Z"];
+    for (options, expected) in
+        [(&[][..], "12 13"), (&["--reverse"], "13 12"), (&["--last", "1"], "13"), (&["--follow"], "12 13")]
+    {
+        assert_eq!(values(&broker, &[&range, options].concat()), expected, "{options:?}");
+    }
+    assert_eq!(values(&broker, &range[2..]), "1 12 13 2");
+    assert_eq!(values(&broker, &range[..2]), "50 12 13 2", "a start alone is a seek");
+}
+
+#[test]
 fn reverse_reads_the_same_range_backwards() {
     let broker = ten();
     assert_eq!(values(&broker, &["--reverse", "--max", "3"]), "v9 v8 v7");

@@ -10,6 +10,7 @@
 mod addresses;
 mod consume;
 mod log_tools;
+mod missed;
 mod produce;
 mod results;
 mod server;

@@ -24,6 +24,7 @@ pub mod process;
 pub mod rest;
 #[path = "../rig/mod.rs"]
 pub mod rig;
+pub mod topics;
 pub mod transactions;
 pub mod wait;
 

@@ -1,20 +1,12 @@
-//! The arguments of `tidemark consume`, and the choice between a bounded read, `--follow` and `--group`.
-
-use std::{sync::Arc, time::Duration};
+//! The arguments of `tidemark consume`, and the read without a group.
 
 use clap::Args;
-use tidemark_client::{Client, Isolation, ReadError, Reader, ReaderConfig, Start};
+use tidemark_client::{Bound, Client, Event, Isolation, Next, Order, TopicReader, TopicReaderConfig};
 
 use super::{
-    cursor::Cursor,
-    empty,
-    fetching::{Source, limits},
-    follow::{EndCondition, FollowedPartition, follow},
+    bounds::{self, LogStarts},
     group::{Membership, share},
-    merge::{last, merge},
-    new_partitions::NewPartitions,
     print::{Format, Printer},
-    range::{self, Range},
     template::Template,
 };
 use crate::{
@@ -26,11 +18,6 @@ use crate::{
     separator::Separator,
     time,
 };
-
-/// The approximate limit on the bytes of buffered records.
-const MEMORY_BYTES: usize = 64 << 20;
-/// The fetch wait time for a range whose records already exist.
-const BOUNDED_WAIT_MAX: Duration = Duration::from_millis(500);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,9 +32,13 @@ Examples:
   tidemark consume orders payments --group billing   shares the partitions with the group's other members
 
 A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-11-23), @NUMBER (milliseconds or \
-seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive. A time selects the \
-first record at or after it, and latest is the end of the log when the command starts. Partitions are merged by \
+seconds since 1970), or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive, and latest is the end \
+of the log when the command starts. --from TIME alone starts at the first record of that time or later. A range that \
+ends at a time selects by each record's timestamp, even if the timestamps are out of order. Partitions are merged by \
 timestamp, except that --follow prints records as they arrive.
+
+Records that cannot be read any more, because they were deleted meanwhile or are in a mirror's gap, are named on \
+stderr. The command continues after them, and its exit code is 1 unless --allow-missed is given.
 
 With --group, the command joins a consumer group, which may include other Kafka clients, and runs until Ctrl-C or \
 --max. Each partition is read by one member. An offset is committed after its record was written to stdout, and the \
@@ -99,6 +90,9 @@ pub(crate) struct Consume {
     /// Only records of committed transactions
     #[arg(long)]
     read_committed: bool,
+    /// Exit with 0 even if records were missed; they are still named on stderr
+    #[arg(long)]
+    allow_missed: bool,
     #[command(flatten)]
     membership: Membership,
     #[command(flatten)]
@@ -118,79 +112,64 @@ impl Consume {
         if let Some(config) = self.membership.config(self.from, self.isolation())? {
             let mut printer = self.printer(self.max);
             let result = share(client, &self.topics, config, &mut printer).await;
-            printer.finish()?;
-            return result;
+            return printer.finish(result, self.allow_missed);
         }
         if self.topics.len() > 1 {
             return Err(Failure::new("reading several topics requires a consumer group")
                 .next("add --group NAME, or name one topic"));
         }
-        let partitions = self.partitions(&client).await?;
-        let from_now = self.follow && self.last.is_none();
-        let from = self.from.unwrap_or(if from_now { Position::Latest } else { Position::Earliest });
-        let to = if self.follow { Position::Latest } else { self.to.unwrap_or(Position::Latest) };
-        let (now_ms, admin) = (time::now_ms(), client.admin());
-        let mut ranges = range::resolve(&admin, self.topic(), &partitions, from..to, now_ms, self.isolation()).await?;
-        self.warn_about_missing_offsets(&ranges);
-        if !self.follow && ranges.iter().all(|range| range.offsets() == 0) {
-            empty::explain(&admin, self.topic(), &ranges, from..to, now_ms).await;
+        let (partitions, config) = (self.partitions(&client).await?, self.reader_config());
+        let starts = bounds::check_start(&client, self.topic(), &partitions, &config).await?;
+        let mut reader = TopicReader::open(client.clone(), self.topic(), config.clone()).await?;
+        let offsets = Some(reader.offsets_left()).filter(|_| !self.follow);
+        let mut printer = self.printer(offsets.into_iter().chain(self.max).min());
+        let result = self.print_all(&mut reader, &starts, &mut printer).await;
+        let is_empty = printer.printed() == 0 && !printer.is_full() && self.last != Some(0);
+        printer.finish(result, self.allow_missed)?;
+        if is_empty {
+            bounds::explain_empty(&client, self.topic(), &partitions, &config).await;
         }
-        if let Some(count) = self.last {
-            let source = self.source(&client, ranges.len());
-            last(&mut ranges, count, |range| Cursor::backward(source(range.partition), range, Some(count))).await?;
-        }
-        if self.follow { self.follow(&client, &ranges, now_ms).await } else { self.bounded(&client, ranges).await }
-    }
-
-    async fn bounded(&self, client: &Client, ranges: Vec<Range>) -> Result<(), Failure> {
-        let offsets: u64 = ranges.iter().map(Range::offsets).sum();
-        let total = self.max.map_or(offsets, |max| max.min(offsets));
-        let mut printer = self.printer(Some(total));
-        let ranges: Vec<_> = ranges.into_iter().filter(|range| range.offsets() > 0).collect();
-        let source = self.source(client, ranges.len());
-        let cursor = |range: Range| {
-            let source = source(range.partition);
-            if self.reverse { Cursor::backward(source, range, self.max) } else { Cursor::forward(source, range) }
-        };
-        let merged = merge(ranges.into_iter().map(cursor).collect(), self.reverse, &mut printer).await;
-        printer.finish()?;
-        merged?;
-        tracing::debug!(records = printer.printed(), "finished consuming");
         Ok(())
     }
 
-    /// Returns a function that creates the source for a partition. All partitions share the memory limit.
-    fn source(&self, client: &Client, partitions: usize) -> impl Fn(i32) -> Source {
-        let limits = limits(partitions, MEMORY_BYTES, BOUNDED_WAIT_MAX, self.isolation());
-        let (client, topic): (_, Arc<str>) = (client.clone(), self.topic().into());
-        move |partition| Source { client: client.clone(), topic: topic.clone(), partition, limits: limits.clone() }
+    /// Prints records until the range ends or `--max` is reached.
+    async fn print_all(
+        &self,
+        reader: &mut TopicReader,
+        starts: &LogStarts,
+        printer: &mut Printer,
+    ) -> Result<(), Failure> {
+        while !printer.is_full() {
+            if self.follow && reader.peek() != Next::Record {
+                printer.flush()?;
+            }
+            match reader.next().await? {
+                Some(Event::Record(partition, record)) => printer.print(self.topic(), partition, &record)?,
+                Some(Event::Missed(missed)) if starts.has_explained(&missed) => {}
+                Some(Event::Missed(missed)) => printer.report(&missed)?,
+                None => break,
+            }
+        }
+        Ok(())
     }
 
-    async fn follow(&self, client: &Client, ranges: &[Range], now_ms: i64) -> Result<(), Failure> {
-        let mut printer = self.printer(self.max);
-        let limits = limits(ranges.len(), MEMORY_BYTES, Duration::ZERO, self.isolation());
-        let until = match self.to {
-            Some(Position::Offset(offset)) => EndCondition::Offset(offset),
-            Some(Position::Time(moment)) => EndCondition::Time(moment.resolve(now_ms)),
-            _ => EndCondition::Forever,
-        };
-        let open = async |partition: i32, start: Start, from: i64| {
-            let config = ReaderConfig { limits: limits.clone() };
-            let reader = Reader::open(client.clone(), self.topic(), partition, start, config).await?;
-            Ok::<_, ReadError>(FollowedPartition { reader, from, until })
-        };
-        let mut followed = Vec::with_capacity(ranges.len());
-        for range in ranges {
-            followed.push(open(range.partition, Start::Offset(range.start), range.from).await?);
+    fn reader_config(&self) -> TopicReaderConfig {
+        let now_ms = time::now_ms();
+        let default_from = if self.follow && self.last.is_none() { Bound::Latest } else { Bound::Earliest };
+        TopicReaderConfig {
+            partitions: Some(self.partition.clone()).filter(|chosen| !chosen.is_empty()),
+            from: self.from.map_or(default_from, |from| from.bound(now_ms)),
+            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)),
+            follows: self.follow,
+            last: self.last,
+            order: match (self.follow, self.reverse) {
+                (true, _) => Order::Arrival,
+                (_, true) => Order::NewestFirst,
+                _ => Order::OldestFirst,
+            },
+            isolation: self.isolation(),
+            ..TopicReaderConfig::default()
         }
-        // A new partition is read from its beginning, because all its records were written after the command started.
-        let from = if let Some(Position::Offset(offset)) = self.from { offset } else { 0 };
-        let known = i32::try_from(ranges.len()).unwrap_or(i32::MAX);
-        let new_partitions = NewPartitions::new(client.clone(), self.topic(), known, self.partition.is_empty());
-        let open_new = async |partition| open(partition, Start::Earliest, from).await;
-        let result = follow(followed, new_partitions, open_new, &mut printer).await;
-        printer.finish()?;
-        result
     }
 
     /// Returns the topic. There is only one without `--group`.
@@ -212,28 +191,6 @@ impl Consume {
         }
         let wanted = |partition: &i32| self.partition.is_empty() || self.partition.contains(partition);
         Ok(all.into_iter().filter(wanted).collect())
-    }
-
-    /// Warns if the requested start offset was already deleted or is beyond the end of a partition.
-    fn warn_about_missing_offsets(&self, ranges: &[Range]) {
-        if !matches!(self.from, Some(Position::Offset(_))) {
-            return;
-        }
-        for range in ranges {
-            if range.from < range.earliest {
-                let partition = range.partition;
-                output::note(&format!(
-                    "partition {partition} begins at offset {}: earlier records were deleted",
-                    range.earliest
-                ));
-            } else if range.from > range.latest {
-                let looks_like_time = crate::position::looks_like_time(range.from);
-                let hint = if looks_like_time { format!("; a time is written @{}", range.from) } else { String::new() };
-                if !self.follow || looks_like_time {
-                    output::note(&format!("partition {} ends at offset {}{hint}", range.partition, range.latest));
-                }
-            }
-        }
     }
 
     fn printer(&self, total: Option<u64>) -> Printer {

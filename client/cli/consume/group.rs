@@ -3,7 +3,10 @@
 use std::{io, time::Duration};
 
 use clap::Args;
-use tidemark_client::{Client, Consumer, ConsumerConfig, FetchLimits, Fetched, Isolation, OffsetReset, ReadError};
+use tidemark_client::{
+    Client, Consumer, ConsumerConfig, ConsumerEvent, FetchLimits, Fetched, Isolation, OffsetReset, ReadError,
+    STREAMED_BATCH_BYTES_MAX,
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::print::Printer;
@@ -49,7 +52,8 @@ impl Membership {
         };
         config.instance_id.clone_from(&self.instance_id);
         config.commit_interval = Some(COMMIT_INTERVAL);
-        config.limits = FetchLimits { isolation, ..FetchLimits::default() };
+        config.limits =
+            FetchLimits { isolation, inflated_bytes_max: STREAMED_BATCH_BYTES_MAX, ..FetchLimits::default() };
         if let Some(session_timeout) = self.session_timeout {
             config.session_timeout = session_timeout;
             config.heartbeat_interval = config.heartbeat_interval.min(session_timeout / 3);
@@ -77,10 +81,14 @@ pub(super) async fn share(
         let polled = tokio::select! {
             _ = terminate.recv() => break Ok(()),
             _ = interrupt.recv() => break Ok(()),
-            polled = consumer.poll(WAIT_MAX) => polled,
+            polled = consumer.poll_event(WAIT_MAX) => polled,
         };
         let fetched = match polled {
-            Ok(Some(fetched)) => fetched,
+            Ok(Some(ConsumerEvent::Records(fetched))) => fetched,
+            Ok(Some(ConsumerEvent::Missed(missed))) => match printer.report(&missed) {
+                Ok(()) => continue,
+                Err(gone) => break Err(gone.into()),
+            },
             Ok(None) => continue,
             Err(error) => break Err(error.into()),
         };

@@ -1,12 +1,12 @@
-//! Writes records to stdout in the chosen format and counts them.
+//! Writes records to stdout in the chosen format, and reports of missed records to stderr.
 
 use std::io::{self, BufWriter, Stdout, Write};
 
 use indicatif::ProgressBar;
-use tidemark_client::Record;
+use tidemark_client::{Missed, Record};
 
 use super::template::Template;
-use crate::json;
+use crate::{failure::Failure, json, output};
 
 /// The number of records between two updates of the progress bar.
 const BAR_EVERY: u64 = 512;
@@ -28,14 +28,15 @@ pub(super) struct Printer {
     null: String,
     left: u64,
     printed: u64,
+    has_missed: bool,
     bar: ProgressBar,
 }
 
 impl Printer {
     /// Prints at most `records_max`.
     pub(super) fn new(output_format: Format, null: String, records_max: Option<u64>, bar: ProgressBar) -> Self {
-        let out = crate::output::stdout();
-        Self { out, output_format, null, left: records_max.unwrap_or(u64::MAX), printed: 0, bar }
+        let out = output::stdout();
+        Self { out, output_format, null, left: records_max.unwrap_or(u64::MAX), printed: 0, has_missed: false, bar }
     }
 
     /// Returns whether `--max` is reached.
@@ -75,9 +76,23 @@ impl Printer {
         self.out.flush()
     }
 
-    /// Flushes the output and removes the progress bar.
-    pub(super) fn finish(&mut self) -> io::Result<()> {
+    /// Names missed records on stderr, after the records before them.
+    pub(super) fn report(&mut self, missed: &Missed) -> io::Result<()> {
+        self.out.flush()?;
+        self.has_missed |= !missed.precedes_first_record();
+        self.bar.suspend(|| output::note(&missed.to_string()));
+        Ok(())
+    }
+
+    /// Flushes the output, removes the progress bar, and returns the result of the command.
+    pub(super) fn finish(&mut self, read: Result<(), Failure>, allows_missed: bool) -> Result<(), Failure> {
         self.bar.finish_and_clear();
-        self.out.flush()
+        self.out.flush()?;
+        read?;
+        if self.has_missed && !allows_missed {
+            return Err(Failure::new("the output is incomplete: the records named above were missed")
+                .next("if that is acceptable, add --allow-missed"));
+        }
+        Ok(())
     }
 }
