@@ -115,10 +115,12 @@ fn replay(options: &Options) -> Result<(), Failure> {
     broker.terminate();
     let broker = broker.restart();
     let (mut http, mut cursor) = (Http::open(&broker), "0:-1".to_owned());
-    while cursor != format!("0:{}", thousands * 1000 - 1) {
+    let mut is_up_to_date = false;
+    while !is_up_to_date {
         let path = format!("/v1/streams/t/records?limit=10000&max_bytes=4194304&cursor={cursor}");
         let page = http.get_with(&path, &[("Accept", "application/x-ndjson")]);
         cursor = page.header("next-cursor").filter(|_| page.status == 200).ok_or("the replay ended early")?.to_owned();
+        is_up_to_date = page.header("up-to-date") == Some("true");
     }
     println!(
         "| replay of {thousands} MB: peak MiB of the process | {} | | | 64 MiB |",

@@ -17,7 +17,6 @@ use crate::{
     memory_budget::MemoryBudget,
     metrics::Counters,
     rest::{Instances, PeerConnections},
-    shared_fetch::SharedFetches,
 };
 
 /// The allowance in a produce request for the key, the headers and the batch header.
@@ -36,7 +35,6 @@ pub(crate) struct Session {
     pub(crate) producer: Producer,
     /// Writes the records that have an idempotency key or a sequence number.
     pub(crate) idempotent: IdempotentWriter,
-    pub(crate) fetches: SharedFetches,
     pub(crate) principal: Arc<str>,
     /// The address of the client that opened the session. Where ACLs apply, each address has its own session.
     pub(crate) address: IpAddr,
@@ -113,7 +111,6 @@ impl Bridge {
         Self(Arc::new(Session {
             producer: Producer::new(client.clone(), producing).isolate_invalid_records(),
             idempotent: IdempotentWriter::new(client.clone(), config.delivery_timeout),
-            fetches: SharedFetches::default(),
             client,
             principal,
             address,

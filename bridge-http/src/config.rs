@@ -12,12 +12,12 @@ pub struct BridgeConfig {
     /// The memory for all uploads and bodies above 32 KiB until they are written. Further ones are rejected. Default 16
     /// MiB.
     pub large_bodies_total_bytes_max: usize,
-    /// The memory for all responses above 64 KiB until they are sent. Further ones wait briefly and are then rejected.
-    /// Default 16 MiB.
+    /// The memory for all responses above 64 KiB until they are sent, and for the decompressed records from which they
+    /// are built. Further ones wait briefly and are then rejected. Default 16 MiB.
     pub large_responses_total_bytes_max: usize,
-    /// The maximum size of a request line with its headers. Default 16 KiB.
+    /// The maximum size of a request line with its headers. A read may add room for its cursors. Default 16 KiB.
     pub head_bytes_max: usize,
-    /// The maximum size of a request target. Default 4 KiB.
+    /// The maximum size of a request target. A read may add room for its cursor. Default 4 KiB.
     pub target_bytes_max: usize,
     /// The maximum number of header lines. Default 100.
     pub headers_max: usize,

@@ -1,7 +1,7 @@
 //! Sends records as server-sent events: first the stored ones, and then each new one when it is committed. With the id
 //! of an event, a client can resume at any bridge.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, future::ready, time::Duration};
 
 use axum::{
     body::Body,
@@ -12,8 +12,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use futures_util::stream::unfold;
-use tidemark_client::Record;
+use futures_util::{StreamExt, stream};
+use tidemark_client::{Event, Missed, Next};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -21,14 +21,14 @@ use crate::{
     error::Problem,
     format,
     headers::X_ACCEL_BUFFERING,
-    memory_budget::{FREE_BYTES, Reservation},
-    merged_reader::{MergedReader, ReadOutcome},
     metrics::{GaugeGuard, add},
+    missed,
     read_params::ReadParams,
+    reading::Reading,
 };
 
 /// Sent first: how long a browser waits before it connects again.
-const OPENING: &[u8] = b"retry: 1000\n\n";
+const RETRY: &str = "retry: 1000\n";
 /// A comment, which clients ignore. It keeps proxies from closing an idle stream, and detects clients that have gone.
 const HEARTBEAT: &[u8] = b":\n\n";
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(15);
@@ -38,29 +38,20 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const PIECE_BYTES: usize = 32 * 1024;
 
 /// Responds with a stream that runs until the client disconnects, the bridge stops, an error occurs or the limit is
-/// reached.
+/// reached. It begins with its position, so that a client that reconnects before its first event misses nothing.
 ///
 /// # Errors
 /// The first fetch fails. Later errors are sent as an event.
-pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reader: MergedReader) -> Result<Response, Problem> {
-    reader.fetch(&bridge.client, &params, FREE_BYTES).await?;
-    let open = GaugeGuard::new(&bridge.counters.event_streams);
-    let stream = Stream {
-        left: params.limit,
-        bridge,
-        params,
-        reader,
-        reservation: Reservation::default(),
-        ended: false,
-        _open: open,
+pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reading: Reading) -> Result<Response, Problem> {
+    let missed = missed::pass(&mut reading, &params).await?;
+    let (left, open) = (params.limit, GaugeGuard::new(&bridge.counters.event_streams));
+    let mut stream = Stream { bridge, params, reading, left, last_id: String::new(), _open: open };
+    let opening = match missed.as_slice() {
+        [] => format!("{RETRY}id: {}\n\n", stream.next_id()?),
+        missed => format!("{RETRY}\n{}", stream.report(missed)?),
     };
-    let pieces = unfold((stream, Some(OPENING)), |(mut stream, opening)| async move {
-        let piece = match opening {
-            Some(opening) => Bytes::from_static(opening),
-            None => stream.next_piece().await?,
-        };
-        Some((Ok::<_, Infallible>(piece), (stream, None)))
-    });
+    let pieces = stream::unfold(stream, async |mut stream| Some((stream.next_piece().await?, stream)));
+    let pieces = stream::once(ready(Bytes::from(opening))).chain(pieces).map(Ok::<_, Infallible>);
     let mut response = Body::from_stream(pieces).into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
@@ -72,78 +63,92 @@ pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reader: Merge
 struct Stream {
     bridge: Bridge,
     params: ReadParams,
-    reader: MergedReader,
-    /// Covers the fetched records that have not been sent.
-    reservation: Reservation,
+    reading: Reading,
     /// How many more events are wanted.
     left: usize,
-    ended: bool,
+    /// The position that the client has.
+    last_id: String,
     _open: GaugeGuard,
 }
 
 impl Stream {
-    /// Events, or a heartbeat; None at the end.
+    /// Returns events or a heartbeat, or `None` at the end.
     async fn next_piece(&mut self) -> Option<Bytes> {
-        let heartbeat_at = Instant::now() + HEARTBEAT_EVERY;
-        while !self.ended && self.left > 0 {
-            let piece = self.known_events();
-            if !piece.is_empty() {
-                return Some(piece);
-            }
-            let bridge = self.bridge.clone();
-            let more = tokio::select! {
-                more = self.find_more() => more,
-                () = sleep_until(heartbeat_at) => return Some(self.heartbeat()),
+        let (bridge, heartbeat_at) = (self.bridge.clone(), Instant::now() + HEARTBEAT_EVERY);
+        while self.left > 0 {
+            self.reading.shrink();
+            let piece = tokio::select! {
+                next = Self::find_more(&mut self.reading) => match next {
+                    Ok(Next::Missed) => Box::pin(self.pass_missed()).await,
+                    Ok(_) => self.known_events(),
+                    Err(problem) => Err(problem),
+                },
+                () = sleep_until(heartbeat_at) => self.heartbeat(),
                 () = bridge.stopped() => return None,
             };
-            if let Err(problem) = more {
-                self.ended = true;
-                return Some(format!("event: problem\ndata: {}\n\n", problem.to_json()).into());
+            match piece {
+                Ok(piece) if piece.is_empty() => {}
+                Ok(piece) => return Some(piece),
+                Err(problem) => {
+                    self.left = 0;
+                    return Some(format!("event: problem\ndata: {}\n\n", problem.to_json()).into());
+                }
             }
         }
         None
     }
 
-    /// With a key filter the heartbeat moves the client's position, so that it does not resume before the skipped
-    /// records.
-    fn heartbeat(&self) -> Bytes {
-        match self.params.key {
-            Some(_) => format!("id: {}\n\n", self.reader.cursor()).into(),
-            None => Bytes::from_static(HEARTBEAT),
+    /// Fetches stored records, or waits for new ones.
+    async fn find_more(reading: &mut Reading) -> Result<Next, Problem> {
+        loop {
+            match Box::pin(reading.peek(None)).await? {
+                Next::CaughtUp => reading.wait(WAIT_MAX).await?,
+                next => return Ok(next),
+            }
         }
     }
 
-    fn known_events(&mut self) -> Bytes {
+    /// Moves the client's position if the reader has passed offsets without an event, such as those of other keys.
+    fn heartbeat(&mut self) -> Result<Bytes, Problem> {
+        let last_id = std::mem::take(&mut self.last_id);
+        Ok(if self.next_id()? == last_id {
+            Bytes::from_static(HEARTBEAT)
+        } else {
+            format!("id: {}\n\n", self.last_id).into()
+        })
+    }
+
+    async fn pass_missed(&mut self) -> Result<Bytes, Problem> {
+        let missed = missed::pass(&mut self.reading, &self.params).await?;
+        self.report(&missed).map(Bytes::from)
+    }
+
+    /// Returns one event for all reports, because the position is past all of them.
+    fn report(&mut self, all: &[Missed]) -> Result<String, Problem> {
+        let data = serde_json::json!({"missed": all.iter().map(missed::to_json).collect::<Vec<_>>()});
+        Ok(format!("event: missed\nid: {}\ndata: {data}\n\n", self.next_id()?))
+    }
+
+    fn known_events(&mut self) -> Result<Bytes, Problem> {
         let (mut piece, mut records) = (Vec::new(), 0);
-        while piece.len() < PIECE_BYTES && records < self.left {
-            let ReadOutcome::Record(partition, record) = self.reader.next(FREE_BYTES) else { break };
+        while piece.len() < PIECE_BYTES && records < self.left && self.reading.reader.peek() == Next::Record {
+            let Some(Event::Record(partition, record)) = self.reading.reader.take() else { break };
             if self.params.key.as_ref().is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
                 continue;
             }
-            self.write(&mut piece, partition, &record);
+            piece.extend_from_slice(format!("id: {}\ndata: ", self.next_id()?).as_bytes());
+            format::write_record(&mut piece, Some(partition), &record, self.params.encoding, true);
+            piece.extend_from_slice(b"\n\n");
             records += 1;
         }
         self.left -= records;
         add(&self.bridge.counters.records_read, records as u64);
         add(&self.bridge.counters.bytes_read, piece.len() as u64);
-        piece.into()
+        Ok(piece.into())
     }
 
-    fn write(&self, piece: &mut Vec<u8>, partition: i32, record: &Record) {
-        piece.extend_from_slice(format!("id: {}\ndata: ", self.reader.cursor()).as_bytes());
-        format::write_record(piece, Some(partition), record, self.params.encoding, true);
-        piece.extend_from_slice(b"\n\n");
-    }
-
-    /// Fetches stored records, or waits for new ones.
-    async fn find_more(&mut self) -> Result<(), Problem> {
-        self.reservation = Reservation::default();
-        if self.reader.is_up_to_date() {
-            self.reader.wait(&self.bridge, &self.params, WAIT_MAX).await?;
-        } else {
-            self.reader.fetch(&self.bridge.client, &self.params, FREE_BYTES).await?;
-        }
-        self.reservation = self.bridge.responses.reserve(self.reader.held_bytes()).await?;
-        Ok(())
+    fn next_id(&mut self) -> Result<&str, Problem> {
+        self.last_id = self.params.cursor_text(&self.reading.reader.cursor())?;
+        Ok(&self.last_id)
     }
 }

@@ -29,8 +29,10 @@ pub(crate) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-acce
 
 /// Response to a read: the offset to ask for next.
 pub(crate) const NEXT_OFFSET: HeaderName = HeaderName::from_static("next-offset");
-/// Response to a read of a whole topic: the cursor to ask with next.
+/// Response to a read: the cursor to ask with next.
 pub(crate) const NEXT_CURSOR: HeaderName = HeaderName::from_static("next-cursor");
+/// Response to a read: the records that the reader cannot get.
+pub(crate) const MISSED_RECORDS: HeaderName = HeaderName::from_static("missed-records");
 /// Response to a read: the offset after the last committed record.
 pub(crate) const HIGH_WATERMARK: HeaderName = HeaderName::from_static("high-watermark");
 /// Response to a read: the first offset there is.

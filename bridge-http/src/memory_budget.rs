@@ -72,6 +72,23 @@ impl Reservation {
         })
     }
 
+    /// Grows the reservation without waiting, so that it suffices to build a response of `bytes`.
+    ///
+    /// # Errors
+    /// The budget is used up. The reservation keeps its size.
+    pub(crate) fn cover(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), Problem> {
+        let held = self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        if bytes <= budget.exempt_bytes { Ok(()) } else { self.resize(budget, bytes.saturating_mul(COPIES).max(held)) }
+    }
+
+    /// Releases what a response of `bytes` does not need.
+    pub(crate) fn shrink(&mut self, budget: &MemoryBudget, bytes: usize) {
+        let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.saturating_mul(COPIES) };
+        if let Some(permit) = &mut self.0 {
+            drop(permit.split(permit.num_permits().saturating_sub(needed)));
+        }
+    }
+
     /// Grows or shrinks the reservation without waiting. It never needs more than the whole budget.
     ///
     /// # Errors

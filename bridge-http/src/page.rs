@@ -1,4 +1,4 @@
-//! Builds a response with records in the requested format. `replay` and `topic_replay` select the records.
+//! Builds a response with records in the requested format. `replay` selects the records.
 
 use axum::{
     body::Body,
@@ -9,18 +9,18 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::Value;
-use tidemark_client::Record;
+use tidemark_client::{Bound, Record};
 
 use crate::{
     bridge::{ANONYMOUS, Bridge},
     cbor, coding,
     error::Problem,
     etag, format,
-    headers::UP_TO_DATE,
+    headers::{MISSED_RECORDS, UP_TO_DATE},
     memory_budget::Reservation,
     metrics::add,
     preferences::Format,
-    read_params::{ReadParams, Start},
+    read_params::ReadParams,
 };
 
 /// One answer with records.
@@ -34,9 +34,9 @@ pub(crate) struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// Starts a page for one partition, or for a whole topic if `partition` is `None`.
-    pub(crate) fn open(params: &'a ReadParams, partition: Option<i32>) -> Self {
-        let mut body = Vec::new();
+    /// Starts an empty page.
+    pub(crate) fn open(params: &'a ReadParams) -> Self {
+        let (mut body, partition) = (Vec::new(), params.partition);
         if params.format == Format::Json {
             body.extend_from_slice(b"{\"topic\":");
             format::write_text(&mut body, &params.topic);
@@ -58,6 +58,15 @@ impl<'a> Page<'a> {
             body.push(cbor::BEGIN_ARRAY);
         }
         Self { params, mixed: partition.is_none(), records: 0, headers: HeaderMap::new(), body }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.body.len()
+    }
+
+    /// Whether the body is an object, which has room for more than records.
+    pub(crate) fn has_members(&self) -> bool {
+        matches!(self.params.format, Format::Json | Format::Cbor)
     }
 
     /// Whether the page has reached a limit. The first record always fits.
@@ -92,8 +101,8 @@ impl<'a> Page<'a> {
         Ok(())
     }
 
-    /// Returns the response, which is 204 without records. `places` has the next position as headers, and `members` has
-    /// it for the body.
+    /// Returns the response, which is 204 if it needs no body. `places` has the next position as headers, and `members`
+    /// has it for the body.
     ///
     /// # Errors
     /// The memory budget for responses is used up.
@@ -111,7 +120,8 @@ impl<'a> Page<'a> {
         headers.insert(UP_TO_DATE, HeaderValue::from_static(if up_to_date { "true" } else { "false" }));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         self.params.add_preference(&mut headers);
-        if self.records == 0 {
+        let needs_members = self.has_members() && (self.params.is_posted || headers.contains_key(MISSED_RECORDS));
+        if self.records == 0 && !needs_members {
             return Ok((StatusCode::NO_CONTENT, headers).into_response());
         }
         if let Some(tag) = tag {
@@ -161,7 +171,7 @@ impl<'a> Page<'a> {
     /// Tags a closed range: a full page from a fixed offset, which later records cannot change. The tag is weak,
     /// because it covers the records and not the high watermark.
     fn entity_tag(&self) -> Option<String> {
-        if !matches!(self.params.start, Start::Offset(_)) || !self.is_full() {
+        if !matches!(self.params.start, Bound::Offset(_)) || !self.is_full() || self.params.is_posted {
             return None;
         }
         let mut checksum = flate2::Crc::new();

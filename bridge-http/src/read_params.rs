@@ -4,15 +4,12 @@ use std::time::Duration;
 
 use axum::{
     extract::Request,
-    http::{HeaderMap, HeaderValue, header::IF_NONE_MATCH},
+    http::{HeaderMap, HeaderValue, Method, header::IF_NONE_MATCH},
 };
-use tidemark_client::{ClientError, Compression, FetchLimits, Fetched, Isolation, admin::OffsetSpec};
+use tidemark_client::{Bound, Compression, Cursor, Isolation};
 
 use crate::{
-    BridgeConfig,
-    bridge::Bridge,
-    coding,
-    cursor::Cursor,
+    BridgeConfig, coding,
     error::{Kind, Problem},
     format::Encoding,
     headers::{LAST_EVENT_ID, PREFERENCE_APPLIED},
@@ -23,28 +20,26 @@ use crate::{
 
 const LIMIT_DEFAULT: usize = 100;
 const BYTES_DEFAULT: usize = 1024 * 1024;
-/// The query parameters of both replay routes.
-const PARAMETERS: [&str; 9] =
-    ["offset", "timestamp", "tail", "limit", "max_bytes", "max_wait", "isolation", "format", "key"];
-
-/// Where a read starts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Start {
-    Earliest,
-    Latest,
-    Offset(i64),
-    Timestamp(i64),
-    /// This many offsets before the end.
-    Tail(i64),
-    /// After the records that the client has already received.
-    After(Cursor),
-}
+/// The longest cursor in a URL or a header. It holds 2,000 partitions at any offsets, and usually over 5,000.
+pub(crate) const CURSOR_BYTES_MAX: usize = 32 * 1024;
+const PLAIN_CURSOR: &str = "or the last received offset of each partition, such as 0:15,1:7";
+/// The query parameters of all replay routes.
+const PARAMETERS: [&str; 11] =
+    ["offset", "timestamp", "tail", "cursor", "limit", "max_bytes", "max_wait", "isolation", "format", "key", "missed"];
 
 /// The parameters of a read.
 #[derive(Debug)]
 pub(crate) struct ReadParams {
     pub(crate) topic: String,
-    pub(crate) start: Start,
+    /// The partition of a route that reads one.
+    pub(crate) partition: Option<i32>,
+    /// The partitions to read, unless it reads all.
+    pub(crate) partitions: Option<Vec<i32>>,
+    pub(crate) start: Bound,
+    /// Whether missed records are reported beside the following ones, instead of as an error.
+    pub(crate) passes_missed: bool,
+    /// Whether the request is a POST, whose cursors travel in bodies.
+    pub(crate) is_posted: bool,
     pub(crate) limit: usize,
     pub(crate) bytes_max: usize,
     pub(crate) wait: Duration,
@@ -62,17 +57,18 @@ pub(crate) struct ReadParams {
 }
 
 impl ReadParams {
-    /// Parses a request. `own` lists the additional parameters of its route.
+    /// Parses a request. `posted` is the cursor from its body.
     ///
     /// # Errors
     /// A parameter or header is invalid.
     pub(crate) fn parse(
         config: &BridgeConfig,
-        topic: String,
+        (topic, partition): (String, Option<i32>),
         request: &Request,
-        own: &[&str],
+        posted: Option<&str>,
     ) -> Result<Self, Problem> {
         path::topic(&topic)?;
+        let own: &[&str] = if partition.is_some() { &[] } else { &["partitions"] };
         let query = Query::parse(request.uri().query(), &[&PARAMETERS, own].concat())?;
         let preferred = preferences::wait(request.headers()).filter(|_| query.text("max_wait").is_none());
         let wait = query.number("max_wait", u64::MAX)?.map(Duration::from_millis);
@@ -102,12 +98,22 @@ impl ReadParams {
         }
         let tags = request.headers().get_all(IF_NONE_MATCH).iter();
         let start = match request.headers().get(&LAST_EVENT_ID).filter(|_| format == Format::Events) {
-            Some(id) => Start::after_event(id)?,
-            None => Start::parse(&query)?,
+            Some(id) => after_event(id)?,
+            None => parse_start(&query, posted)?,
         };
+        let passes_missed = match query.text("missed") {
+            None | Some("fail") => false,
+            Some("continue") => true,
+            Some(_) => return Err(invalid("missed must be fail or continue".to_owned())),
+        };
+        let partitions = query.text("partitions").map(parse_partitions).transpose()?;
         Ok(Self {
             topic,
+            partition,
+            partitions: partition.map(|partition| vec![partition]).or(partitions),
             start,
+            passes_missed,
+            is_posted: request.method() == Method::POST,
             limit,
             bytes_max: bytes_max.min(config.read_bytes_max),
             wait,
@@ -121,18 +127,18 @@ impl ReadParams {
         })
     }
 
-    /// Bounds of a fetch for this reader.
-    pub(crate) fn limits(&self, bytes_max: usize, wait_max: Duration) -> FetchLimits {
-        let bytes_max = i32::try_from(bytes_max).unwrap_or(i32::MAX);
-        FetchLimits { bytes_max, wait_max, isolation: self.isolation, ..FetchLimits::default() }
-    }
-
-    /// The end of the records that are visible at this isolation level.
-    pub(crate) fn end(&self, fetched: &Fetched) -> i64 {
-        match self.isolation {
-            Isolation::ReadCommitted if fetched.last_stable_offset >= 0 => fetched.last_stable_offset,
-            _ => fetched.high_watermark,
-        }
+    /// Returns a cursor as text.
+    ///
+    /// # Errors
+    /// The bridge would refuse it in the next request of the same kind.
+    pub(crate) fn cursor_text(&self, cursor: &Cursor) -> Result<String, Problem> {
+        Some(cursor.to_string()).filter(|text| self.is_posted || text.len() <= CURSOR_BYTES_MAX).ok_or_else(|| {
+            invalid(
+                "the cursor of so many partitions is too long for a URL or a header; choose some with partitions=0-999, \
+                 or use POST /v1/streams/{topic}/records:read"
+                    .to_owned(),
+            )
+        })
     }
 
     /// Adds `Preference-Applied` if `Prefer: wait` was applied.
@@ -144,109 +150,43 @@ impl ReadParams {
     }
 }
 
-impl Start {
-    fn parse(query: &Query) -> Result<Self, Problem> {
-        let offset = match query.text("offset") {
-            Some("earliest") => Some(Self::Earliest),
-            Some("latest") => Some(Self::Latest),
-            _ => query.number("offset", i64::MAX)?.map(Self::Offset),
-        };
-        let timestamp = query.timestamp_ms("timestamp")?.map(Self::Timestamp);
-        let tail = query.number("tail", i64::MAX)?.map(Self::Tail);
-        let no_cursor = || invalid("cursor must be the value from an earlier response, such as 0:15,1:7".to_owned());
-        let cursor = query.text("cursor").map(|text| Cursor::parse(text).map(Self::After).ok_or_else(no_cursor));
-        let mut given = [offset, timestamp, tail, cursor.transpose()?].into_iter().flatten();
-        match (given.next(), given.next()) {
-            (start, None) => Ok(start.unwrap_or(Self::Earliest)),
-            _ => Err(invalid("give only one of offset, timestamp, tail and cursor".to_owned())),
-        }
-    }
-
-    /// Parses `Last-Event-ID`.
-    fn after_event(id: &HeaderValue) -> Result<Self, Problem> {
-        let cursor = id.to_str().ok().and_then(Cursor::parse);
-        let detail = "last-event-id must be the id of an event of this stream, such as 0:15,1:7";
-        cursor.map(Self::After).ok_or_else(|| Problem::new(Kind::InvalidHeader, detail))
-    }
-
-    /// Checks that the position is valid for a single partition.
-    ///
-    /// # Errors
-    /// The cursor does not include the partition.
-    pub(crate) fn check_one(&self, partition: i32) -> Result<(), Problem> {
-        match self {
-            Self::After(cursor) if cursor.next_offset(partition).is_none() => {
-                Err(invalid(format!("the cursor does not include partition {partition}")))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Checks that the position is valid for a whole topic with this many partitions.
-    ///
-    /// # Errors
-    /// The position is a plain offset, or names a partition that does not exist.
-    pub(crate) fn check(&self, partitions: usize) -> Result<(), Problem> {
-        match self {
-            Self::Offset(_) => {
-                let detail = "a numeric offset applies to one partition: use /v1/streams/{topic}/partitions/{partition}/records, or give a \
-                              cursor, a timestamp, earliest or latest";
-                Err(invalid(detail.to_owned()))
-            }
-            Self::After(cursor) => match cursor.partition_max().map(usize::try_from) {
-                Some(Ok(partition)) if partition >= partitions => Err(invalid(format!(
-                    "the cursor has partition {partition}, and the topic has {partitions} partitions"
-                ))),
-                _ => Ok(()),
-            },
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns the start offset of each partition, in the same order.
-    ///
-    /// # Errors
-    /// A partition is unknown, or no broker responds.
-    pub(crate) async fn offsets(&self, bridge: &Bridge, topic: &str, partitions: &[i32]) -> Result<Vec<i64>, Problem> {
-        let bounds = |spec| listed(bridge, topic, partitions, spec);
-        let or = |offsets: Vec<Option<i64>>, other: Vec<Option<i64>>| {
-            offsets.into_iter().zip(other).map(|(offset, other)| offset.or(other).unwrap_or_default()).collect()
-        };
-        let none = || vec![None; partitions.len()];
-        Ok(match self {
-            Self::Offset(offset) => vec![*offset; partitions.len()],
-            Self::Earliest => or(bounds(OffsetSpec::Earliest).await?, none()),
-            Self::Latest => or(bounds(OffsetSpec::Latest).await?, none()),
-            Self::Timestamp(timestamp_ms) => {
-                let found = bounds(OffsetSpec::Timestamp(*timestamp_ms)).await?;
-                let latest = if found.contains(&None) { bounds(OffsetSpec::Latest).await? } else { none() };
-                or(found, latest)
-            }
-            Self::Tail(count) => {
-                let (latest, earliest) = (bounds(OffsetSpec::Latest).await?, bounds(OffsetSpec::Earliest).await?);
-                let start = |(latest, earliest): (Option<i64>, Option<i64>)| {
-                    latest.unwrap_or_default().saturating_sub(*count).max(earliest.unwrap_or_default())
-                };
-                latest.into_iter().zip(earliest).map(start).collect()
-            }
-            Self::After(cursor) => {
-                let next: Vec<_> = partitions.iter().map(|partition| cursor.next_offset(*partition)).collect();
-                let earliest = if next.contains(&None) { bounds(OffsetSpec::Earliest).await? } else { none() };
-                or(next, earliest)
-            }
-        })
+/// Returns the start position of the query, or of the cursor from the request's body.
+fn parse_start(query: &Query, posted: Option<&str>) -> Result<Bound, Problem> {
+    let offset = match query.text("offset") {
+        Some("earliest") => Some(Bound::Earliest),
+        Some("latest") => Some(Bound::Latest),
+        _ => query.number("offset", i64::MAX)?.map(Bound::Offset),
+    };
+    let timestamp = query.timestamp_ms("timestamp")?.map(Bound::Timestamp);
+    let tail = query.number("tail", i64::MAX)?.map(Bound::Tail);
+    let no_cursor = |_| invalid(format!("cursor must be the whole value from an earlier response, {PLAIN_CURSOR}"));
+    let cursor = |text: Option<&str>| text.map(|text| text.parse().map(Bound::Cursor).map_err(no_cursor)).transpose();
+    let mut given = [offset, timestamp, tail, cursor(query.text("cursor"))?, cursor(posted)?].into_iter().flatten();
+    match (given.next(), given.next()) {
+        (start, None) => Ok(start.unwrap_or(Bound::Earliest)),
+        _ => Err(invalid("give only one of offset, timestamp, tail and cursor".to_owned())),
     }
 }
 
-async fn listed(
-    bridge: &Bridge,
-    topic: &str,
-    partitions: &[i32],
-    spec: OffsetSpec,
-) -> Result<Vec<Option<i64>>, ClientError> {
-    let lookups: Vec<_> = partitions.iter().map(|partition| (topic, *partition, spec)).collect();
-    let listed = bridge.client.admin().list_offsets(&lookups).await;
-    listed.into_iter().map(|(_, _, found)| found.map(|found| found.offset)).collect()
+/// Parses `Last-Event-ID`.
+fn after_event(id: &HeaderValue) -> Result<Bound, Problem> {
+    let detail = || format!("last-event-id must be the id of an event of this stream, {PLAIN_CURSOR}");
+    let cursor = id.to_str().ok().and_then(|text| text.parse().ok());
+    cursor.map(Bound::Cursor).ok_or_else(|| Problem::new(Kind::InvalidHeader, detail()))
+}
+
+/// Parses a list of partitions and ranges, such as `0-499,700`.
+fn parse_partitions(text: &str) -> Result<Vec<i32>, Problem> {
+    let mut partitions = Vec::new();
+    for part in text.split(',').map(str::trim) {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        let range = first.parse().ok().zip(last.parse().ok()).map(|(first, last): (u16, u16)| first..=last);
+        match range.filter(|range| !range.is_empty() && partitions.len() + range.len() <= usize::from(u16::MAX)) {
+            Some(range) => partitions.extend(range.map(i32::from)),
+            None => return Err(invalid("partitions must list numbers and ranges, such as 0-499,700".to_owned())),
+        }
+    }
+    Ok(partitions)
 }
 
 #[cfg(test)]
@@ -255,16 +195,13 @@ mod tests {
 
     #[test]
     fn at_most_one_start_position_is_accepted() {
-        let begin = |text| {
-            let parameters = [&PARAMETERS[..], &["cursor"]].concat();
-            Start::parse(&Query::parse(Some(text), &parameters).unwrap()).ok()
-        };
-        assert_eq!(begin(""), Some(Start::Earliest));
-        assert_eq!(begin("offset=7"), Some(Start::Offset(7)));
-        assert_eq!(begin("offset=latest"), Some(Start::Latest));
-        assert_eq!(begin("timestamp=9"), Some(Start::Timestamp(9)));
-        assert_eq!(begin("tail=3"), Some(Start::Tail(3)));
-        assert_eq!(begin("cursor=0:7"), Cursor::parse("0:7").map(Start::After));
+        let begin = |text| parse_start(&Query::parse(Some(text), &PARAMETERS).unwrap(), None).ok();
+        assert_eq!(begin(""), Some(Bound::Earliest));
+        assert_eq!(begin("offset=7"), Some(Bound::Offset(7)));
+        assert_eq!(begin("offset=latest"), Some(Bound::Latest));
+        assert_eq!(begin("timestamp=9"), Some(Bound::Timestamp(9)));
+        assert_eq!(begin("tail=3"), Some(Bound::Tail(3)));
+        assert_eq!(begin("cursor=0:7"), "0:7".parse().ok().map(Bound::Cursor));
         for text in [
             "offset=7&tail=1",
             "offset=7&timestamp=1",
@@ -276,6 +213,14 @@ mod tests {
             "cursor=0:7&tail=1",
         ] {
             assert_eq!(begin(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn partitions_are_listed_singly_and_as_ranges() {
+        assert_eq!(parse_partitions("7, 0-2").ok(), Some(vec![7, 0, 1, 2]));
+        for text in ["", "1,", "-1", "2-1", "x", "0-99999999", "0-60000,0-60000"] {
+            assert!(parse_partitions(text).is_err(), "{text}");
         }
     }
 }

@@ -1,59 +1,68 @@
-//! `GET /v1/streams/{topic}/partitions/{partition}/records`: reads from an offset, a time or the end. The bridge keeps
-//! no state between requests; each response has the next offset.
+//! The routes that replay a topic or one partition, page by page. The bridge keeps no state between requests; each
+//! response says where to continue. `events` serves the same routes as event streams.
 
-use std::{pin::pin, time::Duration};
+use std::pin::pin;
 
 use axum::{
+    body::Body,
     extract::{Path, Request, State},
     http::{HeaderMap, HeaderValue, Method},
     response::Response,
 };
-use tidemark_client::Fetched;
-use tokio::time::{Instant, sleep};
+use serde::Deserialize;
+use tidemark_client::{Event, Missed, Next};
 
 use crate::{
     bridge::Bridge,
-    error::Problem,
+    error::{Kind, Problem},
     events,
-    headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_OFFSET},
-    memory_budget::{FREE_BYTES, Reservation},
-    merged_reader::MergedReader,
+    headers::{HIGH_WATERMARK, LOG_START_OFFSET, NEXT_CURSOR, NEXT_OFFSET},
+    json_body,
+    media_type::Charset,
     metrics::GaugeGuard,
+    missed,
     page::Page,
     path,
     poll_deadline::PollDeadline,
     preferences::Format,
     read_params::ReadParams,
+    reading::Reading,
     route::Route,
-    schema::{any, array, bytes, object, one_of, string, unsigned},
-    topic_replay,
+    schema::{any, array, bytes, nullable, object, one_of, string, unsigned},
 };
 
-/// The minimum duration of a fetch that returns nothing, in case a broker does not wait.
-const EARLY_PAUSE: Duration = Duration::from_millis(100);
-
 pub(crate) fn routes() -> Vec<Route> {
-    let topic = Route::new(Method::GET, "/v1/streams/{topic}/records", "replayStream", topic_replay::replay)
-        .summary("Returns records of all partitions, oldest first.")
-        .query("cursor", string(), "Continues after an earlier response.");
-    let partition =
-        Route::new(Method::GET, "/v1/streams/{topic}/partitions/{partition}/records", "replayPartition", replay)
-            .summary("Returns records of one partition.");
-    vec![describe_replay(topic), describe_replay(partition)]
+    let chosen =
+        |route: Route| route.query("partitions", string(), "Reads only these partitions, such as `0-499,700`.");
+    let topic = Route::new(Method::GET, "/v1/streams/{topic}/records", "replayStream", replay_topic)
+        .summary("Returns records of all partitions, oldest first.");
+    let posted = Route::new(Method::POST, "/v1/streams/{topic}/records:read", "readStream", replay_posted)
+        .summary("Returns records of all partitions. The cursors travel in the bodies, so they may have any length.")
+        .body("application/json", object(&[("cursor?", nullable(string()))]));
+    let partition = Route::new(
+        Method::GET,
+        "/v1/streams/{topic}/partitions/{partition}/records",
+        "replayPartition",
+        replay_partition,
+    )
+    .summary("Returns records of one partition.");
+    [chosen(topic), chosen(posted), partition].map(describe_replay).into()
 }
 
-/// Adds the parameters and responses that both replay routes have.
+/// Adds the parameters and responses that all replay routes have.
 fn describe_replay(route: Route) -> Route {
     route
         .query("offset", string(), "Begins at an offset, at `earliest` or at `latest`.")
         .query("timestamp", string(), "Begins at a time: milliseconds since 1970, or RFC 3339.")
         .query("tail", unsigned(), "Begins this many offsets before the end.")
+        .query("cursor", string(), "Continues after an earlier response.")
         .query("limit", unsigned(), "The largest number of records.")
         .query("max_bytes", unsigned(), "The largest response. The first record is always complete.")
         .query("max_wait", unsigned(), "Milliseconds to wait for new records.")
         .query("isolation", one_of(&["read_uncommitted", "read_committed"]), "The isolation level.")
         .query("format", one_of(&["json", "text", "base64"]), "The encoding of keys and values in JSON.")
         .query("key", string(), "Restricts an event stream to the records with this key.")
+        .query("missed", one_of(&["fail", "continue"]), "Whether records that cannot be read are an error or a report.")
         .header("If-None-Match", string(), "The `ETag` of an earlier response.")
         .header("Last-Event-ID", string(), "Continues an event stream after this event.")
         .response(200, "application/json", object(&[("records", array(any()))]))
@@ -66,117 +75,121 @@ fn describe_replay(route: Route) -> Route {
         .status(204, "No record arrived in time.")
 }
 
-/// Reads records of one partition.
-pub(crate) async fn replay(
+async fn replay_topic(
+    State(bridge): State<Bridge>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    replay(ReadParams::parse(&bridge.config, (topic, None), &request, None)?, bridge, request).await
+}
+
+async fn replay_partition(
     State(bridge): State<Bridge>,
     Path((topic, partition)): Path<(String, String)>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let params = ReadParams::parse(&bridge.config, topic, &request, &[])?;
-    let partition = path::partition(&partition)?;
-    if params.format == Format::Events {
-        let reader = MergedReader::open_one(&bridge, &params, partition).await?;
-        return events::follow(bridge, params, reader).await;
-    }
-    let reading = PartitionRead { bridge: &bridge, partition, params: &params };
+    let partition = Some(path::partition(&partition)?);
+    replay(ReadParams::parse(&bridge.config, (topic, partition), &request, None)?, bridge, request).await
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Posted {
+    cursor: Option<String>,
+}
+
+async fn replay_posted(
+    State(bridge): State<Bridge>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (head, body) = request.into_parts();
+    let body = bridge.bodies.take(&head.headers, body).await?;
+    let posted = match body.bytes.trim_ascii() {
+        [] => Posted::default(),
+        _ => serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?).map_err(|_| {
+            Problem::new(
+                Kind::InvalidBody,
+                r#"the body must be {"cursor":"…"} or {}; other parameters go into the URL"#,
+            )
+        })?,
+    };
+    let request = Request::from_parts(head, Body::empty());
+    let params = ReadParams::parse(&bridge.config, (topic, None), &request, posted.cursor.as_deref())?;
+    drop((body, posted));
+    replay(params, bridge, request).await
+}
+
+async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<Response, Problem> {
     let deadline = PollDeadline::new(&bridge, &request, params.wait);
-    let mut ended = pin!(deadline.ended());
-    let mut offset = params.start.offsets(&bridge, &params.topic, &[reading.partition]).await?[0];
-    let mut last = false;
+    drop(request);
+    let mut reading = Reading::open(&bridge, &params).await?;
+    if params.format == Format::Events {
+        return events::follow(bridge, params, reading).await;
+    }
+    let (mut ended, mut is_last, mut missed) = (pin!(deadline.ended()), false, Vec::new());
     loop {
-        let reservation = bridge.responses.reserve(params.bytes_max).await?;
-        let fetched = reading.fetch(offset, params.bytes_max, Duration::ZERO).await?;
-        let (page, next_offset) = reading.render(&fetched)?;
-        if page.records > 0 {
-            return reading.response(&fetched, page, next_offset, reservation).await;
-        }
-        if fetched.next_offset > offset {
-            // The fetch had only control records, and data may follow them.
-            offset = fetched.next_offset;
-            continue;
-        }
+        missed.extend(missed::pass(&mut reading, &params).await?);
+        let page = fill(&params, &mut reading).await?;
         let left = deadline.left();
-        if last || left.is_zero() {
-            return reading.response(&fetched, page, next_offset, reservation).await;
+        if page.records > 0 || is_last || left.is_zero() {
+            return respond(&bridge, &params, reading, page, &missed).await;
         }
-        drop((page, reservation, fetched));
-        let found = tokio::select! {
-            found = reading.wait_for_more(offset, left) => found?,
-            () = &mut ended => {
-                last = true;
-                None
-            }
-        };
-        if let Some(all) = found {
-            let (page, next_offset) = reading.render(&all)?;
-            if page.records > 0 {
-                return reading.response(&all, page, next_offset, Reservation::default()).await;
-            }
+        let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
+        tokio::select! {
+            waited = reading.wait(left) => waited?,
+            () = &mut ended => is_last = true,
         }
     }
 }
 
-struct PartitionRead<'a> {
-    bridge: &'a Bridge,
-    partition: i32,
-    params: &'a ReadParams,
+/// Adds records up to the limits. The page ends before missed records and before an error, which the next read reports.
+async fn fill<'a>(params: &'a ReadParams, reading: &mut Reading) -> Result<Page<'a>, Problem> {
+    let mut page = Page::open(params);
+    while !page.is_full() {
+        match reading.peek((page.records > 0).then(|| page.bytes())).await {
+            Ok(Next::Record) => {}
+            Err(problem) if page.records == 0 => return Err(problem),
+            _ => break,
+        }
+        if let Some(Event::Record(partition, record)) = reading.reader.take() {
+            page.add(partition, &record)?;
+        }
+    }
+    Ok(page)
 }
 
-impl<'a> PartitionRead<'a> {
-    async fn fetch(&self, offset: i64, bytes_max: usize, wait_max: Duration) -> Result<Fetched, Problem> {
-        let limits = self.params.limits(bytes_max, wait_max);
-        Ok(self.bridge.client.fetch_once(&self.params.topic, self.partition, offset, &limits).await?)
-    }
-
-    /// Waits for new records without holding memory. Returns them only if they are small and reach the end of the
-    /// partition. Otherwise the caller fetches them again with a reservation.
-    async fn wait_for_more(&self, offset: i64, left: Duration) -> Result<Option<Fetched>, Problem> {
-        let started = Instant::now();
-        let _waiting = GaugeGuard::new(&self.bridge.counters.readers_waiting);
-        let fetched = self.fetch(offset, 1, left).await?;
-        if fetched.is_empty() {
-            sleep(EARLY_PAUSE.saturating_sub(started.elapsed()).min(left)).await;
-            return Ok(None);
+async fn respond(
+    bridge: &Bridge,
+    params: &ReadParams,
+    reading: Reading,
+    page: Page<'_>,
+    missed: &[Missed],
+) -> Result<Response, Problem> {
+    let (reader, reservation) = reading.into_parts();
+    let (cursor, is_up_to_date) = (reader.cursor(), reader.peek() == Next::CaughtUp);
+    let (mut headers, mut members) = (HeaderMap::new(), Vec::new());
+    if let Some(partition) = params.partition {
+        let bounds = reader.log_bounds(partition);
+        for (header, member, value) in [
+            (NEXT_OFFSET, "next_offset", cursor.position(partition).map(|position| position.offset)),
+            (HIGH_WATERMARK, "high_watermark", bounds.map(|bounds| bounds.high_watermark)),
+            (LOG_START_OFFSET, "log_start_offset", bounds.map(|bounds| bounds.log_start_offset)),
+        ] {
+            headers.insert(header, value.unwrap_or(-1).into());
+            members.push((member, value.unwrap_or(-1).into()));
         }
-        let bytes: usize = fetched.batches().iter().map(|batch| batch.bytes.len()).sum();
-        let is_all = bytes <= FREE_BYTES && fetched.next_offset >= self.params.end(&fetched);
-        Ok(is_all.then_some(fetched))
     }
-
-    /// Writes records up to the limits, and returns the page with the next offset.
-    fn render(&self, fetched: &Fetched) -> Result<(Page<'a>, i64), Problem> {
-        let mut page = Page::open(self.params, Some(self.partition));
-        let mut next_offset = fetched.next_offset;
-        for record in fetched.records() {
-            let record = match record {
-                Ok(record) => record,
-                // The next read starts at the damaged batch and reports it.
-                Err(_) if page.records > 0 => return Ok((page, next_offset)),
-                Err(error) => return Err(error.into()),
-            };
-            if page.is_full() {
-                return Ok((page, record.offset));
-            }
-            page.add(self.partition, &record)?;
-            next_offset = record.offset + 1;
-        }
-        Ok((page, fetched.next_offset))
+    drop(reader);
+    let cursor = params.cursor_text(&cursor)?;
+    // Proxies have little room for the headers of a response.
+    if !(params.is_posted && page.has_members()) {
+        headers.extend(HeaderValue::try_from(&cursor).map(|cursor| (NEXT_CURSOR, cursor)));
     }
-
-    async fn response(
-        &self,
-        fetched: &Fetched,
-        page: Page<'a>,
-        next_offset: i64,
-        reservation: Reservation,
-    ) -> Result<Response, Problem> {
-        let rows = [
-            (NEXT_OFFSET, "next_offset", next_offset),
-            (HIGH_WATERMARK, "high_watermark", fetched.high_watermark),
-            (LOG_START_OFFSET, "log_start_offset", fetched.log_start_offset),
-        ];
-        let members = rows.each_ref().map(|(_, name, value)| (*name, (*value).into()));
-        let places: HeaderMap = rows.into_iter().map(|(name, _, value)| (name, HeaderValue::from(value))).collect();
-        page.response(self.bridge, reservation, places, &members, next_offset >= self.params.end(fetched)).await
+    members.push(("next_cursor", cursor.into()));
+    if !missed.is_empty() {
+        missed::add_header(&mut headers, missed);
+        members.push(("missed", missed.iter().map(missed::to_json).collect()));
     }
+    page.response(bridge, reservation, headers, &members, is_up_to_date).await
 }

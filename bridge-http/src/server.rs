@@ -28,6 +28,7 @@ use crate::{
     origin::RequestOrigin,
     path,
     proxy::BaseUrl,
+    read_params::CURSOR_BYTES_MAX,
     router,
 };
 
@@ -154,7 +155,7 @@ async fn connection(bridge: Bridge, routes: Router, stream: Box<dyn ByteStream>,
     let mut serving = std::pin::pin!(
         http1::Builder::new()
             .max_headers(bridge.config.headers_max)
-            .max_buf_size(HTTP_BUFFER_BYTES.max(bridge.config.head_bytes_max))
+            .max_buf_size(HTTP_BUFFER_BYTES.max(bridge.config.head_bytes_max + 2 * CURSOR_BYTES_MAX))
             .serve_connection(TokioIo::new(guarded), service)
     );
     let ended = tokio::select! {

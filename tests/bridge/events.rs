@@ -8,34 +8,40 @@ use std::{
 use harness::{Broker, http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use crate::{client, with_topic};
+use crate::{client, plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 
 /// One event: id, and the record.
-type Event = (String, Value);
+pub(crate) type Event = (String, Value);
 
 /// An open stream. It uses HTTP/1.0, whose responses have no chunks to decode.
-struct Events(BufReader<TcpStream>);
+pub(crate) struct Events {
+    stream: BufReader<TcpStream>,
+    /// The position with which the stream began.
+    pub(crate) first_id: Option<String>,
+}
 
 impl Events {
-    fn open(broker: &Broker, path: &str, headers: &str) -> Self {
+    pub(crate) fn open(broker: &Broker, path: &str, headers: &str) -> Self {
         let mut stream = TcpStream::connect(broker.http().unwrap()).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(stream, "GET {path} HTTP/1.0\r\nAccept: text/event-stream\r\n{headers}\r\n").unwrap();
-        let mut events = Self(BufReader::new(stream));
+        let mut events = Self { stream: BufReader::new(stream), first_id: None };
         let head = events.block();
         assert!(head[0].contains(" 200 ") && head.contains(&"content-type: text/event-stream".to_owned()), "{head:?}");
-        assert_eq!(events.block(), ["retry: 1000"]);
+        let opening = events.block();
+        assert_eq!(opening[0], "retry: 1000");
+        events.first_id = opening.get(1).map(|line| line.strip_prefix("id: ").unwrap().to_owned());
         events
     }
 
     /// Lines up to an empty one; none at the end of the stream.
-    fn block(&mut self) -> Vec<String> {
+    pub(crate) fn block(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         loop {
             let mut line = String::new();
-            let bytes = self.0.read_line(&mut line).unwrap();
+            let bytes = self.stream.read_line(&mut line).unwrap();
             let line = line.trim_end().to_owned();
             if line.is_empty() {
                 assert!(bytes > 0 || lines.is_empty(), "the stream ends within an event: {lines:?}");
@@ -45,14 +51,14 @@ impl Events {
         }
     }
 
-    fn next(&mut self) -> Option<Event> {
+    pub(crate) fn next(&mut self) -> Option<Event> {
         let lines = self.block();
         let field =
             |at: usize, name: &str| lines[at].strip_prefix(name).unwrap_or_else(|| panic!("{lines:?}")).to_owned();
         (!lines.is_empty()).then(|| (field(0, "id: "), serde_json::from_str(&field(1, "data: ")).unwrap()))
     }
 
-    fn values(&mut self, count: usize) -> Vec<String> {
+    pub(crate) fn values(&mut self, count: usize) -> Vec<String> {
         (0..count).map(|_| self.next().unwrap().1["value"].as_str().unwrap().to_owned()).collect()
     }
 }
@@ -118,9 +124,9 @@ async fn one_partition_can_be_followed() {
     let path = "/v1/streams/t/partitions/1/records";
     let mut events = Events::open(&broker, &format!("{path}?limit=2"), "");
     let (id, record) = events.next().unwrap();
-    assert_eq!((id.as_str(), &record["partition"], &record["value"]), ("1:0", &1.into(), &"value 1".into()));
-    // The id is the record's position, so one that was posted can be named as well.
+    assert_eq!((plain(&id).as_str(), &record["partition"], &record["value"]), ("1:0", &1.into(), &"value 1".into()));
     assert_eq!((events.values(1), events.next()), (vec!["value 3".to_owned()], None));
+    // The position of a record that was posted is an id as well.
     let mut events = Events::open(&broker, path, "Last-Event-ID: 1:1\r\n");
     post(&mut http, 0, "other");
     post(&mut http, 1, "next");

@@ -14,7 +14,9 @@ mod durable_streams;
 mod events;
 mod formats;
 mod kafka_rest;
+mod large_reads;
 mod metrics;
+mod missed;
 mod origins;
 mod preconditions;
 mod produce;
@@ -25,7 +27,7 @@ mod survive;
 mod topic_replay;
 
 use harness::{Broker, http::Http};
-use tidemark_client::{Client, ClientConfig, admin::NewTopic};
+use tidemark_client::{Client, ClientConfig, Cursor, admin::NewTopic};
 
 /// The binary under test, with HTTP.
 fn broker() -> harness::BrokerOptions {
@@ -45,4 +47,9 @@ async fn with_topic(partitions: i32) -> (Broker, Http) {
     created.unwrap().into_iter().for_each(|(_, created)| _ = created.unwrap());
     let http = Http::open(&broker);
     (broker, http)
+}
+
+/// Returns the last offsets that a cursor names.
+fn plain(cursor: &str) -> String {
+    cursor.parse::<Cursor>().unwrap().to_plain()
 }

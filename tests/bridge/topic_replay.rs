@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::{http::Http, wait::TIMEOUT};
 use serde_json::Value;
 
-use crate::{client, with_topic};
+use crate::{client, plain, with_topic};
 
 const RECORDS: &str = "/v1/streams/t/records";
 
@@ -16,7 +16,7 @@ fn post(http: &mut Http, partition: i64, timestamp_ms: i64, value: &str) {
     assert_eq!(http.receive().status, 201);
 }
 
-fn values(page: &Value) -> Vec<String> {
+pub(crate) fn values(page: &Value) -> Vec<String> {
     let records = page["records"].as_array().unwrap();
     records.iter().map(|record| record["value"].as_str().unwrap().to_owned()).collect()
 }
@@ -79,7 +79,7 @@ async fn a_reader_waits_for_any_partition() {
     post(&mut http, 2, 1_000, "late");
     let response = reader.receive();
     assert_eq!(values(&response.json()), ["late"]);
-    assert_eq!(response.header("next-cursor"), Some("2:0"));
+    assert_eq!(plain(response.header("next-cursor").unwrap()), "0:-1,1:-1,2:0");
     let started = std::time::Instant::now();
     assert_eq!(http.get(&format!("{RECORDS}?cursor=2:0&max_wait=200")).status, 204);
     assert!(started.elapsed() >= Duration::from_millis(190), "{:?}", started.elapsed());

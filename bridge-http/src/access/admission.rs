@@ -97,6 +97,7 @@ fn traffic(method: &Method, path: &str) -> Traffic {
     let has_records = path.contains("/records") || path.starts_with("/v1/ds/");
     match *method {
         Method::GET if has_records => Traffic::Fetch,
+        Method::POST if path.ends_with("/records:read") => Traffic::Fetch,
         Method::POST | Method::PUT if has_records || path.starts_with("/topics/") => Traffic::Produce,
         _ => Traffic::Other,
     }

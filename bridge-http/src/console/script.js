@@ -81,6 +81,13 @@ function recordRow({ timestamp, partition, offset, key, key_encoding, value, val
   return row;
 }
 
+/** @param {{detail: string}} missed */
+function missedRow({ detail }) {
+  const row = document.createElement('tr');
+  Object.assign(row.insertCell(), { colSpan: 5, className: 'error', textContent: `Records are missing: ${detail}.` });
+  return row;
+}
+
 /** @param {StoredRecord} record */
 function extendRange({ timestamp }) {
   if (timestamp < 0) return;
@@ -101,17 +108,18 @@ async function showLive() {
   const signal = clearView();
   slider.value = slider.max;
   try {
-    (await request(readUrl('offset=earliest&limit=1'), { signal }))?.records.forEach(extendRange);
+    (await request(readUrl('offset=earliest&limit=1&missed=continue'), { signal }))?.records.forEach(extendRange);
   } catch (error) {
     return report('view-status', error);
   }
-  const events = new EventSource(readUrl('tail=50'));
+  const events = new EventSource(readUrl('tail=50&missed=continue'));
   signal.addEventListener('abort', () => events.close());
   events.onopen = () => report('view-status', 'Live: new records appear at the top.');
   events.onerror = () => {
     const next = events.readyState === EventSource.CLOSED ? 'Press Live to try again.' : 'The page is reconnecting.';
     report('view-status', new Error(`The connection was lost. ${next}`));
   };
+  events.addEventListener('missed', ({ data }) => rows.prepend(...JSON.parse(data).missed.map(missedRow)));
   events.onmessage = ({ data }) => {
     const record = JSON.parse(data);
     extendRange(record);
@@ -120,15 +128,19 @@ async function showLive() {
   };
 }
 
-/** @param {string} position A `timestamp` or `cursor` parameter. */
-async function showPast(position) {
+/** Shows a page from a time on, or after a cursor. The cursor travels in the body, because it can be long.
+ * @param {{timestamp?: number, cursor?: string}} position */
+async function showPast({ timestamp, cursor }) {
   try {
-    const page = await request(readUrl(`${position}&limit=${ROWS_MAX}`), { signal: clearView() });
-    if (!page?.records.length) return report('view-status', 'There are no records from this time on.');
+    const query = `format=text&limit=${ROWS_MAX}&missed=continue${cursor ? '' : `&timestamp=${timestamp}`}`;
+    const options = { method: 'POST', body: JSON.stringify({ cursor }), signal: clearView() };
+    const page = await request(`${recordsUrl(selectedTopic())}:read?${query}`, options);
+    rows.append(...(page.missed ?? []).map(missedRow));
+    if (!page.records.length) return report('view-status', 'There are no records from this time on.');
     rows.append(...page.records.map(recordRow));
     report('view-status', `Records from ${formatTime(page.records[0].timestamp)} on, oldest first.`);
     element('later').hidden = page.up_to_date;
-    element('later').onclick = () => showPast(`cursor=${encodeURIComponent(page.next_cursor)}`);
+    element('later').onclick = () => showPast({ cursor: page.next_cursor });
   } catch (error) {
     report('view-status', error);
   }
@@ -175,7 +187,7 @@ async function post(event) {
 }
 
 slider.oninput = () => report('view-status', `Release the slider to go to ${formatTime(sliderTime())}.`);
-slider.onchange = () => (slider.value === slider.max ? showLive() : showPast(`timestamp=${sliderTime()}`));
+slider.onchange = () => (slider.value === slider.max ? showLive() : showPast({ timestamp: sliderTime() }));
 element('live').onclick = showLive;
 element('post').onsubmit = post;
 addEventListener('hashchange', showSelectedTopic);

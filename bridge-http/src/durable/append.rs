@@ -6,6 +6,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
+use uuid::Uuid;
 
 use super::{
     content,
@@ -39,9 +40,9 @@ pub(super) async fn append(
             let is_repeat =
                 if producer.is_some() { producer == status.producer } else { closed && body.bytes.is_empty() };
             return Ok(if is_repeat {
-                acknowledge(StatusCode::NO_CONTENT, &status, producer.as_ref())
+                acknowledge(StatusCode::NO_CONTENT, (stream.id, &status), producer.as_ref())
             } else {
-                (position_headers(status.tail(), true), conflict("the stream is closed")).into_response()
+                (position_headers(stream.id, status.tail(), true), conflict("the stream is closed")).into_response()
             });
         }
         let messages =
@@ -49,7 +50,7 @@ pub(super) async fn append(
         if let Some(producer) = &producer {
             let known = stream.state.tables.producers.iter().find(|known| known.id == producer.id);
             if is_duplicate(producer, known)? {
-                return Ok(acknowledge(StatusCode::NO_CONTENT, &status, known));
+                return Ok(acknowledge(StatusCode::NO_CONTENT, (stream.id, &status), known));
             }
         }
         if let (Some(sent), Some(last)) = (writer_sequence, status.writer_sequence.as_deref())
@@ -63,7 +64,7 @@ pub(super) async fn append(
             add(&bridge.counters.records_written, messages.len() as u64);
             add(&bridge.counters.bytes_written, body.bytes.len() as u64);
             let code = if producer.is_some() && !messages.is_empty() { StatusCode::OK } else { StatusCode::NO_CONTENT };
-            return Ok(acknowledge(code, &status, producer.as_ref()));
+            return Ok(acknowledge(code, (stream.id, &status), producer.as_ref()));
         }
     }
 }
@@ -108,8 +109,8 @@ fn is_duplicate(sent: &ProducerPosition, known: Option<&ProducerPosition>) -> Re
     Ok(sent.sequence < expected)
 }
 
-fn acknowledge(code: StatusCode, status: &Status, producer: Option<&ProducerPosition>) -> Response {
-    let mut headers = position_headers(status.tail(), status.closed);
+fn acknowledge(code: StatusCode, (id, status): (Uuid, &Status), producer: Option<&ProducerPosition>) -> Response {
+    let mut headers = position_headers(id, status.tail(), status.closed);
     if let Some(producer) = producer {
         headers.insert(PRODUCER_EPOCH, producer.epoch.into());
         headers.insert("producer-seq", producer.sequence.into());

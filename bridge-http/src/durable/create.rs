@@ -10,6 +10,7 @@ use axum::{
 use bytes::Bytes;
 use tidemark_client::{KafkaError, admin::NewTopic};
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::{
     content, fork,
@@ -40,7 +41,7 @@ pub(super) async fn create(
     messages.extend(content::split(&settings.content_type, &body.bytes)?);
     let wanted = Status { settings, closed: protocol::asks_to_close(headers), ..Status::default() };
     remove::sweep_if_due(&bridge);
-    let (code, status) = create_if_missing(&bridge, &topic, &wanted, &messages).await?;
+    let (code, id, status) = create_if_missing(&bridge, &topic, &wanted, &messages).await?;
     content::require_same_type(&status.settings.content_type, &wanted.settings.content_type)?;
     if status.closed != wanted.closed
         || status.settings.expiry != wanted.settings.expiry
@@ -48,7 +49,7 @@ pub(super) async fn create(
     {
         return Err(conflict("the stream exists with another expiry, source or closed state; HEAD describes it"));
     }
-    let mut response_headers = status_headers(&status);
+    let mut response_headers = status_headers(id, &status);
     if let Some(base_url) = head.extensions.get::<Arc<BaseUrl>>() {
         let scheme = base_url.scheme.as_deref().unwrap_or("http");
         let origin = base_url.host.as_ref().map(|host| format!("{scheme}://{host}")).unwrap_or_default();
@@ -64,7 +65,7 @@ async fn create_if_missing(
     topic: &str,
     wanted: &Status,
     messages: &[Bytes],
-) -> Result<(StatusCode, Status), Problem> {
+) -> Result<(StatusCode, Uuid, Status), Problem> {
     let deadline = Instant::now() + bridge.config.delivery_timeout;
     let mut unregistered = wanted.settings.source.as_ref();
     while Instant::now() < deadline {
@@ -73,7 +74,7 @@ async fn create_if_missing(
             continue;
         };
         if let Ok(status) = stream.live_status() {
-            return Ok((StatusCode::OK, status));
+            return Ok((StatusCode::OK, stream.id, status));
         } else if !stream.state.tables.forks.is_empty() {
             return Err(conflict("forks still read from a deleted stream of this name; delete them first"));
         } else if stream.state.status.is_some() {
@@ -89,7 +90,7 @@ async fn create_if_missing(
         } else if let Some(status) =
             stream.write(messages, Status { used_ms: now_ms(), ..wanted.clone() }, None).await?
         {
-            return Ok((StatusCode::CREATED, status));
+            return Ok((StatusCode::CREATED, stream.id, status));
         }
     }
     Err(contended())

@@ -1,6 +1,6 @@
 //! GET with `live=sse`: `data` events carry messages, and a `control` event after each says where to continue.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, future::ready, time::Duration};
 
 use axum::{
     body::Body,
@@ -12,8 +12,12 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use futures_util::stream::unfold;
+use futures_util::{
+    StreamExt,
+    stream::{once, unfold},
+};
 use serde_json::json;
+use tidemark_client::Missed;
 use tokio::time::Instant;
 
 use super::{
@@ -23,17 +27,24 @@ use super::{
     read::wait_for_change,
     stream::Snapshot,
 };
-use crate::{bridge::Bridge, error::Problem, headers::X_ACCEL_BUFFERING};
+use crate::{bridge::Bridge, error::Problem, headers::X_ACCEL_BUFFERING, missed};
 
 /// The protocol asks servers to end a response after about a minute. Clients reconnect by themselves.
 const RESPONSE_DURATION: Duration = Duration::from_secs(60);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const EVENT_BYTES: usize = 32 * 1024;
 
-pub(super) fn follow(bridge: Bridge, stream: Snapshot, offset: i64, cursor: Option<i64>) -> Response {
+/// Reads the first messages before it responds, because only the status can tell a client that they are gone.
+pub(super) async fn follow(
+    bridge: Bridge,
+    stream: Snapshot,
+    offset: i64,
+    cursor: Option<i64>,
+) -> Result<Response, Problem> {
     let is_text = content::is_text(&stream.status.settings.content_type);
     let deadline = Instant::now() + RESPONSE_DURATION;
-    let reader = Reader { bridge, stream, offset, cursor: next_cursor(cursor), is_up_to_date: false };
+    let mut reader = Reader { bridge, stream, offset, cursor: next_cursor(cursor), is_up_to_date: false, missed: None };
+    let (first, missed) = (reader.next_events().await?, reader.missed.take());
     let events = unfold(reader, move |mut reader| async move {
         if reader.is_up_to_date && reader.stream.status.closed || Instant::now() >= deadline {
             return None;
@@ -47,11 +58,12 @@ pub(super) fn follow(bridge: Bridge, stream: Snapshot, offset: i64, cursor: Opti
         Some((Ok::<_, Infallible>(events), reader))
     });
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache"), (X_ACCEL_BUFFERING, "no")];
-    let mut response = (headers, Body::from_stream(events)).into_response();
+    let mut response = (headers, Body::from_stream(once(ready(Ok(first))).chain(events))).into_response();
+    missed::add_header(response.headers_mut(), missed.as_slice());
     if !is_text {
         response.headers_mut().insert("stream-sse-data-encoding", HeaderValue::from_static("base64"));
     }
-    response
+    Ok(response)
 }
 
 struct Reader {
@@ -61,6 +73,7 @@ struct Reader {
     cursor: i64,
     /// Whether the last control event said that the client has everything.
     is_up_to_date: bool,
+    missed: Option<Missed>,
 }
 
 impl Reader {
@@ -68,9 +81,9 @@ impl Reader {
         if self.is_up_to_date {
             self.stream = wait_for_change(&self.bridge, &self.stream, KEEP_ALIVE_INTERVAL).await?;
         }
-        let reservation = self.bridge.responses.reserve(EVENT_BYTES).await?;
         let chunk = Chunk::read(&self.bridge, &self.stream, self.offset, EVENT_BYTES).await?;
         let status = &self.stream.status;
+        self.missed = chunk.missed;
         (self.offset, self.is_up_to_date) = (chunk.next_offset, chunk.next_offset >= status.tail());
         let mut events = String::new();
         if !chunk.messages.is_empty() {
@@ -83,7 +96,7 @@ impl Reader {
             };
             write_event(&mut events, "data", &text);
         }
-        let mut control = json!({"streamNextOffset": format_offset(self.offset)});
+        let mut control = json!({"streamNextOffset": format_offset(self.stream.id, self.offset)});
         if self.is_up_to_date && status.closed {
             control["streamClosed"] = true.into();
         } else {
@@ -93,7 +106,7 @@ impl Reader {
             control["upToDate"] = true.into();
         }
         write_event(&mut events, "control", &control.to_string());
-        reservation.hold(&self.bridge.responses, events.into_bytes())
+        chunk.reservation.hold(&self.bridge.responses, events.into_bytes())
     }
 }
 

@@ -4,7 +4,7 @@ use axum::http::{HeaderMap, header::CONTENT_TYPE};
 use bytes::Bytes;
 
 use super::{
-    chunk::Chunk,
+    chunk::{Chunk, offset_in},
     content,
     protocol::{self, PATH_PREFIX, conflict, invalid_header},
     state::{FORKS_MAX, ForkPoint, Settings, Status},
@@ -50,7 +50,7 @@ pub(super) async fn inherit(
     let offset = match offset {
         None => source.status.tail(),
         Some("-1") => 0,
-        Some(text) => protocol::parse_offset(text)?,
+        Some(text) => offset_in(bridge, &source, text).await?,
     };
     if offset > source.status.tail() {
         return Err(invalid_header("Stream-Fork-Offset is beyond the end of the source"));

@@ -2,6 +2,8 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 
+use uuid::Uuid;
+
 use super::state::{Expiry, Status};
 use crate::{
     error::{Kind, Problem},
@@ -18,6 +20,8 @@ pub(super) const PATH_PREFIX: &str = "/v1/ds/";
 /// The prefix keeps DELETE and expiry away from all other topics.
 pub(super) const TOPIC_PREFIX: &str = "ds.";
 
+/// The length of an offset without its suffix.
+const NUMBERS_LEN: usize = 33;
 /// Header values are stored with every write, so they must be short.
 const HEADER_BYTES_MAX: usize = 256;
 /// The protocol counts cursors in intervals of 20 seconds since 2024-10-09.
@@ -31,16 +35,29 @@ pub(super) fn topic_of(stream: &str) -> Result<String, Problem> {
 }
 
 /// Formats an offset with a fixed width, so that offsets sort as text. The first half is always zero: the protocol's
-/// conformance tests expect the first offset of a stream in this form.
-pub(super) fn format_offset(offset: i64) -> String {
-    format!("{:016}_{offset:016}", 0)
+/// conformance tests expect the first offset of a stream in this form. The suffix tells streams of the same name apart.
+pub(super) fn format_offset(stream: Uuid, offset: i64) -> String {
+    format!("{:016}_{offset:016}{}", 0, suffix_of(stream))
 }
 
-pub(super) fn parse_offset(text: &str) -> Result<i64, Problem> {
-    let offset = text.split_once('_').and_then(|(_, digits)| digits.parse().ok());
-    offset.filter(|offset| *offset >= 0 && format_offset(*offset) == text).ok_or_else(|| {
-        Problem::new(Kind::InvalidParameter, format!("{text:?} is not an offset; use a value of Stream-Next-Offset"))
-    })
+pub(super) fn suffix_of(stream: Uuid) -> String {
+    format!("_{:08x}", stream.as_u128() as u32)
+}
+
+/// Returns the number and the suffix of an offset. The suffix may be empty.
+pub(super) fn parse_offset(text: &str) -> Result<(i64, &str), Problem> {
+    let (numbers, suffix) = text.split_at_checked(NUMBERS_LEN).unwrap_or_default();
+    let is_suffix = |digits: &str| digits.len() == 8 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let offset = numbers.split_once('_').and_then(|(_, digits)| digits.parse().ok());
+    let offset = offset.filter(|offset| *offset >= 0 && format_offset(Uuid::nil(), *offset).starts_with(numbers));
+    offset.zip(Some(suffix).filter(|it| it.is_empty() || it.strip_prefix('_').is_some_and(is_suffix))).ok_or_else(
+        || {
+            Problem::new(
+                Kind::InvalidParameter,
+                format!("{text:?} is not an offset; use a value of Stream-Next-Offset"),
+            )
+        },
+    )
 }
 
 /// Returns a cursor above the client's, so that a cache cannot answer the next poll with this response.
@@ -84,14 +101,14 @@ pub(super) fn value(text: &str) -> HeaderValue {
 }
 
 /// Returns the headers that say where to continue, and whether the stream ends there.
-pub(super) fn position_headers(next_offset: i64, closed: bool) -> HeaderMap {
-    let offset = (NEXT_OFFSET, value(&format_offset(next_offset)));
+pub(super) fn position_headers(stream: Uuid, next_offset: i64, closed: bool) -> HeaderMap {
+    let offset = (NEXT_OFFSET, value(&format_offset(stream, next_offset)));
     std::iter::once(offset).chain(closed.then_some((CLOSED, TRUE))).collect()
 }
 
 /// Returns the headers that describe a stream in responses to PUT and HEAD.
-pub(super) fn status_headers(status: &Status) -> HeaderMap {
-    let mut headers = position_headers(status.tail(), status.closed);
+pub(super) fn status_headers(stream: Uuid, status: &Status) -> HeaderMap {
+    let mut headers = position_headers(stream, status.tail(), status.closed);
     headers.insert(CONTENT_TYPE, value(&status.settings.content_type));
     match status.settings.expiry {
         Some(Expiry::IdleSeconds(seconds)) => headers.insert("stream-ttl", seconds.into()),

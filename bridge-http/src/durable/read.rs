@@ -14,7 +14,7 @@ use tidemark_client::admin::OffsetSpec;
 use tokio::time::sleep;
 
 use super::{
-    chunk::Chunk,
+    chunk::{Chunk, offset_in},
     content, events,
     protocol::{self, TRUE, next_cursor, position_headers, status_headers},
     state::{Expiry, Status},
@@ -24,7 +24,7 @@ use crate::{
     bridge::Bridge,
     coding,
     error::Problem,
-    etag,
+    etag, missed,
     poll_deadline::PollDeadline,
     preferences,
     query::{Query, invalid},
@@ -39,7 +39,8 @@ const RESPONSE_BYTES: usize = 256 * 1024;
 
 pub(super) async fn describe(State(bridge): State<Bridge>, Path(name): Path<String>) -> Result<HeaderMap, Problem> {
     let topic = protocol::topic_of(&name)?;
-    Ok(status_headers(&Stream::open(&bridge, &topic).await?.live_status()?))
+    let stream = Stream::open(&bridge, &topic).await?;
+    Ok(status_headers(stream.id, &stream.live_status()?))
 }
 
 pub(super) async fn read(
@@ -56,7 +57,7 @@ pub(super) async fn read(
     let offset = start_offset(&bridge, &stream, &query).await?;
     match live {
         None => {}
-        Some("sse") => return Ok(events::follow(bridge, stream, offset, cursor)),
+        Some("sse") => return events::follow(bridge, stream, offset, cursor).await,
         Some("long-poll") => {
             while offset == stream.status.tail() && !stream.status.closed && !deadline.left().is_zero() {
                 tokio::select! {
@@ -68,10 +69,10 @@ pub(super) async fn read(
         Some(other) => return Err(invalid(format!("live must be long-poll or sse, not {other:?}"))),
     }
     let Status { closed, settings, .. } = &stream.status;
-    let reservation = bridge.responses.reserve(if offset < stream.status.tail() { RESPONSE_BYTES } else { 0 }).await?;
     let chunk = Chunk::read(&bridge, &stream, offset, RESPONSE_BYTES).await?;
     let is_up_to_date = chunk.next_offset == stream.status.tail();
-    let mut headers = position_headers(chunk.next_offset, is_up_to_date && *closed);
+    let mut headers = position_headers(stream.id, chunk.next_offset, is_up_to_date && *closed);
+    missed::add_header(&mut headers, chunk.missed.as_slice());
     if is_up_to_date {
         headers.insert("stream-up-to-date", TRUE);
     }
@@ -100,7 +101,7 @@ pub(super) async fn read(
     headers.insert(CONTENT_TYPE, protocol::value(&settings.content_type));
     let body = content::join(&settings.content_type, &chunk.messages);
     let body = coding::encode(coding::accepted(&head.headers), &mut headers, body).await;
-    Ok((headers, reservation.hold(&bridge.responses, body)?).into_response())
+    Ok((headers, chunk.reservation.hold(&bridge.responses, body)?).into_response())
 }
 
 /// Unlike the bridge's own routes, this protocol ignores unknown parameters: its extensions add some.
@@ -119,7 +120,7 @@ async fn start_offset(bridge: &Bridge, stream: &Snapshot, query: &Query) -> Resu
             Ok(log_start.filter(|start| *start > 0).map_or(0, |start| tail.min(stream.status.base() + start)))
         }
         Some("now") => Ok(tail),
-        Some(text) => Some(protocol::parse_offset(text)?)
+        Some(text) => Some(offset_in(bridge, stream, text).await?)
             .filter(|offset| *offset <= tail)
             .ok_or_else(|| invalid(format!("offset {text} is beyond the end of the stream"))),
     }

@@ -8,7 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use tidemark_client::{
-    ClientError, ConditionalAppend, FetchLimits, Fetched, KafkaError, ProducerRecord, ReadError, admin::OffsetSpec,
+    ClientError, ConditionalAppend, FetchLimits, Fetched, KafkaError, ProducerRecord, ReadError,
+    STREAMED_BATCH_BYTES_MAX, admin::OffsetSpec,
 };
 use tokio::{
     sync::OwnedMutexGuard,
@@ -204,12 +205,17 @@ async fn replay(bridge: &Bridge, state: &mut StreamState, mut fetched: Fetched) 
 }
 
 pub(super) async fn fetch(bridge: &Bridge, topic: &str, offset: i64, wait_max: Duration) -> Result<Fetched, ReadError> {
-    let limits = FetchLimits { bytes_max: FETCH_BYTES, wait_max, ..FetchLimits::default() };
+    let limits = FetchLimits {
+        bytes_max: FETCH_BYTES,
+        wait_max,
+        inflated_bytes_max: STREAMED_BATCH_BYTES_MAX,
+        ..FetchLimits::default()
+    };
     bridge.client.fetch_once(topic, 0, offset, &limits).await
 }
 
 /// Fetches records that are known to be committed. A new leader or a quota can withhold them for a moment.
-pub(super) async fn fetch_existing(bridge: &Bridge, topic: &str, offset: i64) -> Result<Fetched, Problem> {
+async fn fetch_existing(bridge: &Bridge, topic: &str, offset: i64) -> Result<Fetched, Problem> {
     let fetched = fetch(bridge, topic, offset, COMMIT_WAIT).await?;
     if fetched.next_offset <= offset {
         return Err(Problem::new(Kind::BrokerUnavailable, "the broker returned no records; repeat the request"));

@@ -1,6 +1,7 @@
 //! Validates a request head, which is the request line and the headers (RFC 9112), and rejects anything ambiguous.
 
 use super::chunked::ChunkState;
+use crate::read_params::CURSOR_BYTES_MAX;
 
 /// The reason why a request is rejected before routing. The connection is closed after the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +28,16 @@ pub(super) struct HeadLimits {
     pub(super) headers_max: usize,
 }
 
+impl HeadLimits {
+    /// Returns the limits for a request that begins with `bytes`. A read may have one cursor in its target, and another
+    /// in `Last-Event-ID`.
+    fn for_request(self, bytes: &[u8]) -> Self {
+        let is_read = [&b"GET /v1/streams/"[..], b"HEAD /v1/streams/"].iter().any(|start| bytes.starts_with(start));
+        let more = if is_read { CURSOR_BYTES_MAX } else { 0 };
+        Self { head_bytes_max: self.head_bytes_max + 2 * more, target_bytes_max: self.target_bytes_max + more, ..self }
+    }
+}
+
 /// Where the body of a request ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {
@@ -41,6 +52,7 @@ pub(super) enum Framing {
 /// # Errors
 /// The bytes so far are already invalid or too long.
 pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Option<usize>, Refusal> {
+    let limits = limits.for_request(bytes);
     for at in seen..bytes.len() {
         if bytes[at] == b'\n' {
             if at == 0 || bytes[at - 1] != b'\r' {
@@ -66,6 +78,7 @@ pub(super) fn end(bytes: &[u8], seen: usize, limits: HeadLimits) -> Result<Optio
 /// # Errors
 /// The reason for rejecting it.
 pub(super) fn validate(head: &[u8], limits: HeadLimits) -> Result<Framing, Refusal> {
+    let limits = limits.for_request(head);
     let text = &head[..head.len().saturating_sub(4)];
     let mut lines = Lines(Some(text));
     let line = lines.next().unwrap_or(Ok(&[]))?;

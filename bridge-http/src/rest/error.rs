@@ -62,6 +62,16 @@ impl RestError {
         Problem::new(Kind::BrokerUnavailable, message).into()
     }
 
+    /// Converts the problem of a read. These APIs have no status of their own for an offset beyond the end.
+    pub(super) fn of_read(problem: Problem) -> Self {
+        let error = Self::from(problem);
+        if error.code == StatusCode::RANGE_NOT_SATISFIABLE {
+            Self::new(code::REJECTED_BY_KAFKA, error.message)
+        } else {
+            error
+        }
+    }
+
     pub(super) fn status(&self) -> u16 {
         if self.code < 1000 { self.code } else { self.code / 100 }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::{http::Method, response::Response};
-use tidemark_client::FetchLimits;
+use tidemark_client::{Event, Next, Position, TopicReaderConfig};
 use tokio::time::Instant;
 
 use super::{
@@ -13,7 +13,14 @@ use super::{
     record_list::RecordList,
     routes::route,
 };
-use crate::{coding, metrics::GaugeGuard, route::Route, schema::unsigned};
+use crate::{
+    coding,
+    metrics::GaugeGuard,
+    missed,
+    reading::{Reading, exactly},
+    route::Route,
+    schema::unsigned,
+};
 
 pub(super) fn routes() -> Vec<Route> {
     let route = route(Method::GET, "/topics/{topic}/partitions/{partition}/records", "fetch", fetch)
@@ -26,7 +33,7 @@ pub(super) fn routes() -> Vec<Route> {
 async fn fetch(call: Call) -> Result<Response, RestError> {
     let (bridge, topic, partition) = (&call.bridge, call.topic()?, call.partition()?);
     let query = call.query(&["offset", "timeout", "max_bytes"])?;
-    let Some(mut offset) = query.number("offset", i64::MAX)? else {
+    let Some(offset) = query.number("offset", i64::MAX)? else {
         return Err(RestError::new(code::BAD_REQUEST, "the query parameter offset is missing"));
     };
     let Some(&format) = EmbeddedFormat::accepted(&call.head.headers).first() else {
@@ -37,24 +44,43 @@ async fn fetch(call: Call) -> Result<Response, RestError> {
     let deadline = Instant::now() + wait.min(bridge.config.wait_max);
     let mut list =
         RecordList::new(bridge, format, bridge.config.read_records_max, query.number("max_bytes", usize::MAX)?);
-    let bytes_max = i32::try_from(list.bytes_max()).unwrap_or(i32::MAX).max(1);
-    let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
-    // A fetch may return only transaction markers. The response has no next offset, so the bridge must read past them.
-    while list.is_empty() {
+    let (partitions, from) = (Some(vec![partition]), exactly(partition, Position::at(offset)));
+    let config = TopicReaderConfig { partitions, from, follows: true, ..TopicReaderConfig::default() };
+    let mut reading = Reading::with(bridge, topic, config, list.bytes_max()).await?;
+    let mut passed = Vec::new();
+    loop {
         let wait_max = deadline.saturating_duration_since(Instant::now());
-        let limits = FetchLimits { bytes_max, wait_max, ..FetchLimits::default() };
-        let fetched = tokio::select! {
-            fetched = bridge.client.fetch_once(topic, partition, offset, &limits) => fetched?,
-            () = bridge.stopped() => break,
-        };
-        if fetched.is_empty() {
-            break;
-        }
-        list.reserve().await?;
-        match list.extend(&fetched).and_then(|remainder| remainder.error) {
-            Some(error) if list.is_empty() => return Err(error),
-            _ => offset = fetched.next_offset,
+        match reading.peek((!list.is_empty()).then(|| list.bytes())).await {
+            Err(problem) if list.is_empty() => return Err(RestError::of_read(problem)),
+            Err(_) => break,
+            Ok(Next::CaughtUp) if list.is_empty() && !wait_max.is_zero() => {
+                let _waiting = GaugeGuard::new(&bridge.counters.readers_waiting);
+                tokio::select! {
+                    waited = reading.wait(wait_max) => waited.map_err(RestError::of_read)?,
+                    () = bridge.stopped() => break,
+                }
+            }
+            // The response has no next offset, so the list ends before whatever the next request must report.
+            _ => match reading.reader.take() {
+                Some(Event::Record(_, record)) => match list.push(topic, partition, &record) {
+                    Ok(true) => {}
+                    Err(error) if list.is_empty() => return Err(error),
+                    _ => break,
+                },
+                Some(Event::Missed(missed)) if missed.precedes_first_record() => passed.push(missed),
+                Some(Event::Missed(missed)) if list.is_empty() => {
+                    let next = reading.reader.cursor().position(partition).unwrap_or_default().offset;
+                    return Err(RestError::new(
+                        code::REJECTED_BY_KAFKA,
+                        format!("{missed}; continue at offset {next}"),
+                    ));
+                }
+                _ => break,
+            },
         }
     }
-    list.into_response(coding::accepted(&call.head.headers)).await
+    list.reservation = reading.into_parts().1;
+    let mut response = list.into_response(coding::accepted(&call.head.headers)).await?;
+    missed::add_header(response.headers_mut(), &passed);
+    Ok(response)
 }

@@ -35,7 +35,7 @@ pub(super) struct RecordList<'a> {
     bytes_max: usize,
     json: String,
     records: usize,
-    reservation: Reservation,
+    pub(super) reservation: Reservation,
 }
 
 /// The part of a fetch that was not added to the list.
@@ -109,29 +109,36 @@ impl<'a> RecordList<'a> {
         let mut offset = fetched.offset;
         for record in fetched.records() {
             offset = record.as_ref().map_or(offset, |record| record.offset);
-            let json = match record.map_err(RestError::from).and_then(|record| self.encode(fetched, &record)) {
-                Ok(json) => json,
-                Err(error) => return Some(Remainder { offset, error: Some(error) }),
-            };
-            if !self.is_empty() {
-                if self.records >= self.records_max || self.bytes() + ",".len() + json.len() > self.bytes_max {
-                    return Some(Remainder { offset, error: None });
-                }
-                self.json.push(',');
+            match record
+                .map_err(RestError::from)
+                .and_then(|record| self.push(&fetched.topic, fetched.partition, &record))
+            {
+                Ok(true) => offset += 1,
+                refused => return Some(Remainder { offset, error: refused.err() }),
             }
-            self.json.push_str(&json);
-            self.records += 1;
-            offset += 1;
         }
         None
     }
 
-    fn encode(&self, fetched: &Fetched, record: &Record) -> Result<String, RestError> {
-        let (topic, partition, offset) = (Value::from(fetched.topic.as_str()), fetched.partition, record.offset);
+    /// Adds a record, or returns false if the list is full.
+    pub(super) fn push(&mut self, topic: &str, partition: i32, record: &Record) -> Result<bool, RestError> {
+        let json = self.encode(topic, partition, record)?;
+        if !self.is_empty() {
+            if self.records >= self.records_max || self.bytes() + ",".len() + json.len() > self.bytes_max {
+                return Ok(false);
+            }
+            self.json.push(',');
+        }
+        self.json.push_str(&json);
+        self.records += 1;
+        Ok(true)
+    }
+
+    fn encode(&self, name: &str, partition: i32, record: &Record) -> Result<String, RestError> {
+        let (topic, offset) = (Value::from(name), record.offset);
         let mismatch = |member| {
             let message = format!(
-                "the {member} at offset {offset} of {}-{partition} cannot be represented as {}; read it in the binary format",
-                fetched.topic,
+                "the {member} at offset {offset} of {name}-{partition} cannot be represented as {}; read it in the binary format",
                 self.format.media_type()
             );
             RestError::new(code::FORMAT_MISMATCH, message)

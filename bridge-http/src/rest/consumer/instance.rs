@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, future::pending, time::Duration};
 use axum::response::Response;
 use serde_json::{Value, json};
 use tidemark_client::{
-    Consumer,
+    Consumer, Missed,
     admin::{CommittedOffset, OffsetSpec},
 };
 use tokio::time::{Instant, timeout};
@@ -41,6 +41,8 @@ pub(super) struct Instance {
     /// Whether the client may still be processing the records of the last poll. Until it polls again or commits its
     /// positions, these records are not committed automatically, and their partitions are not given up.
     pub(super) is_processing: bool,
+    /// The reports that no response to a poll has had yet.
+    pub(super) missed: Vec<Missed>,
     pub(super) is_deleted: bool,
 }
 
@@ -54,6 +56,7 @@ impl Instance {
             matched_at: Instant::now(),
             consumer: None,
             is_processing: false,
+            missed: Vec::new(),
             is_deleted: false,
         }
     }

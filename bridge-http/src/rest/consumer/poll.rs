@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::response::Response;
-use tidemark_client::{Compression, Consumer, Fetched};
-use tokio::time::{sleep, timeout};
+use tidemark_client::{Compression, Consumer, ConsumerEvent, Fetched};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     command::Subscription,
@@ -14,6 +14,7 @@ use crate::{
     coding,
     guard::Exchange,
     metrics::GaugeGuard,
+    missed,
     rest::{
         Dialect,
         call::Call,
@@ -55,7 +56,19 @@ impl Poll {
         sleep(HALF_CLOSED_WAIT).await;
     }
 
+    /// Responds with the next records, and names those that the instance has missed in a header.
     pub(super) async fn execute(
+        self,
+        instance: &mut Instance,
+        cancelled: impl Future<Output = ()>,
+    ) -> Result<Response, RestError> {
+        let mut response = self.records(instance, cancelled).await?;
+        let reported = missed::add_header(response.headers_mut(), &instance.missed);
+        instance.missed.drain(..reported);
+        Ok(response)
+    }
+
+    async fn records(
         self,
         instance: &mut Instance,
         cancelled: impl Future<Output = ()>,
@@ -112,7 +125,17 @@ impl Poll {
             timeout(ASSIGNMENT_WAIT, instance.consumer().wait_for_assignment()).await.unwrap_or(Ok(()))?;
         }
         let wait = self.wait.unwrap_or(instance.settings.poll_wait).min(bridge.config.wait_max);
-        Ok(instance.consumer().poll(wait).await?)
+        let deadline = Instant::now() + wait;
+        loop {
+            match instance.consumer().poll_event(deadline.saturating_duration_since(Instant::now())).await? {
+                Some(ConsumerEvent::Records(fetched)) => return Ok(Some(fetched)),
+                Some(ConsumerEvent::Missed(missed)) => {
+                    tracing::warn!(group = instance.settings.consumer.group, %missed, "a consumer has missed records");
+                    instance.missed.push(missed);
+                }
+                None => return Ok(None),
+            }
+        }
     }
 }
 

@@ -57,6 +57,7 @@ impl InstanceSettings {
             ..ConsumerConfig::new(group)
         };
         consumer.limits.bytes_max = FETCH_BYTES;
+        consumer.limits.inflated_bytes_max = tidemark_client::STREAMED_BATCH_BYTES_MAX;
         let mut settings = Self { name: None, format: EmbeddedFormat::Binary, poll_wait, consumer };
         let members: Map<String, Value> = parse(body)?;
         for (key, value) in members.iter().filter(|(_, value)| !value.is_null()) {

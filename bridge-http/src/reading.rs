@@ -1,0 +1,144 @@
+//! A topic reader within the bridge's memory budget. Every route that returns records without a group reads through it.
+
+use std::time::Duration;
+
+use tidemark_client::{
+    Bound, ClientError, Cursor, KafkaError, Next, Position, ReadError, TopicReader, TopicReaderConfig, error::Subject,
+};
+
+use crate::{
+    bridge::Bridge, error::Problem, memory_budget::Reservation, preferences::Format, query::invalid,
+    read_params::ReadParams,
+};
+
+/// The smallest fetch. With its decoded records, it needs no reservation.
+const FETCH_BYTES_MIN: usize = 24 * 1024;
+/// One reader may keep this share of the budget for partitions that wait for their turn.
+const BUDGET_SHARES: usize = 8;
+
+/// A reader, and the reservation for its records and for the response that is built from them.
+pub(crate) struct Reading {
+    bridge: Bridge,
+    pub(crate) reader: TopicReader,
+    pub(crate) reservation: Reservation,
+    /// What is reserved before a fetch.
+    response_bytes: usize,
+}
+
+impl Reading {
+    /// Opens the reader of a replay route.
+    ///
+    /// # Errors
+    /// The topic or a partition is unknown, or the start position does not fit them.
+    pub(crate) async fn open(bridge: &Bridge, params: &ReadParams) -> Result<Self, Problem> {
+        let from = match (&params.start, params.partition) {
+            (Bound::Offset(offset), Some(partition)) => exactly(partition, Position::at(*offset)),
+            (Bound::Offset(_), None) => {
+                let detail = "a numeric offset applies to one partition: use \
+                              /v1/streams/{topic}/partitions/{partition}/records, or give a cursor, a timestamp, \
+                              earliest or latest";
+                return Err(invalid(detail.to_owned()));
+            }
+            (Bound::Cursor(cursor), Some(partition)) if cursor.position(partition).is_none() => {
+                return Err(invalid(format!("the cursor does not include partition {partition}")));
+            }
+            (start, _) => start.clone(),
+        };
+        let (partitions, isolation) = (params.partitions.clone(), params.isolation);
+        let config = TopicReaderConfig { partitions, from, follows: true, isolation, ..TopicReaderConfig::default() };
+        let response_bytes = if params.format == Format::Events { 0 } else { params.bytes_max };
+        let is_chosen = |partition| params.partitions.as_ref().is_some_and(|chosen| chosen.contains(&partition));
+        Self::with(bridge, &params.topic, config, response_bytes).await.map_err(|error| match error {
+            ReadError::Client(ClientError::Kafka { subject: Subject::Partition(_, partition), error })
+                if error.code == KafkaError::UNKNOWN_TOPIC_OR_PARTITION
+                    && matches!(params.start, Bound::Cursor(_))
+                    && !is_chosen(partition) =>
+            {
+                invalid(format!("the cursor has partition {partition}, but {}", error.message))
+            }
+            error => error.into(),
+        })
+    }
+
+    /// Opens a reader for a response of about `response_bytes`. The bridge chooses its memory and its fetch size.
+    ///
+    /// # Errors
+    /// As [`TopicReader::open`].
+    pub(crate) async fn with(
+        bridge: &Bridge,
+        topic: &str,
+        config: TopicReaderConfig,
+        response_bytes: usize,
+    ) -> Result<Self, ReadError> {
+        let config = TopicReaderConfig {
+            memory_bytes: (bridge.config.large_responses_total_bytes_max / BUDGET_SHARES).max(response_bytes),
+            fetch_bytes: (response_bytes / 2).max(FETCH_BYTES_MIN),
+            reads_ahead: false,
+            ..config
+        };
+        // The large future is boxed, so that it takes no space in an idle stream.
+        let reader = Box::pin(TopicReader::open(bridge.client.clone(), topic, config)).await?;
+        Ok(Self { bridge: bridge.clone(), reader, reservation: Reservation::default(), response_bytes })
+    }
+
+    /// Fetches and decodes until the next event is known. `built_bytes` is the size of the response once it has
+    /// records. Until then, the reader may wait for memory, and it holds none meanwhile.
+    ///
+    /// # Errors
+    /// The records cannot be read, or the memory budget is used up.
+    pub(crate) async fn peek(&mut self, built_bytes: Option<usize>) -> Result<Next, Problem> {
+        loop {
+            let (next, held) = (self.reader.peek(), self.reader.memory_bytes());
+            let fetched = if next == Next::Unknown && held == 0 { self.response_bytes } else { 0 };
+            let needed = held.max(fetched).max(built_bytes.unwrap_or(0));
+            match self.reservation.cover(&self.bridge.responses, needed) {
+                Ok(()) if next == Next::Unknown => self.reader.load().await.map_err(|error| self.problem(error))?,
+                Ok(()) => return Ok(next),
+                Err(problem) if built_bytes.is_some() => return Err(problem),
+                Err(_) => {
+                    self.reader.release_memory();
+                    self.reservation = Reservation::default();
+                    self.reservation = Box::pin(self.bridge.responses.reserve(needed)).await?;
+                }
+            }
+        }
+    }
+
+    /// Waits up to `wait_max` for new records, without a reservation. Dropping the future loses nothing.
+    ///
+    /// # Errors
+    /// As [`Self::peek`].
+    pub(crate) async fn wait(&mut self, wait_max: Duration) -> Result<(), Problem> {
+        self.shrink();
+        self.reader.wait(wait_max).await.map_err(|error| self.problem(error))
+    }
+
+    /// Releases the memory of the records that have been sent.
+    pub(crate) fn shrink(&mut self) {
+        self.reservation.shrink(&self.bridge.responses, self.reader.memory_bytes());
+    }
+
+    pub(crate) fn into_parts(self) -> (TopicReader, Reservation) {
+        (self.reader, self.reservation)
+    }
+
+    /// Names the partition. If a client can get past the error only by changing its cursor, it gets the plain form.
+    fn problem(&self, error: ReadError) -> Problem {
+        match &error {
+            ReadError::OffsetOutOfRange { partition, .. } | ReadError::Damaged { partition, .. } => {
+                let (partition, positions) = (*partition, self.reader.cursor().to_plain());
+                Problem::from(error).member("partition", partition).member("positions", positions)
+            }
+            ReadError::Client(ClientError::Kafka { subject: Subject::Partition(_, partition), .. }) => {
+                let partition = *partition;
+                Problem::from(error).member("partition", partition)
+            }
+            ReadError::Client(_) => error.into(),
+        }
+    }
+}
+
+/// Returns a bound that is an error if it lies beyond the end of the partition.
+pub(crate) fn exactly(partition: i32, position: Position) -> Bound {
+    Bound::Cursor(Cursor::from_iter([(partition, position)]))
+}
