@@ -44,6 +44,15 @@ async function story(page) {
   await page.getByRole('button', { name: 'Live' }).click();
   await firstRowHas('reading 250');
 
+  await page.getByRole('slider').fill('100');
+  await firstRowHas('reading 25');
+  const cluster = (await (await fetch(`${bridge}/v3/clusters`)).json()).data[0].metadata.self;
+  assert.equal((await fetch(`${cluster}/topics/sensors`, { method: 'DELETE' })).status, 204);
+  await post('sensors', 'another topic', start);
+  await page.getByRole('button', { name: 'Later records' }).click();
+  await page.getByText('topic sensors was deleted and created again').waitFor();
+  await page.getByText('another topic').waitFor();
+
   await page.goto(`${bridge}/#missing`);
   await page.getByText('status 404').waitFor();
   assert.deepEqual(problems, []);

@@ -4,6 +4,7 @@
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const { on, once } = require('node:events');
+const { createServer } = require('node:http');
 // Node's own implementation, which older versions do not expose.
 const { EventSource } = require('undici');
 
@@ -43,6 +44,29 @@ async function followOneKey() {
   assert.deepEqual(values, ['1', '2', '3', '4', '5']);
 }
 
+// A proxy ends the first connection before its first event, and a record is written before the second one.
+async function reconnectBeforeTheFirstEvent() {
+  const url = `${streams}/early/records`;
+  const post = async (body) => assert.equal((await fetch(url, { method: 'POST', body })).status, 201);
+  await post('old');
+  const proxy = createServer(async (request, response) => {
+    const { accept, 'last-event-id': id } = request.headers;
+    const upstream = await fetch(`${url}?offset=latest`, { headers: { accept, ...(id && { 'last-event-id': id }) } });
+    response.writeHead(200, { 'Content-Type': accept });
+    for await (const piece of upstream.body) {
+      response.write(piece);
+      if (!id) break;
+    }
+    await post('between');
+    response.end();
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const source = new EventSource(`http://127.0.0.1:${proxy.address().port}/`);
+  const event = await new Promise((resolve) => { source.onmessage = resolve; });
+  source.close();
+  assert.equal(JSON.parse(event.data).value, 'between');
+}
+
 // The timer also keeps Node running while EventSource waits to reconnect.
 setTimeout(() => assert.fail('timed out'), 60_000);
-uploadWhileReading().then(followOneKey).then(() => process.exit(0));
+uploadWhileReading().then(followOneKey).then(reconnectBeforeTheFirstEvent).then(() => process.exit(0));
