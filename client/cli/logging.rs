@@ -69,3 +69,9 @@ pub(crate) fn for_commands() -> Result<(), Failure> {
         _ => Ok(()),
     }
 }
+
+/// Lets a command show the events of `filter` unless `TIDEMARK_LOG` is set.
+pub(crate) fn by_default(filter: &str) -> Result<(), Failure> {
+    let is_set = std::env::var(ENV).is_ok_and(|filter| !filter.is_empty());
+    if is_set { Ok(()) } else { for_server(filter, LogFormat::Text).map(drop) }
+}

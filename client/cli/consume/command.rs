@@ -12,7 +12,7 @@ use super::{
 use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
-    output,
+    logging, output,
     position::Position,
     progress::{self, Unit},
     separator::Separator,
@@ -104,6 +104,8 @@ impl Consume {
         if self.follow && matches!(self.to, Some(Position::Latest | Position::Earliest)) {
             return Err(Failure::new("--follow continues past the latest record, so --to must be an offset or a time"));
         }
+        // The reader warns if an older broker keeps the gaps of a copy from it.
+        logging::by_default("tidemark_client::reader=warn")?;
         connect::run(self.consume())
     }
 

@@ -36,8 +36,9 @@ pub(super) struct Histories(Mutex<HashMap<Uuid, Known>>);
 #[derive(Debug, Default)]
 struct Known {
     history: History,
-    /// By partition: the history has every gap that begins below this offset.
-    complete_below: HashMap<i32, i64>,
+    /// By partition: a leader epoch, and the offset below which the history has every gap. The log of another epoch may
+    /// be shorter, and get a new gap below that offset.
+    complete_below: HashMap<i32, (i32, i64)>,
 }
 
 impl Histories {
@@ -52,8 +53,14 @@ impl Histories {
     ) -> Result<History, ReadError> {
         let Some(id) = topic.id else { return Ok(None) };
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let epoch = |partition| topic.partition(partition).map_or(-1, |it| it.leader_epoch);
         if let Some(known) = lock().get(&id) {
-            let is_covered = |(partition, end): &(i32, i64)| known.complete_below.get(partition) >= Some(end);
+            let is_covered = |(partition, end): &(i32, i64)| {
+                known
+                    .complete_below
+                    .get(partition)
+                    .is_some_and(|(then, below)| *then == epoch(*partition) && below >= end)
+            };
             if known.history.is_none() || needed.iter().all(is_covered) {
                 return Ok(known.history.clone());
             }
@@ -68,7 +75,7 @@ impl Histories {
         if known.history != history {
             *known = Known { history: history.clone(), ..Known::default() };
         }
-        known.complete_below.extend(high_watermarks);
+        known.complete_below.extend(high_watermarks.into_iter().map(|(at, below)| (at, (epoch(at), below))));
         Ok(history)
     }
 }

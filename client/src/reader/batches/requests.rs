@@ -11,6 +11,7 @@ use super::{
     task::spawned,
 };
 use crate::{
+    FetchLimits,
     cluster::{Creation, TopicMetadata},
     reader::{FetchPosition, shared::WaitKey},
 };
@@ -93,8 +94,11 @@ impl BatchReader {
             let (partition, position) = (self.slots[*at].key.1, self.slots[*at].position);
             FetchPosition { topic: Arc::clone(topic), partition, offset: position.offset, epoch: position.leader_epoch }
         };
+        // A retry does not wait for records, or a failure at the end of the wait would count as the same outage.
+        let is_retry = slots.iter().any(|(at, _)| self.slots[*at].failures.is_some());
+        let wait_max = if is_retry { Duration::ZERO } else { self.limits.wait_max };
         let fetch = || {
-            let (places, limits) = (slots.iter().map(place).collect(), self.limits.clone());
+            let (places, limits) = (slots.iter().map(place).collect(), FetchLimits { wait_max, ..self.limits.clone() });
             spawned(outcome::fetch(self.client.clone(), leader, places, limits, self.partition_bytes_max))
         };
         let outcomes = match kind {
@@ -102,7 +106,7 @@ impl BatchReader {
             FetchKind::SharedWait => {
                 let slots = slots.iter().map(|(at, _)| &self.slots[*at]);
                 let positions = slots.map(|slot| (Arc::clone(&slot.key.0), slot.key.1, slot.position)).collect();
-                let (isolation, wait_max) = (self.limits.isolation, self.limits.wait_max);
+                let isolation = self.limits.isolation;
                 self.client.reads().join(WaitKey { leader, positions, isolation, wait_max }, fetch)
             }
         };
