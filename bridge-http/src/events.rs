@@ -45,7 +45,8 @@ const PIECE_BYTES: usize = 32 * 1024;
 pub(crate) async fn follow(bridge: Bridge, params: ReadParams, mut reading: Reading) -> Result<Response, Problem> {
     let missed = missed::pass(&mut reading, &params).await?;
     let (left, open) = (params.limit, GaugeGuard::new(&bridge.counters.event_streams));
-    let mut stream = Stream { bridge, params, reading, left, last_id: String::new(), _open: open };
+    // Without the box, an idle stream would hold several copies of the state.
+    let mut stream = Box::new(Stream { bridge, params, reading, left, last_id: String::new(), _open: open });
     let opening = match missed.as_slice() {
         [] => format!("{RETRY}id: {}\n\n", stream.next_id()?),
         missed => format!("{RETRY}\n{}", stream.report(missed)?),

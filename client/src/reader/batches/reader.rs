@@ -164,6 +164,12 @@ impl BatchReader {
         self.cancel();
     }
 
+    /// Allocates no more than these partitions need on one broker, because a bridge has thousands of idle readers.
+    pub(in crate::reader) fn reserve(&mut self, partitions: usize) {
+        self.slots.reserve_exact(partitions);
+        self.requests.reserve_exact(1);
+    }
+
     fn start_all(&mut self) {
         let mut wanted: Vec<_> = self.slots.iter().filter(|slot| !slot.is_paused).collect();
         wanted.sort_by_key(|slot| slot.turn);

@@ -19,6 +19,10 @@ pub(super) struct Merge {
 }
 
 impl Merge {
+    pub fn with_capacity(lanes: usize) -> Self {
+        Self { lanes: Vec::with_capacity(lanes), filed: Vec::with_capacity(lanes), ..Self::default() }
+    }
+
     pub fn lanes(&self) -> &[Lane] {
         &self.lanes
     }

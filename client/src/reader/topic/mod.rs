@@ -8,8 +8,10 @@
 //! A merge by time needs the next timestamp of every partition, but not its data. Above the memory limit, the lanes
 //! that are needed last give up their batches and fetch them again, so the order never depends on the limit.
 //!
-//! `open` resolves the range, `load` does the work between two records, and `backward` reads a lane from its end.
+//! `open` resolves the range, `load` does the work between two records, `absorb` applies the responses, and `backward`
+//! reads a lane from its end.
 
+mod absorb;
 mod backward;
 mod config;
 mod lane;

@@ -98,19 +98,20 @@ impl TopicReader {
         client: &Client,
         (topic, topic_id): (&str, Option<Uuid>),
         config: TopicReaderConfig,
-        lanes: impl Iterator<Item = Lane>,
+        lanes: impl ExactSizeIterator<Item = Lane>,
     ) -> Self {
         let mut reader = Self {
             client: client.clone(),
             topic: topic.to_owned(),
             topic_id,
             batches: BatchReader::new(client.clone(), FetchLimits::default()),
-            merge: Merge::default(),
+            merge: Merge::with_capacity(lanes.len()),
             notices: VecDeque::new(),
             invalid_cursor: Cursor::default(),
             progress: Progress::new(Instant::now()),
             config,
         };
+        reader.batches.reserve(lanes.len());
         lanes.for_each(|lane| reader.add(lane));
         reader
     }
