@@ -95,7 +95,8 @@ fn after_cuts_delays_and_kills_the_copy_is_equal_except_for_the_declared_gaps() 
     let read = committed(&pair.core, "copy.transactions", expected.last().unwrap());
     assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), expected);
     // In topic `t`, each value is its own offset.
-    let present: BTreeSet<usize> = values(&pair.core, "copy.t").into_iter().collect();
+    let present = cli(&pair.core, "consume copy.t --allow-missed").success();
+    let present: BTreeSet<usize> = present.lines().map(|line| line.parse().unwrap()).collect();
     let missing = (0..latest(&mut pair.edge.connect(), "t", false) as usize).filter(|offset| !present.contains(offset));
     let declared = compared["gaps"].as_array().unwrap().iter().flat_map(|gap| {
         assert_eq!(gap["topic"], "copy.t");
