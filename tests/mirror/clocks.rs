@@ -1,10 +1,11 @@
 //! Wrong clocks of brokers and of devices lose no records unnoticed, at the edge or in the core.
 
-use std::{fs, path::Path, time::UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use harness::{
     Broker, BrokerOptions, eventually,
     http::Http,
+    rig::{WALL_CLOCK, WallClock},
     transactions::{latest, produce},
     wait::TIMEOUT,
 };
@@ -15,19 +16,14 @@ use crate::{
     pair::{Pair, cli, json, values},
 };
 
-const DAY_MS: i64 = 86_400_000;
+pub const DAY_MS: i64 = 86_400_000;
 
-fn now_ms() -> i64 {
+pub fn now_ms() -> i64 {
     UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
 }
 
 fn eager() -> BrokerOptions {
     BrokerOptions::new(BINARY).http().set("log.retention.check.interval.ms", "50")
-}
-
-fn shift(clock: &Path, by_ms: i64) {
-    let file = fs::OpenOptions::new().create(true).truncate(false).write(true).open(clock).unwrap();
-    std::os::unix::fs::FileExt::write_all_at(&file, format!("{by_ms:20}").as_bytes(), 0).unwrap();
 }
 
 fn write_at(broker: &Broker, topic: &str, (id, sequence): (i64, i32), timestamp_ms: i64, value: usize) {
@@ -51,13 +47,13 @@ fn await_retention(broker: &Broker) {
 #[test]
 fn records_that_arrive_while_the_clock_is_in_1970_outlive_its_correction() {
     let home = tempfile::tempdir().unwrap();
-    let clock = home.path().join("clock");
-    shift(&clock, 0);
-    let edge = eager().environment("TIDEMARK_TEST_CLOCK", &clock).start();
+    let file = home.path().join("clock");
+    let clock = WallClock::right(&file);
+    let edge = eager().environment(WALL_CLOCK, file).start();
     cli(&edge, "topic create posted").success();
     cli(&edge, "topic create local").success();
     await_retention(&edge);
-    shift(&clock, 60_000 - now_ms());
+    clock.jump(60_000 - now_ms());
     let mut pair = Pair { edge: edge.restart(), core: eager().start() };
     assert_eq!(Http::open(&pair.edge).post("posted", &[], b"1").status, 201);
     // A program on the same machine stamps its record itself, and a client elsewhere has the right time.
@@ -67,7 +63,7 @@ fn records_that_arrive_while_the_clock_is_in_1970_outlive_its_correction() {
     assert!(pair.edge.metrics().contains("\ntidemark_clock_behind 1"));
     await_retention(&pair.edge);
 
-    shift(&clock, 0);
+    clock.jump(0);
     await_retention(&pair.edge);
     assert!(!cli(&pair.edge, "cluster status").success().contains("clock"));
     pair.edge = pair.edge.restart();

@@ -17,6 +17,7 @@ mod differences;
 mod failback;
 mod faults;
 mod kills;
+mod ledger;
 mod outages;
 mod pair;
 mod promotion;

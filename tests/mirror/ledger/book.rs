@@ -1,0 +1,124 @@
+//! What the writers were told, what each reader got, and the comparison of the two.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::{Mutex, MutexGuard},
+};
+
+use serde_json::Value;
+
+/// Offsets of one partition.
+pub type Offsets = (i64, Range<i64>);
+
+/// What one reader has received.
+#[derive(Debug, Default)]
+pub struct Received {
+    /// The partition and the offset of each record.
+    places: BTreeMap<u64, (i64, i64)>,
+    /// The losses that the reader was told about.
+    pub reported: Vec<Offsets>,
+}
+
+impl Received {
+    /// Notes a record. It may be delivered again, but not from another place.
+    pub fn add(&mut self, value: &Value, place: (i64, i64)) {
+        // A record without a media type is shown as text.
+        let parsed = value.as_str().and_then(|text| serde_json::from_str(text).ok());
+        let id =
+            parsed.as_ref().unwrap_or(value)["id"].as_u64().unwrap_or_else(|| panic!("nobody has written {value}"));
+        assert_eq!(*self.places.entry(id).or_insert(place), place, "record {id} is stored twice");
+    }
+
+    /// Notes a record in the JSON form that all HTTP routes and `consume` share.
+    pub fn add_json(&mut self, record: &Value) {
+        self.add(&record["value"], (record["partition"].as_i64().unwrap(), record["offset"].as_i64().unwrap()));
+    }
+
+    /// Notes a JSON list of losses, each with `partition`, `from` and `to`.
+    pub fn add_losses(&mut self, losses: &Value) {
+        for loss in losses.as_array().into_iter().flatten() {
+            let [partition, from, to] = ["partition", "from", "to"].map(|name| loss[name].as_i64().unwrap());
+            self.reported.push((partition, from..to));
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Entries {
+    next_id: u64,
+    /// The way in of each record that was answered with success.
+    noted: BTreeMap<u64, &'static str>,
+    aborted: BTreeSet<u64>,
+    /// The first record of its transaction, for each record of one.
+    transactions: BTreeMap<u64, u64>,
+    /// For each record that was deleted at the edge: the offsets that a report must touch to cover it.
+    deleted: BTreeMap<u64, Offsets>,
+    pub received: BTreeMap<&'static str, Received>,
+}
+
+/// The ledger, which all writers and readers share.
+#[derive(Debug, Default)]
+pub struct Book(Mutex<Entries>);
+
+impl Book {
+    pub fn open(&self) -> MutexGuard<'_, Entries> {
+        self.0.lock().expect("a writer or a reader has failed")
+    }
+
+    pub fn receive(&self, reader: &'static str, add: impl FnOnce(&mut Received)) {
+        add(self.open().received.entry(reader).or_default());
+    }
+}
+
+impl Entries {
+    pub fn new_ids(&mut self, count: u64) -> Range<u64> {
+        self.next_id += count;
+        self.next_id - count..self.next_id
+    }
+
+    pub fn new_transaction(&mut self, count: u64, will_abort: bool) -> Range<u64> {
+        let ids = self.new_ids(count);
+        self.transactions.extend(ids.clone().map(|id| (id, ids.start)));
+        self.aborted.extend(ids.clone().filter(|_| will_abort));
+        ids
+    }
+
+    pub fn note(&mut self, way: &'static str, ids: impl IntoIterator<Item = u64>) {
+        self.noted.extend(ids.into_iter().map(|id| (id, way)));
+    }
+
+    pub fn count(&self, way: &str) -> usize {
+        self.noted.values().filter(|own| **own == way).count()
+    }
+
+    /// Notes the records that are about to be deleted at the edge. A gap also aborts the transaction that is open where
+    /// it begins, so the record of a transaction reaches up to the next transaction in its partition.
+    pub fn doom(&mut self, records: &Received) {
+        let transactional: Vec<_> =
+            records.places.iter().filter_map(|(id, place)| Some((*self.transactions.get(id)?, *place))).collect();
+        for (id, &(partition, offset)) in &records.places {
+            let end = self.transactions.get(id).map_or(offset + 1, |own| {
+                let later = transactional.iter().filter(|(other, place)| other > own && place.0 == partition);
+                later.map(|(_, place)| place.1).min().unwrap_or(i64::MAX)
+            });
+            self.deleted.insert(*id, (partition, offset..end));
+        }
+    }
+
+    /// Counts, for each way in, the noted records that a reader has not received and was not told about.
+    pub fn unexplained(&self, reader: &str) -> BTreeMap<&'static str, usize> {
+        let (nothing, mut counts) = (Received::default(), BTreeMap::new());
+        let Received { places, reported } = self.received.get(reader).unwrap_or(&nothing);
+        assert_eq!(self.aborted.iter().find(|id| places.contains_key(id)), None, "{reader} got an aborted record");
+        let is_reported = |(partition, own): &Offsets| {
+            reported.iter().any(|(other, lost)| other == partition && lost.start < own.end && own.start < lost.end)
+        };
+        for (id, way) in &self.noted {
+            if !places.contains_key(id) && !self.deleted.get(id).is_some_and(is_reported) {
+                *counts.entry(*way).or_default() += 1;
+            }
+        }
+        counts
+    }
+}

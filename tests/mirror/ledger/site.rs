@@ -1,0 +1,98 @@
+//! An edge that mirrors its topic to a core over a link. `kill -9` is a power cut for both.
+
+use std::{
+    fs,
+    net::{Ipv4Addr, SocketAddr},
+    sync::{Arc, Mutex},
+};
+
+use harness::{
+    Broker, BrokerOptions, free_ports,
+    rig::{Network, ProxyAddress, WALL_CLOCK, WallClock},
+};
+use rdkafka::{ClientConfig, config::RDKafkaLogLevel};
+use tempfile::TempDir;
+
+use crate::{brokers::BINARY, pair::cli};
+
+pub const EDGE: usize = 1;
+/// The core's place in the rig's network, and in the arrays of [`Site`].
+pub const CORE: usize = 0;
+
+/// Where clients find the topic on one broker.
+#[derive(Debug, Clone)]
+pub struct Door {
+    pub kafka: SocketAddr,
+    pub http: SocketAddr,
+    pub topic: &'static str,
+}
+
+impl Door {
+    /// Returns the settings of a librdkafka client that notices failures and new partitions quickly.
+    pub fn config(&self) -> ClientConfig {
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", self.kafka.to_string()).set_log_level(RDKafkaLogLevel::Emerg);
+        config.set("reconnect.backoff.max.ms", "200").set("topic.metadata.refresh.interval.ms", "500");
+        config.set("socket.timeout.ms", "3000").set("socket.connection.setup.timeout.ms", "1000");
+        config
+    }
+}
+
+pub struct Site {
+    brokers: [Option<Broker>; 2],
+    pub clocks: [WallClock; 2],
+    /// The doors of both brokers, whose HTTP ports change with each restart.
+    pub doors: Arc<[Mutex<Door>; 2]>,
+    pub network: Network,
+    _front: ProxyAddress,
+    _home: TempDir,
+}
+
+impl Site {
+    pub fn start() -> Self {
+        let (home, network, ports) = (tempfile::tempdir().unwrap(), Network::start(), free_ports(2));
+        let (front, link) = (network.front(CORE), home.path().join("link.properties"));
+        fs::write(&link, "request.timeout.ms=1500").unwrap();
+        let clock_file = |side: usize| home.path().join(format!("clock-{side}"));
+        let clocks = [CORE, EDGE].map(|side| WallClock::right(&clock_file(side)));
+        let [core, edge] = [CORE, EDGE].map(|side| {
+            let options = BrokerOptions::new(BINARY).listen((Ipv4Addr::LOCALHOST, ports[side]).into()).http();
+            options
+                .environment("TIDEMARK_TEST_DISK", "cut")
+                .environment(WALL_CLOCK, clock_file(side))
+                .set("log.retention.check.interval.ms", "200")
+                .set("group.initial.rebalance.delay.ms", "0")
+                .set("group.max.session.timeout.ms", "45000")
+                .set("auto.create.topics.enable", "false")
+        });
+        let core = core.argument("--advertise").argument(&front.address().to_string()).start();
+        front.set_target(core.kafka());
+        let edge = edge
+            .set("tidemark.mirror.to", &front.address().to_string())
+            .set("tidemark.mirror.to.config", link.to_str().unwrap())
+            .set("tidemark.mirror.prefix", "copy.")
+            .start();
+        cli(&edge, "topic create t -p 2").success();
+        let door =
+            |broker: &Broker, topic| Mutex::new(Door { kafka: broker.kafka(), http: broker.http().unwrap(), topic });
+        let doors = Arc::new([door(&core, "copy.t"), door(&edge, "t")]);
+        Self { brokers: [Some(core), Some(edge)], clocks, doors, network, _front: front, _home: home }
+    }
+
+    pub fn broker(&self, side: usize) -> &Broker {
+        self.brokers[side].as_ref().unwrap()
+    }
+
+    pub fn door(&self, side: usize) -> Door {
+        self.doors[side].lock().unwrap().clone()
+    }
+
+    /// Kills a broker, calls `meanwhile`, and starts the broker again.
+    pub fn restart(&mut self, side: usize, meanwhile: impl FnOnce(&WallClock)) {
+        let mut broker = self.brokers[side].take().unwrap();
+        broker.kill();
+        meanwhile(&self.clocks[side]);
+        let broker = self.brokers[side].insert(broker.restart_in_place());
+        self.doors[side].lock().unwrap().http = broker.http().unwrap();
+    }
+}

@@ -1,0 +1,229 @@
+//! Runs the writers and the readers through the conditions, and balances the book.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use harness::{
+    eventually,
+    rig::{self, OUTSIDE, Random},
+    topics::delete_below,
+    wait::TIMEOUT,
+};
+
+use super::{
+    book::Book,
+    readers::{self, KAFKA, WAYS_OUT},
+    site::{CORE, Door, EDGE, Site},
+    writers::WAYS_IN,
+};
+use crate::{
+    clocks::now_ms,
+    pair::{await_equal, cli, json},
+};
+
+/// What happens to the broker of the writers, unless it names the core or the link.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Condition {
+    PowerCut,
+    PowerCutInTheCore,
+    /// The link drops everything without closing a connection.
+    DeadLink,
+    /// The round trip takes 600 ms.
+    DistantLink,
+    MorePartitions,
+    /// The machine boots in 1970, and its clock is set later.
+    BootWithoutClock,
+    /// The edge deletes records that the core does not have. It does not occur after the promotion.
+    Gap,
+    /// The writers move to the core, which then loses its power.
+    Promotion,
+}
+
+/// Threads that repeat their work until they are stopped.
+#[derive(Default)]
+struct Crew {
+    is_stopped: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Crew {
+    /// `work` gets the current door of one broker with each call. After a failure, it has a short pause.
+    fn add<W>(&mut self, site: &Site, side: usize, prepare: impl FnOnce(&Door) -> W + Send + 'static)
+    where
+        W: FnMut(&Door) -> Option<()>,
+    {
+        let (doors, is_stopped) = (site.doors.clone(), self.is_stopped.clone());
+        self.threads.push(thread::spawn(move || {
+            let door = || doors[side].lock().unwrap().clone();
+            let mut work = prepare(&door());
+            while !is_stopped.load(Ordering::Relaxed) {
+                work(&door()).unwrap_or_else(|| thread::sleep(Duration::from_millis(50)));
+            }
+        }));
+    }
+
+    fn stop(&mut self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.threads.drain(..).for_each(|thread| thread.join().unwrap());
+    }
+}
+
+impl Drop for Crew {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+    }
+}
+
+struct Trial {
+    site: Site,
+    book: Arc<Book>,
+    /// The broker that takes the writes.
+    home: usize,
+    writers: Crew,
+    partitions: usize,
+}
+
+impl Trial {
+    fn start_writers(&mut self) {
+        self.writers = Crew::default();
+        for &(way, pause_ms, write) in WAYS_IN {
+            let book = self.book.clone();
+            let work = move |door: &Door| {
+                let ids = write(&book, door)?;
+                book.open().note(way, ids);
+                thread::sleep(Duration::from_millis(pause_ms));
+                Some(())
+            };
+            self.writers.add(&self.site, self.home, |_| work);
+        }
+    }
+
+    /// Waits until every way in has had another success.
+    fn await_writes(&self) {
+        let before: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, self.book.open().count(way))).collect();
+        for (way, count) in before {
+            eventually(&format!("a write succeeds: {way}"), TIMEOUT, || {
+                (self.book.open().count(way) > count).then_some(())
+            });
+        }
+    }
+
+    /// Keeps the link in a state while the edge takes writes. After the promotion, the writers need the link, too.
+    fn await_writes_at_the_edge(&self) {
+        if self.home == EDGE { self.await_writes() } else { thread::sleep(Duration::from_secs(1)) }
+    }
+
+    fn cause(&mut self, condition: Condition) {
+        match condition {
+            Condition::PowerCut => self.site.restart(self.home, |_| ()),
+            Condition::PowerCutInTheCore => self.site.restart(CORE, |_| ()),
+            Condition::DeadLink => {
+                self.site.network.cut(OUTSIDE, CORE);
+                self.await_writes_at_the_edge();
+            }
+            Condition::DistantLink => {
+                let delayed = rig::Condition::Delayed(Duration::from_millis(300));
+                [(OUTSIDE, CORE), (CORE, OUTSIDE)]
+                    .into_iter()
+                    .for_each(|(from, to)| self.site.network.set(from, to, delayed));
+                self.await_writes_at_the_edge();
+            }
+            Condition::MorePartitions => {
+                self.partitions += 1;
+                let line = format!("topic alter {} -p {}", self.site.door(self.home).topic, self.partitions);
+                cli(self.site.broker(self.home), &line).success();
+            }
+            Condition::BootWithoutClock => {
+                self.site.restart(self.home, |clock| clock.jump(60_000 - now_ms()));
+                self.await_writes();
+                self.site.clocks[self.home].jump(0);
+            }
+            Condition::Gap if self.home == EDGE => self.delete_during_an_outage(),
+            Condition::Gap => {}
+            Condition::Promotion => self.promote(),
+        }
+        self.site.network.heal();
+        self.await_writes();
+    }
+
+    fn delete_during_an_outage(&self) {
+        self.site.network.cut(OUTSIDE, CORE);
+        self.await_writes();
+        let edge = self.site.broker(EDGE);
+        let described = json(edge, "topic describe t");
+        self.book.open().doom(&readers::consume(&self.site.door(EDGE), ""));
+        for (index, partition) in (0..).zip(described["partitions"].as_array().unwrap()) {
+            delete_below(edge, "t", index, partition["latest"].as_i64().unwrap());
+        }
+    }
+
+    fn promote(&mut self) {
+        self.writers.stop();
+        let [from, to] = [EDGE, CORE].map(|side| self.site.door(side).kafka.to_string());
+        let compared = await_equal(&from, &to, "t");
+        self.book.receive(KAFKA, |own| own.add_losses(&compared["gaps"]));
+        cli(self.site.broker(CORE), &format!("mirror promote copy.t --from {from} --to {to}")).success();
+        self.site.restart(CORE, |_| ());
+        self.home = CORE;
+        self.start_writers();
+    }
+}
+
+/// Returns the conditions in a seeded order. The promotion is in the last quarter, so that a gap can precede it.
+fn schedule(rounds: u64, random: &mut Random) -> Vec<Condition> {
+    use Condition::*;
+    let mut order = Vec::new();
+    for condition in [PowerCut, PowerCutInTheCore, DeadLink, DistantLink, MorePartitions, BootWithoutClock] {
+        (0..rounds).for_each(|_| order.insert(random.below(order.len() as u64 + 1) as usize, condition));
+    }
+    let mut place = order.len() - random.below(order.len() as u64 / 4 + 1) as usize;
+    for _ in 0..rounds {
+        order.insert(random.below(place as u64 + 1) as usize, Gap);
+        place += 1;
+    }
+    order.insert(place, Promotion);
+    order
+}
+
+#[test]
+fn every_record_that_was_answered_with_success_arrives_or_its_loss_is_reported() {
+    let variable = |name| std::env::var(name).map_or(1, |value| value.parse::<u64>().expect(name));
+    let (rounds, seed) = (variable("LEDGER_ROUNDS"), variable("LEDGER_SEED"));
+    let (site, book, mut readers) = (Site::start(), Arc::new(Book::default()), Crew::default());
+    for &(_, open) in WAYS_OUT {
+        let book = book.clone();
+        readers.add(&site, CORE, move |door| {
+            let mut read = open(door);
+            move |door: &Door| read(&book, door)
+        });
+    }
+    let mut trial = Trial { site, book: book.clone(), home: EDGE, writers: Crew::default(), partitions: 2 };
+    trial.start_writers();
+    trial.await_writes();
+    let began = Instant::now();
+    for condition in schedule(rounds, &mut Random::new(seed)) {
+        println!("seed {seed}, after {:.1?}: {condition:?}", began.elapsed());
+        trial.cause(condition);
+    }
+    trial.writers.stop();
+
+    let names = || WAYS_OUT.iter().map(|(name, _)| *name);
+    let (ended, is_complete) = (Instant::now(), |name| book.open().unexplained(name).is_empty());
+    while !names().all(is_complete) && ended.elapsed() < TIMEOUT * rounds as u32 {
+        thread::sleep(Duration::from_millis(200));
+    }
+    readers.stop();
+    let replayed = readers::consume(&trial.site.door(CORE), "--read-committed");
+    let mut entries = book.open();
+    entries.received.insert("consume", replayed);
+    let noted: Vec<_> = WAYS_IN.iter().map(|(way, ..)| (way, entries.count(way))).collect();
+    println!("after {:.1?}: noted {noted:?}, and gaps {:?}", began.elapsed(), entries.received[KAFKA].reported);
+    let lost: Vec<_> = names().chain(["consume"]).map(|name| (name, entries.unexplained(name))).collect();
+    assert!(lost.iter().all(|(_, lost)| lost.is_empty()), "each reader lacks these records without a report: {lost:?}");
+}
