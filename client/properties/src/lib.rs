@@ -1,17 +1,20 @@
 //! Reads files such as `server.properties`, `client.properties` and `mm2.properties` by the rules of
 //! `java.util.Properties`, as Kafka does.
 //!
-//! `text` decodes the bytes, `lines` joins continuation lines, and `escapes` resolves backslashes. `placeholders` fills in
-//! values from the environment and from other files. Callers interpret the keys.
+//! `text` decodes the bytes, `lines` joins continuation lines, and `escapes` resolves backslashes. `placeholders` fills
+//! in values from the environment and from other files. `paths` keeps misplaced secrets out of messages. Callers
+//! interpret the keys.
 
 mod escapes;
 pub mod jaas;
 mod lines;
+mod paths;
 pub mod placeholders;
 mod text;
 
 use escapes::Characters;
 use lines::LogicalLines;
+pub use paths::{has_pem, is_path, shown_path};
 
 /// One setting of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -40,7 +40,7 @@ pub struct UnusableProvider {
 pub fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    match read.map_err(|cause| format!("cannot read {}: {cause}", path.display()))? as u64 {
+    match read.map_err(|cause| format!("cannot read {}: {cause}", crate::shown_path(path)))? as u64 {
         0..=FILE_BYTES_MAX => Ok(bytes),
         _ => Err(format!("{} is larger than 4 MiB, which is too large for a file of settings", path.display())),
     }
