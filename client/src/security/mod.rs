@@ -1,17 +1,18 @@
 //! TLS and SASL settings of a client.
 //!
-//! `properties` reads Kafka's client keys, `tls` encrypts a stream, `login` holds the credentials and `token` obtains
-//! OAuth tokens. `mismatch` explains why a broker closes connections. `connection::sasl` sends the login requests.
+//! `properties` reads Kafka's client keys, `stores` finds the certificates, `tls` encrypts a stream, `login` holds the
+//! credentials and `token` obtains OAuth tokens. `advice` explains why TLS fails, and `mismatch` why a broker closes
+//! connections. `connection::sasl` sends the login requests.
 
+mod advice;
 mod login;
 pub(crate) mod mismatch;
 mod properties;
 #[allow(clippy::module_inception)]
 mod security;
-mod source;
+mod stores;
 pub(crate) mod tls;
 mod token;
-mod verifier;
 
 pub(crate) use login::Credentials;
 pub use login::Login;

@@ -1,8 +1,9 @@
 //! The combination of TLS and a login that `security.protocol` selects.
 
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use super::{Login, Properties, SettingError, tls::Tls};
+use crate::Connector;
 
 const PROTOCOL: &str = "security.protocol";
 
@@ -17,7 +18,7 @@ pub struct Security {
 
 impl Security {
     /// Reads `security.protocol`, `ssl.*` and `sasl.*` under the names of the Java client or of librdkafka, and loads
-    /// the PEM files that they name. Other keys are ignored.
+    /// the PEM, DER or PKCS12 files that they name. Other keys are ignored.
     ///
     /// # Errors
     /// A setting is invalid or missing, or its file cannot be used.
@@ -45,6 +46,16 @@ impl Security {
     /// Returns whether the client presents a certificate of its own.
     pub fn has_certificate(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.has_certificate())
+    }
+
+    /// Connects to `address` (`host:port`), and returns the server's verified certificate in DER. Returns `None`
+    /// without TLS. The caller limits the duration.
+    ///
+    /// # Errors
+    /// The connection or the handshake fails.
+    pub async fn server_certificate(&self, connector: &Connector, address: &str) -> io::Result<Option<Vec<u8>>> {
+        let Some(tls) = &self.tls else { return Ok(None) };
+        tls.certificate_of(address, connector.connect(address).await?).await
     }
 
     /// Returns the SASL login, if there is one.

@@ -1,28 +1,29 @@
-//! TLS for client connections: the `ssl.*` settings, the handshake, and advice when it fails.
+//! TLS for client connections: the `ssl.*` settings and the handshake. `advice` describes its failures.
 
 use std::{
     fmt, io,
     sync::{Arc, Mutex, PoisonError},
-    time::SystemTime,
 };
 
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, RootCertStore, SupportedProtocolVersion,
+    ClientConfig, RootCertStore, SupportedProtocolVersion,
     crypto::CryptoProvider,
-    pki_types::ServerName,
+    pki_types::{ServerName, UnixTime},
+    sign::SingleCertAndKey,
     version::{TLS12, TLS13},
 };
+use tidemark_tls::{Identity, Keystore, Role, Snapshot, Store, Trust, Verifier, explained, validity_problem};
 use tokio::io::BufReader;
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::{Properties, SettingError, source::PemSource, verifier::ChainVerifier};
+pub(crate) use super::advice::explain;
+use super::{
+    Properties, SettingError,
+    advice::{StreamWithDefects, tls_error, with_defects},
+    stores::{self, TRUST_KEYS, setting_error},
+};
 use crate::connector::Stream;
 
-const TRUST_KEYS: [&str; 4] =
-    ["ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"];
-const CHAIN_KEYS: [&str; 4] =
-    ["ssl.keystore.location", "ssl.keystore.certificate.chain", "ssl.certificate.location", "ssl.certificate.pem"];
-const PRIVATE_KEYS: [&str; 4] = ["ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
 const VERSIONS_KEY: &str = "ssl.enabled.protocols";
 const SUITES_KEY: &str = "ssl.cipher.suites";
 
@@ -32,19 +33,21 @@ const READ_BUFFER_BYTES: usize = 32 * 1024;
 /// A TLS configuration. New connections use renewed certificate files without a restart.
 pub(crate) struct Tls {
     settings: Settings,
-    loaded: Mutex<LoadedConfig>,
+    /// The content that was read last, and the last configuration that could be built.
+    loaded: Mutex<(Snapshot, Arc<Loaded>)>,
 }
 
-struct LoadedConfig {
-    modified: Vec<SystemTime>,
+struct Loaded {
     config: Arc<ClientConfig>,
+    identity: Option<Identity>,
 }
 
 struct Settings {
     /// `None` trusts the CAs of the operating system.
-    trust: Option<PemSource>,
-    /// The client's certificate chain and private key.
-    identity: Option<[PemSource; 2]>,
+    truststore: Option<Store>,
+    /// The place where errors advise adding a CA.
+    truststore_name: String,
+    keystore: Option<Keystore>,
     verify_host: bool,
     versions: Vec<&'static SupportedProtocolVersion>,
     provider: Arc<CryptoProvider>,
@@ -52,48 +55,75 @@ struct Settings {
 
 impl Tls {
     pub(super) fn read(properties: &Properties) -> Result<Self, SettingError> {
-        let settings = Settings::read(properties)?;
-        let loaded = LoadedConfig { modified: settings.modified(), config: settings.load()? };
-        Ok(Self { settings, loaded: Mutex::new(loaded) })
+        Self::new(Settings::read(properties)?)
+    }
+
+    /// Reads the settings for a token endpoint. Java has them in the options of the login module, and librdkafka has
+    /// keys of their own for the CA.
+    pub(super) fn for_endpoint(properties: &Properties, options: &Properties) -> Result<Self, SettingError> {
+        let mut settings = Settings::read(options)?;
+        settings.truststore_name = format!("the option {} of sasl.jaas.config", settings.truststore_name);
+        if settings.truststore.is_none()
+            && let Some(store) = stores::truststore(properties, &["https.ca.location", "https.ca.pem"])
+        {
+            (settings.truststore_name, settings.truststore) = (store.key().to_owned(), Some(store));
+        }
+        Self::new(settings)
+    }
+
+    fn new(settings: Settings) -> Result<Self, SettingError> {
+        let stores = settings.snapshot();
+        let loaded = settings.load(&stores)?;
+        Ok(Self { settings, loaded: Mutex::new((stores, loaded)) })
     }
 
     pub(super) fn has_certificate(&self) -> bool {
-        self.settings.identity.is_some()
+        self.settings.keystore.is_some()
     }
 
     /// Runs the handshake with the server at `address` (`host:port`).
     pub(crate) async fn encrypt(&self, address: &str, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
-        handshake(self.current(), address, stream).await
+        let (loaded, now) = (self.current(), UnixTime::now());
+        let defects = loaded
+            .identity
+            .iter()
+            .flat_map(|own| validity_problem(own.certificate(), now).into_iter().chain(own.defects(Role::Client, now)));
+        let defects: Vec<_> = defects.collect();
+        let stream = handshake(loaded.config.clone(), address, stream).await;
+        let stream = Box::new(stream.map_err(|error| with_defects(error, &defects))?);
+        Ok(if defects.is_empty() { stream } else { Box::new(StreamWithDefects { stream, defects }) })
     }
 
-    fn current(&self) -> Arc<ClientConfig> {
-        let modified = self.settings.modified();
+    /// Runs the handshake only to get the server's verified certificate.
+    pub(super) async fn certificate_of(&self, address: &str, stream: Box<dyn Stream>) -> io::Result<Option<Vec<u8>>> {
+        let stream = handshake(self.current().config.clone(), address, stream).await?;
+        Ok(stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|own| own.to_vec()))
+    }
+
+    fn current(&self) -> Arc<Loaded> {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        if loaded.modified != modified {
-            match self.settings.load() {
-                Ok(config) => *loaded = LoadedConfig { modified, config },
+        let stores = loaded.0.read_again();
+        if stores != loaded.0 {
+            match self.settings.load(&stores) {
+                Ok(new) => loaded.1 = new,
                 Err(error) => tracing::warn!(%error, "cannot reload the TLS files; the previous ones stay in use"),
             }
+            loaded.0 = stores;
         }
-        Arc::clone(&loaded.config)
+        Arc::clone(&loaded.1)
     }
 }
 
 impl fmt::Debug for Tls {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Settings { trust, identity, .. } = &self.settings;
-        formatter.debug_struct("Tls").field("trust", trust).field("identity", identity).finish_non_exhaustive()
+        let Settings { truststore, keystore, .. } = &self.settings;
+        formatter.debug_struct("Tls").field("trust", truststore).field("identity", keystore).finish_non_exhaustive()
     }
 }
 
 impl Settings {
     fn read(properties: &Properties) -> Result<Self, SettingError> {
-        let identity = match (PemSource::find(properties, &CHAIN_KEYS), PemSource::find(properties, &PRIVATE_KEYS)) {
-            (Some(chain), Some(key)) => Some([chain, key]),
-            (None, None) => None,
-            (Some(chain), None) => return Err(chain.error("needs its private key; set ssl.keystore.key")),
-            (None, Some(key)) => return Err(key.error("needs its certificate; set ssl.keystore.certificate.chain")),
-        };
+        let keystore = stores::keystore(properties)?;
         let is_enabled = |key, name: &str| {
             properties.list(key).is_none_or(|names| names.iter().any(|listed| listed.eq_ignore_ascii_case(name)))
         };
@@ -107,48 +137,35 @@ impl Settings {
         provider
             .cipher_suites
             .retain(|suite| is_enabled(SUITES_KEY, &format!("{:?}", suite.suite()).replace("TLS13_", "TLS_")));
+        let truststore = stores::truststore(properties, &TRUST_KEYS);
         Ok(Self {
-            trust: PemSource::find(properties, &TRUST_KEYS),
-            identity,
+            truststore_name: truststore.as_ref().map_or(TRUST_KEYS[0], Store::key).to_owned(),
+            truststore,
+            keystore,
             verify_host: !matches!(properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none")),
             versions,
             provider: Arc::new(provider),
         })
     }
 
-    fn modified(&self) -> Vec<SystemTime> {
-        self.trust.iter().chain(self.identity.iter().flatten()).filter_map(PemSource::modified).collect()
+    fn snapshot(&self) -> Snapshot {
+        Snapshot::read(self.keystore.as_ref(), self.truststore.as_ref())
     }
 
-    fn load(&self) -> Result<Arc<ClientConfig>, SettingError> {
+    fn load(&self, stores: &Snapshot) -> Result<Arc<Loaded>, SettingError> {
         let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&self.versions)
             .map_err(|_| SettingError::new(SUITES_KEY, "no listed suite is supported; add TLS_AES_256_GCM_SHA384"))?;
-        let roots = self.roots()?;
-        let builder = if self.verify_host {
-            builder.with_root_certificates(roots)
-        } else {
-            let verifier = ChainVerifier { roots, algorithms: self.provider.signature_verification_algorithms };
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
-        };
-        Ok(Arc::new(match &self.identity {
+        let identity = stores.identity(&self.provider).map_err(setting_error)?;
+        let trust = stores.trust().map_err(setting_error)?.unwrap_or_else(Trust::system);
+        let mut verifier = Verifier::new(trust.named(self.truststore_name.clone()), &self.provider);
+        verifier.checks_host = self.verify_host;
+        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let config = match &identity {
             None => builder.with_no_client_auth(),
-            Some([chain, key]) => builder
-                .with_client_auth_cert(chain.certificates()?, key.private_key()?)
-                .map_err(|cause| key.error(format!("has a key that cannot be used with the certificate: {cause}")))?,
-        }))
-    }
-
-    fn roots(&self) -> Result<RootCertStore, SettingError> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.trust {
-            Some(source) => source.certificates()?,
-            None => rustls_native_certs::load_native_certs().certs,
-        });
-        match &self.trust {
-            Some(source) if roots.is_empty() => Err(source.error("contains no usable CA certificate")),
-            _ => Ok(roots),
-        }
+            Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.certified.clone()))),
+        };
+        Ok(Arc::new(Loaded { config: Arc::new(config), identity }))
     }
 }
 
@@ -157,10 +174,15 @@ fn default_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-async fn handshake(config: Arc<ClientConfig>, address: &str, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
+async fn handshake(
+    config: Arc<ClientConfig>,
+    address: &str,
+    stream: Box<dyn Stream>,
+) -> io::Result<TlsStream<BufReader<Box<dyn Stream>>>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    Ok(Box::new(TlsConnector::from(config).connect(name, BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await?))
+    let connect = TlsConnector::from(config).connect(name, BufReader::with_capacity(READ_BUFFER_BYTES, stream));
+    explained(Box::pin(connect)).await
 }
 
 /// Returns whether the server presents a certificate. No CA is trusted, so the handshake never completes.
@@ -170,36 +192,4 @@ pub(super) async fn is_offered(address: &str, stream: Box<dyn Stream>) -> bool {
     let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
     let result = handshake(Arc::new(config), address, stream).await;
     result.is_err_and(|error| matches!(tls_error(&error), Some(rustls::Error::InvalidCertificate(_))))
-}
-
-fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
-    error.get_ref()?.downcast_ref()
-}
-
-/// Describes a TLS failure that a retry cannot fix, with the next step. Returns `None` for network errors.
-pub(crate) fn explain(error: &io::Error) -> Option<String> {
-    use AlertDescription::{CertificateExpired, CertificateRequired, HandshakeFailure, InternalError, ProtocolVersion};
-    use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
-    use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, PeerIncompatible};
-
-    let error = tls_error(error)?;
-    let advice = match error {
-        InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "the server's certificate is not signed by a trusted CA; set ssl.truststore.location to the file of its CA"
-        }
-        InvalidCertificate(NotValidForNameContext { .. }) => {
-            "connect by a host name that the server's certificate lists"
-        }
-        InvalidCertificate(_) => "the server's certificate is not valid; check this machine's clock, or renew it",
-        AlertReceived(InternalError) => return None,
-        AlertReceived(CertificateRequired) => "the server requires a client certificate; set ssl.keystore.location",
-        AlertReceived(CertificateExpired) => "the client certificate has expired or is not valid yet; renew it",
-        AlertReceived(HandshakeFailure | ProtocolVersion) | PeerIncompatible(_) => {
-            "the server accepts none of the offered options; check ssl.enabled.protocols and ssl.cipher.suites"
-        }
-        AlertReceived(_) => "the server rejected the client certificate; check ssl.keystore.location",
-        InvalidMessage(_) => "the server does not use TLS on this port; check the port and security.protocol",
-        _ => return None,
-    };
-    Some(format!("{advice} ({error})"))
 }

@@ -1,6 +1,6 @@
 //! Tokens for OAUTHBEARER: fixed, from a file, or from an identity provider (client credentials, RFC 6749 section 4.4).
 
-use std::{error::Error, path::PathBuf, time::Duration};
+use std::{error::Error, fmt, path::PathBuf, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
@@ -8,12 +8,13 @@ use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
+use tidemark_properties::{placeholders::read_file, shown_path};
 use tokio::{
     sync::Mutex,
     time::{Instant, timeout},
 };
 
-use super::{Properties, SettingError, source::read_file, tls::Tls};
+use super::{Properties, SettingError, advice::explain, tls::Tls};
 use crate::{ClientError, Connector, retry::after, wire::Secret};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -22,12 +23,21 @@ const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Debug)]
 pub(crate) enum TokenSource {
     Fixed(Secret),
     /// The file is read for each login, so another program can refresh it.
     File(PathBuf),
     Endpoint(Box<Endpoint>),
+}
+
+impl fmt::Debug for TokenSource {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Fixed(token) => token.fmt(formatter),
+            Self::File(path) => shown_path(path).fmt(formatter),
+            Self::Endpoint(endpoint) => endpoint.fmt(formatter),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -52,7 +62,7 @@ impl TokenSource {
         }
         let url: Uri = url.parse().map_err(|_| invalid())?;
         let (tls, default_port) = match url.scheme_str() {
-            Some("https") => (Some(Tls::read(options)?), 443),
+            Some("https") => (Some(Tls::for_endpoint(properties, options)?), 443),
             Some("http") => (None, 80),
             _ => return Err(invalid()),
         };
@@ -79,7 +89,7 @@ impl TokenSource {
             Self::Fixed(token) => Ok(token.clone()),
             Self::File(path) => match read_file(path) {
                 Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().into()),
-                Err(cause) => Err(ClientError::Invalid(format!("{URL}: cannot read {}: {cause}", path.display()))),
+                Err(cause) => Err(ClientError::Invalid(format!("{URL}: {cause}"))),
             },
             Self::Endpoint(endpoint) => Box::pin(endpoint.token()).await,
         }
@@ -95,8 +105,10 @@ impl Endpoint {
         }
         let name = format!("the token endpoint {}", self.address);
         let response = timeout(REQUEST_TIMEOUT, self.post()).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        let (status, body) =
-            response.map_err(|cause| ClientError::Connect { address: name.clone(), cause: cause.to_string() })?;
+        let (status, body) = response.map_err(|cause| match tls_advice(&*cause) {
+            Some(advice) => ClientError::Invalid(format!("{name}: {advice}")),
+            None => ClientError::Connect { address: name.clone(), cause: cause.to_string() },
+        })?;
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             return Err(ClientError::Connect { address: name, cause: status.to_string() });
         }
@@ -130,6 +142,11 @@ impl Endpoint {
         // The connection ends when `exchange` drops the sender, and its errors also reach `exchange`.
         tokio::join!(exchange, connection).0
     }
+}
+
+/// Finds a failure of TLS among the causes of an error.
+fn tls_advice(error: &(dyn Error + 'static)) -> Option<String> {
+    error.downcast_ref().and_then(explain).or_else(|| tls_advice(error.source()?))
 }
 
 fn percent_encode(text: &str) -> String {

@@ -5,6 +5,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use tidemark_properties::{has_pem, is_path};
+
 use crate::{
     controller::{Controller, owner_keys},
     metadata::{
@@ -150,8 +152,10 @@ pub(super) fn broker_entries(controller: &Controller) -> Vec<ConfigEntry<'static
 
 fn broker_entry(key: &str, mut synonyms: Vec<Synonym>) -> ConfigEntry<'static> {
     let setting = broker_setting(key);
-    // Kafka treats unknown settings as secrets. A key may also have been pasted where a file name belongs.
-    let has_key = |synonym: &Synonym| synonym.value.as_ref().is_some_and(|value| value.contains("PRIVATE KEY"));
+    // Kafka treats unknown settings as secrets. A key or a password may also stand where a path belongs.
+    let names_file = key.ends_with(".location") && key.contains("ssl.");
+    let is_secret = |value: &str| has_pem(value) || (names_file && !value.is_empty() && !is_path(value));
+    let has_key = |synonym: &Synonym| synonym.value.as_deref().is_some_and(is_secret);
     let sensitive = setting.is_none_or(|setting| setting.kind == ConfigKind::Password) || synonyms.iter().any(has_key);
     if sensitive {
         synonyms.iter_mut().for_each(|synonym| synonym.value = None);

@@ -25,6 +25,8 @@ const WINDOW: Duration = Duration::from_secs(10);
 const TOTAL_FACTOR: u32 = 10;
 /// Longer texts from clients are truncated.
 const TEXT_BYTES_MAX: usize = 512;
+/// The refusal of a certificate names each defect with a command.
+const REASON_BYTES_MAX: usize = 1024;
 
 static LOGINS: Mutex<RateLimit> = Mutex::new(RateLimit::new(20));
 static DENIALS: Mutex<RateLimit> = Mutex::new(RateLimit::new(20));
@@ -36,7 +38,8 @@ pub fn login_failed(user: Option<&str>, address: IpAddr, mechanism: &str, reason
     let Some(suppressed) = admit(&LOGINS, &address.to_string()) else { return };
     let principal = user.map_or_else(Principal::anonymous, Principal::user);
     let reason = reason.to_string();
-    let (principal, mechanism, reason) = (truncate(principal.as_str()), truncate(mechanism), truncate(&reason));
+    let (principal, mechanism) = (truncate(principal.as_str()), truncate(mechanism));
+    let reason = &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)];
     tracing::warn!(target: TARGET, principal, %address, mechanism, reason, suppressed, "login failed");
 }
 

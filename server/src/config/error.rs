@@ -48,6 +48,7 @@ pub enum ConfigError {
 impl ConfigError {
     /// Returns an error that lists the allowed values.
     pub(super) fn not_allowed(key: &str, value: &str, allowed: &str) -> Self {
+        let value = if tidemark_properties::has_pem(value) { "[PEM text]" } else { value };
         Self::value(key, format!("{key}={value} is not allowed; the value must be {allowed}"))
     }
 

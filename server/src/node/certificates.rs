@@ -2,18 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_tls::{Role, StoreError};
+
 use crate::{
     auth::Certificate,
     config::SecurityConfig,
     metrics::{Gauge, Registry},
-    os::{
-        clock::Clock,
-        network::{TlsContext, TlsError},
-    },
+    os::{clock::Clock, network::TlsContext},
     transport::PeerName,
 };
 
-/// The content of the files is compared, which also detects a replaced symbolic link or a preserved timestamp.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 86_400_000;
 /// A warning is logged when fewer than this many days remain.
@@ -29,7 +27,7 @@ pub struct CertificateWatch {
     certificate: Certificate,
     days_left: Gauge,
     last_warning: Option<i64>,
-    last_error: Option<TlsError>,
+    last_error: Option<StoreError>,
 }
 
 impl CertificateWatch {
@@ -54,8 +52,9 @@ impl CertificateWatch {
         watches.collect()
     }
 
-    /// Reports the expiry at once, and returns the task that keeps watching.
+    /// Reports defects and the expiry at once, and returns the task that keeps watching.
     pub fn start(mut self, clock: Clock) -> impl Future<Output = ()> {
+        self.report_defects(clock.wall_ms());
         self.report_expiry(clock.wall_ms());
         async move {
             loop {
@@ -68,7 +67,7 @@ impl CertificateWatch {
 
     fn reload(&mut self, now_ms: i64) {
         let mut new = None;
-        let result = self.context.reload(|der| self.check(der, now_ms).map(|certificate| new = Some(certificate)));
+        let result = self.context.reload(now_ms, |der| self.check(der).map(|certificate| new = Some(certificate)));
         let listener = &self.listener;
         if let Some(new) = new {
             if (&new.subject, &new.dns_names) != (&self.certificate.subject, &self.certificate.dns_names) {
@@ -83,8 +82,11 @@ impl CertificateWatch {
             self.certificate = new;
         }
         match &result {
-            Ok(true) => tracing::info!(listener, "certificates reloaded"),
-            Err(error) if self.last_error.as_ref() != Some(error) => {
+            Ok(true) => {
+                tracing::info!(listener, "certificates reloaded");
+                self.report_defects(now_ms);
+            }
+            Err(error) if self.last_error.as_ref().is_none_or(|last| cause(last) != cause(error)) => {
                 tracing::warn!(listener, %error, "cannot reload the certificates; the previous ones stay in use");
             }
             _ => {}
@@ -92,16 +94,22 @@ impl CertificateWatch {
         self.last_error = result.err();
     }
 
-    fn check(&self, der: &[u8], now_ms: i64) -> Result<Certificate, String> {
+    fn check(&self, der: &[u8]) -> Result<Certificate, String> {
         let certificate = Certificate::parse(der).ok_or("the certificate cannot be parsed")?;
-        if !(certificate.not_before_ms..certificate.not_after_ms).contains(&now_ms) {
-            return Err("the certificate has expired or is not valid yet".to_owned());
-        }
         match self.required_name {
             Some(required) if !certificate.dns_names.iter().any(|name| PeerName::parse(name) == Some(required)) => {
                 Err(format!("the certificate does not have the name {required}"))
             }
             _ => Ok(certificate),
+        }
+    }
+
+    /// The port serves all the same, because its peers may be less strict, or may trust this very certificate.
+    fn report_defects(&self, now_ms: i64) {
+        let roles = if self.required_name.is_some() { &[Role::Server, Role::Client][..] } else { &[Role::Server] };
+        let early = self.context.validity_problem(now_ms).filter(|_| now_ms < self.certificate.not_before_ms);
+        for problem in early.into_iter().chain(self.context.warnings(roles, now_ms)) {
+            tracing::warn!(listener = self.listener, problem, "check the keystore");
         }
     }
 
@@ -116,4 +124,9 @@ impl CertificateWatch {
         }
         self.last_warning = warning;
     }
+}
+
+/// Leaves out the time of day, with which the same error would be logged every second.
+fn cause(error: &StoreError) -> (&str, Option<&str>) {
+    (&error.key, error.problem.split("clock shows").next())
 }

@@ -15,6 +15,14 @@ impl Authority {
         Self { pem: params.self_signed(&key).unwrap().pem(), issuer: Issuer::new(params, key) }
     }
 
+    /// Returns a CA whose certificate this one has signed.
+    pub fn intermediate(&self, name: &str, edit: impl FnOnce(&mut CertificateParams)) -> Self {
+        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        edit(&mut params);
+        Self { pem: params.signed_by(&key, &self.issuer).unwrap().pem(), issuer: Issuer::new(params, key) }
+    }
+
     /// Returns a keystore whose certificate has `name` as its common name and as its DNS name.
     pub fn issue(&self, name: &str) -> String {
         self.issue_with(name, |_| {})
@@ -28,8 +36,13 @@ impl Authority {
 }
 
 pub fn self_signed(name: &str) -> String {
-    let key = KeyPair::generate().unwrap();
-    key.serialize_pem() + &params(name).self_signed(&key).unwrap().pem()
+    self_signed_with(name, |_| {})
+}
+
+pub fn self_signed_with(name: &str, edit: impl FnOnce(&mut CertificateParams)) -> String {
+    let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+    edit(&mut params);
+    key.serialize_pem() + &params.self_signed(&key).unwrap().pem()
 }
 
 /// Splits a keystore into its key and its certificate.

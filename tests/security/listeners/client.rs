@@ -59,6 +59,10 @@ impl Client {
             Some((chain, key)) => builder.with_client_auth_cert(chain, key).unwrap(),
             None => builder.with_no_client_auth(),
         };
+        Self::with_config(address, name, config)
+    }
+
+    pub fn with_config(address: SocketAddr, name: &str, config: ClientConfig) -> Self {
         let connection = ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
         Self(Box::new(StreamOwned::new(connection, socket(address))))
     }

@@ -1,10 +1,10 @@
 //! The broker's side of TLS and SASL, tested with a raw client that can break every rule.
 
-mod authority;
+pub mod authority;
 mod between_brokers;
 pub mod client;
 mod oauthbearer;
 mod sasl;
-mod server;
+pub mod server;
 mod settings;
 mod tls;

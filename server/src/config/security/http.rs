@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{listeners::ListenerConfig, sasl, scope::Scope, tls};
+use super::{listeners::ListenerConfig, sasl, scope::Scope, stores, tls};
 use crate::{
     auth::sasl::Mechanism,
     config::{error::ConfigError, settings::Settings},
@@ -25,11 +25,11 @@ pub(super) fn resolve(
         return Ok(None);
     }
     let scope = Scope::new(settings, "http");
-    let inherits_tls = listeners.iter().any(|listener| listener.security.tls.is_some()) && tls::has_keystore(&scope);
+    let inherits_tls = listeners.iter().any(|listener| listener.security.tls.is_some()) && stores::has_keystore(&scope);
     let (has_tls, address) = match text.split_once("://") {
         Some((scheme, address)) if scheme.eq_ignore_ascii_case("https") => (true, address),
         Some((scheme, address)) if scheme.eq_ignore_ascii_case("http") => (false, address),
-        _ => (inherits_tls || tls::has_keystore(&scope.prefixed_only()), text),
+        _ => (inherits_tls || stores::has_keystore(&scope.prefixed_only()), text),
     };
     let address = settings.address(KEY, address.trim_end_matches('/'), has_tls || allow_plaintext)?;
     let asking = listeners.iter().filter(|listener| requirements(listener).tls.is_some());
@@ -66,7 +66,7 @@ pub(super) fn ways_in(
     }
     if let Some(acceptor) = http.tls.as_ref().filter(|tls| tls.context.asks_for_client_certificate()) {
         let is_meant = scope.get("ssl.client.auth").is_some() || listeners.iter().all(|own| own.security.tls.is_none());
-        if tls::has_truststore(&scope) || (is_meant && ways.iter().all(|way| way.tls.is_none())) {
+        if stores::has_truststore(&scope) || (is_meant && ways.iter().all(|way| way.tls.is_none())) {
             own.tls = Some(acceptor.clone());
         }
         if scope.get(tls::MAPPING_RULES).is_some() {

@@ -9,6 +9,7 @@ mod sasl;
 mod scope;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod security;
+mod stores;
 mod tls;
 
 pub use listeners::ListenerConfig;

@@ -1,6 +1,6 @@
 //! Reads `tidemark.raft.tls` and `listener.name.raft.ssl.*`, which secure the connections between brokers.
 
-use super::{scope::Scope, tls};
+use super::{scope::Scope, stores, tls};
 use crate::{
     auth::Certificate,
     config::{error::ConfigError, settings::Settings},
@@ -14,7 +14,7 @@ const MODE: &str = "tidemark.raft.tls";
 pub(super) fn resolve(settings: &Settings<'_>, node_id: i32) -> Result<Option<PeerTls>, ConfigError> {
     // Keys without the prefix never apply: with the clients' truststore, any client could connect as a broker.
     let scope = Scope::new(settings, "raft").prefixed_only();
-    let mode = settings.first(&[MODE]).unwrap_or(if tls::has_keystore(&scope) { "required" } else { "off" });
+    let mode = settings.first(&[MODE]).unwrap_or(if stores::has_keystore(&scope) { "required" } else { "off" });
     let is_required = match mode.trim().to_ascii_lowercase().as_str() {
         "off" => return Ok(None),
         "accept" => false,
@@ -28,5 +28,8 @@ pub(super) fn resolve(settings: &Settings<'_>, node_id: i32) -> Result<Option<Pe
         Some(name) => format!("the certificate is for broker {}, but node.id is {node_id}", name.broker_id),
         None => format!("the certificate has no DNS name of the form node-{node_id}.CLUSTER.tidemark.internal"),
     };
-    Err(tls::keystore(&scope)?.error(format!("{problem}; use this broker's peer.pem from `tidemark cert`")).into())
+    Err(stores::keystore(&scope)?
+        .main
+        .error(format!("{problem}; use this broker's peer.pem from `tidemark cert`"))
+        .into())
 }

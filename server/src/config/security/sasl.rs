@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use tidemark_properties::{jaas, placeholders};
 
-use super::scope::{Entry, Scope};
+use super::{
+    scope::{Entry, Scope},
+    stores,
+};
 use crate::{
     auth::{
         Accounts,
@@ -13,7 +16,7 @@ use crate::{
     },
     config::error::ConfigError,
     net::{LoginConfig, TokenConfig, TokenVerifier},
-    os::network::{DocumentSource, PemSource, read_file},
+    os::network::{DocumentSource, read_file},
 };
 
 pub(super) const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
@@ -51,7 +54,7 @@ pub(super) fn logins(listener: &Scope<'_>, mechanisms: &[Mechanism]) -> Result<L
         match mechanism {
             Mechanism::Scram(_) => {}
             Mechanism::Plain => config.accounts = accounts(options),
-            Mechanism::OAuthBearer => config.tokens = Some(Arc::new(TokenVerifier::new(tokens(&scope, options)?))),
+            Mechanism::OAuthBearer => config.tokens = Some(Arc::new(TokenVerifier::new(tokens(&scope, &options)?))),
         }
     }
     Ok(config)
@@ -84,14 +87,12 @@ fn accounts(options: Vec<(String, String)>) -> Accounts {
     options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?.to_owned(), password.into()))).collect()
 }
 
-fn tokens(scope: &Scope<'_>, options: Vec<(String, String)>) -> Result<TokenConfig, ConfigError> {
+fn tokens(scope: &Scope<'_>, options: &[(String, String)]) -> Result<TokenConfig, ConfigError> {
     const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
     scope.reject_plugin("sasl.oauthbearer.jwt.validator.class")?;
     let advice = "name the keys of the identity provider, because unsigned tokens are not accepted";
     let url = scope.get(JWKS_URL).ok_or_else(|| scope.missing(JWKS_URL, advice))?;
-    let truststore = options.into_iter().find(|(name, _)| name == "ssl.truststore.location");
-    let truststore = truststore.map(|(key, path)| PemSource::File { key, path: path.into() });
-    let source = DocumentSource::parse(url.value, truststore)
+    let source = DocumentSource::parse(url.value, stores::truststore_in(options))
         .ok_or_else(|| url.error("use an https: or file: URL without a password; http: works only on loopback"))?;
     let audiences: Vec<String> = scope.get(AUDIENCE).iter().flat_map(Entry::items).map(str::to_owned).collect();
     if audiences.is_empty() {

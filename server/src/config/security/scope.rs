@@ -44,6 +44,11 @@ impl<'a> Scope<'a> {
         format!("{}{key}", self.prefixes[0])
     }
 
+    /// Returns the key with the least specific prefix.
+    pub fn widest_key(&self, key: &str) -> String {
+        format!("{}{key}", self.prefixes.last().map_or("", String::as_str))
+    }
+
     /// Returns the most specific entry. An empty value unsets the key for this scope.
     pub fn get(&self, key: &str) -> Option<Entry<'a>> {
         let mut keys = self.prefixes.iter().map(|prefix| format!("{prefix}{key}"));

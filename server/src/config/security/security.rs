@@ -7,7 +7,7 @@ use super::{
     listeners::{self, ListenerConfig, invalid},
     peers,
     scope::Scope,
-    tls,
+    stores, tls,
 };
 use crate::{
     config::{error::ConfigError, settings::Settings},
@@ -62,7 +62,7 @@ impl SecurityConfig {
     /// A setting is invalid, or a store cannot be loaded.
     pub fn of_bridge(settings: &Settings<'_>) -> Result<Self, ConfigError> {
         let scope = Scope::new(settings, "http");
-        let tls = tls::has_keystore(&scope).then(|| tls::acceptor(&scope, false)).transpose()?;
+        let tls = stores::has_keystore(&scope).then(|| tls::acceptor(&scope, false)).transpose()?;
         Ok(Self {
             listeners: Vec::new(),
             http_ways_in: Vec::new(),

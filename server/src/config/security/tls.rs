@@ -1,31 +1,21 @@
-//! Reads the `ssl.*` settings of a port and loads its keystore and truststore.
+//! Reads the `ssl.*` settings of a port. `stores` has those that name its keystore and truststore.
 
 use std::sync::Arc;
 
-use super::scope::{Entry, Scope};
+use super::{
+    scope::{Entry, Scope},
+    stores::{has_truststore, keystore, truststore},
+};
 use crate::{
     auth::MappingRules,
     config::error::ConfigError,
     net::TlsAcceptor,
-    os::network::{ClientAuth, PemSource, TlsContext, TlsError, TlsSettings, TlsVersion, cipher_suite_names},
+    os::network::{ClientAuth, TlsContext, TlsSettings, TlsVersion, cipher_suite_names},
 };
 
 const ALL_VERSIONS: [TlsVersion; 2] = [TlsVersion::Tls12, TlsVersion::Tls13];
 
 pub(super) const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
-const TRUSTSTORE_KEYS: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
-
-/// Returns whether a truststore is configured.
-pub(super) fn has_truststore(scope: &Scope<'_>) -> bool {
-    TRUSTSTORE_KEYS.iter().any(|key| scope.get(key).is_some())
-}
-
-/// Returns whether a keystore is configured.
-pub(super) fn has_keystore(scope: &Scope<'_>) -> bool {
-    ["ssl.keystore.location", "ssl.keystore.key", "ssl.keystore.certificate.chain"]
-        .iter()
-        .any(|key| scope.get(key).is_some())
-}
 
 /// Builds the acceptor of a port for clients. With SASL, `ssl.client.auth` counts only with the listener's prefix
 /// (KIP-684), and the mapping rules do not apply because the login names the user.
@@ -70,57 +60,7 @@ pub(super) fn context(
     let keystore = keystore(scope)?;
     let truststore = (client_auth != ClientAuth::None).then(|| truststore(trusted)).transpose()?;
     let cipher_suites = cipher_suites(scope, &versions)?;
-    // The stores are loaded first, because the error for a JKS file explains how to convert it.
-    let context = TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?;
-    for entry in ["ssl.keystore.type", "ssl.truststore.type"].iter().filter_map(|key| scope.get(key)) {
-        if !entry.value.eq_ignore_ascii_case("PEM") {
-            return Err(entry.not_allowed("PEM"));
-        }
-    }
-    match ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"].iter().find_map(|key| scope.get(key))
-    {
-        Some(entry) => {
-            Err(entry.error("PEM stores have no password, the file mode protects the key; remove the setting"))
-        }
-        None => Ok(Arc::new(context)),
-    }
-}
-
-impl From<TlsError> for ConfigError {
-    fn from(error: TlsError) -> Self {
-        Self::value(&error.key, error.to_string())
-    }
-}
-
-pub(super) fn keystore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
-    let scope = if has_keystore(&scope.prefixed_only()) { &scope.prefixed_only() } else { scope };
-    match ["location", "key", "certificate.chain"].map(|name| scope.get(&format!("ssl.keystore.{name}"))) {
-        [Some(location), None, None] => Ok(PemSource::File { key: location.key, path: location.value.into() }),
-        [None, Some(key), Some(chain)] => {
-            Ok(PemSource::Inline { text: format!("{}\n{}", key.value, chain.value).into(), key: key.key })
-        }
-        [Some(location), ..] => Err(location.error("the keystore is also given as PEM text; remove one of the two")),
-        [None, Some(_), None] => Err(scope.missing("ssl.keystore.certificate.chain", "a key needs its certificates")),
-        [None, None, Some(_)] => Err(scope.missing("ssl.keystore.key", "a certificate chain needs its key")),
-        [None, None, None] => Err(scope.missing(
-            "ssl.keystore.location",
-            "TLS needs a PEM file with a private key and its certificate chain, which `tidemark cert init` can create",
-        )),
-    }
-}
-
-fn truststore(scope: &Scope<'_>) -> Result<PemSource, ConfigError> {
-    const KEYS: [&str; 2] = TRUSTSTORE_KEYS;
-    let own = scope.prefixed_only();
-    let scope = if has_truststore(&own) { &own } else { scope };
-    match KEYS.map(|key| scope.get(key)) {
-        [Some(location), None] => Ok(PemSource::File { key: location.key, path: location.value.into() }),
-        [None, Some(text)] => Ok(PemSource::Inline { key: text.key, text: text.value.into() }),
-        [Some(location), _] => Err(location.error("the truststore is also given as PEM text; remove one of the two")),
-        [None, None] => {
-            Err(scope.missing(KEYS[0], "name the PEM file of the authority that signs the peers' certificates"))
-        }
-    }
+    Ok(Arc::new(TlsContext::load(TlsSettings { keystore, truststore, client_auth, versions, cipher_suites })?))
 }
 
 fn client_auth(scope: &Scope<'_>) -> Result<ClientAuth, ConfigError> {

@@ -11,10 +11,12 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{Request, StatusCode, Uri, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
+use tidemark_properties::shown_path;
+use tidemark_tls::Store;
 
 use super::{
     Stream,
-    tls::{PemSource, TlsStream, web_client},
+    tls::{TlsStream, web_client},
 };
 
 /// The bundle of all public certificate authorities takes about 220 KiB.
@@ -30,13 +32,13 @@ pub enum DocumentSource {
         /// An `https` URL, or an `http` URL on the loopback interface.
         url: Uri,
         /// The trusted authorities, if they are not those of the operating system.
-        truststore: Option<PemSource>,
+        truststore: Option<Store>,
     },
 }
 
 impl DocumentSource {
     /// Parses a URL. Returns `None` if it is malformed, contains a password, or would be fetched without protection.
-    pub fn parse(url: &str, truststore: Option<PemSource>) -> Option<Self> {
+    pub fn parse(url: &str, truststore: Option<Store>) -> Option<Self> {
         if let Some(path) = url.strip_prefix("file:") {
             return Some(Self::File(path.strip_prefix("//").unwrap_or(path).into()));
         }
@@ -62,7 +64,7 @@ impl fmt::Display for DocumentSource {
     /// Omits the query, which may hold an access key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::File(path) => write!(f, "{}", path.display()),
+            Self::File(path) => f.write_str(&shown_path(path)),
             Self::Web { url, .. } => f.write_str(url.to_string().split('?').next().unwrap_or_default()),
         }
     }
@@ -83,7 +85,7 @@ fn host(url: &Uri) -> &str {
     url.host().unwrap_or_default().trim_matches(['[', ']'])
 }
 
-async fn get(url: &Uri, truststore: Option<&PemSource>) -> io::Result<Vec<u8>> {
+async fn get(url: &Uri, truststore: Option<&Store>) -> io::Result<Vec<u8>> {
     let stream = match url.scheme_str() {
         Some("http") => Stream::connect(host(url), url.port_u16().unwrap_or(80)).await?,
         _ => TlsStream::connect(web_client(truststore)?, host(url), url.port_u16().unwrap_or(443), host(url)).await?,

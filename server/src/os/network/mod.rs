@@ -10,7 +10,4 @@ mod tls;
 pub use document::{DocumentSource, read_file};
 pub use listener::{InProcessConnector, Listener, in_process, in_process_pair};
 pub use stream::{Stream, addresses_of};
-pub use tls::{
-    ClientAuth, PemSource, TlsContext, TlsError, TlsSettings, TlsStream, TlsVersion, cipher_suite_names,
-    starts_with_handshake,
-};
+pub use tls::{ClientAuth, TlsContext, TlsSettings, TlsStream, TlsVersion, cipher_suite_names, starts_with_handshake};

@@ -10,12 +10,22 @@ use crate::metadata::topic_config::{
 #[rustfmt::skip]
 pub(super) const TLS: &[BrokerSetting] = &[
     setting("ssl.keystore.location", String, None,
-        "A PEM file with the unencrypted private key (PKCS#8, PKCS#1 or SEC1) and its certificate chain. It must not \
-         be readable by all users.")
+        "A PEM or PKCS12 file with the private key and its certificate chain, in any order. If the key is not \
+         encrypted, the file must not be readable by all users.")
         .per_listener(),
+    setting("ssl.certificate.location", String, None,
+        "A PEM or DER file with the certificate chain, instead of `ssl.keystore.location`.")
+        .per_listener().unlisted(),
+    setting("ssl.key.location", String, None,
+        "A PEM or DER file with the private key, if the file with the certificates has none.")
+        .per_listener().unlisted(),
     setting("ssl.truststore.location", String, None,
-        "A PEM file with the authorities that sign client certificates.")
+        "A PEM, DER or PKCS12 file with the authorities that sign client certificates, or with those certificates \
+         themselves.")
         .per_listener(),
+    setting("ssl.ca.location", String, None,
+        "The name that librdkafka has for `ssl.truststore.location`, which takes precedence.")
+        .per_listener().unlisted(),
     setting("ssl.keystore.key", Password, None,
         "The private key as PEM text, instead of `ssl.keystore.location`.")
         .per_listener(),
@@ -26,17 +36,18 @@ pub(super) const TLS: &[BrokerSetting] = &[
         "The authorities as PEM text, instead of `ssl.truststore.location`.")
         .per_listener(),
     setting("ssl.keystore.type", String, Some("PEM"),
-        "The format of the keystore. The error for a JKS or PKCS12 file shows how to convert it.")
+        "`PEM`, `PKCS12` or `JKS`. Whichever is set, the content of the file decides about its format. The error for a \
+         file in the format JKS shows how to convert it.")
         .per_listener(),
-    setting("ssl.truststore.type", String, Some("PEM"), "The format of the truststore.").per_listener(),
+    setting("ssl.truststore.type", String, Some("PEM"), "The same for the truststore.").per_listener(),
     setting("ssl.key.password", Password, None,
-        "The password of the private key. A port with TLS refuses it.")
-        .per_listener(),
+        "The password of an encrypted private key.")
+        .per_listener().shown("`ssl.keystore.password`"),
     setting("ssl.keystore.password", Password, None,
-        "The password of the keystore. A port with TLS refuses it.")
+        "The password of a PKCS12 keystore.")
         .per_listener(),
     setting("ssl.truststore.password", Password, None,
-        "The password of the truststore. A port with TLS refuses it.")
+        "The password of a PKCS12 truststore.")
         .per_listener(),
     setting("ssl.client.auth", String, Some("none"),
         "`requested` or `required` asks clients for a certificate. On a `SASL_SSL` listener the key counts only with \
@@ -65,8 +76,9 @@ pub(super) const SASL: &[BrokerSetting] = &[
     setting("sasl.jaas.config", Password, None,
         "It needs the prefix `listener.name.NAME.MECHANISM.`. For `plain`, it adds accounts: \
          `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"…\";`. For `oauthbearer`, the \
-         option `ssl.truststore.location` of `OAuthBearerLoginModule` names a PEM file with the provider's authority; \
-         without it, the broker trusts those of the operating system.")
+         option `ssl.truststore.location` of `OAuthBearerLoginModule` names a file with the provider's authority, \
+         and `ssl.truststore.password` opens it. Without that option, the broker trusts the authorities of the \
+         operating system.")
         .per_listener(),
     setting("connections.max.reauth.ms", Long, Some("0"),
         "The time after which a client must log in again, and after which the broker verifies its certificate again; \

@@ -1,21 +1,19 @@
 //! The certificates of one port, which can be replaced while it serves, and the handshakes that use them.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
-use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
-    client::Resumption,
-    pki_types::{CertificateDer, UnixTime},
-    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
-    sign::{CertifiedKey, SingleCertAndKey},
-};
-use tidemark_wire::Secret;
+use rustls::pki_types::UnixTime;
+use tidemark_tls::{Role, Snapshot, StoreError, validity_problem};
 use tokio::net::TcpStream;
 
 use super::{
-    pem::{PemSource, TlsError},
-    settings::{ClientAuth, TlsSettings, provider},
+    configuration::Configuration,
+    settings::{ClientAuth, TlsSettings},
     stream::TlsStream,
 };
 use crate::os::network::Stream;
@@ -28,22 +26,8 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 pub struct TlsContext {
     settings: TlsSettings,
     current: ArcSwap<Configuration>,
-}
-
-/// The content of the stores at one moment.
-#[derive(Debug, PartialEq)]
-struct Stores {
-    keystore: Secret,
-    truststore: Option<Secret>,
-}
-
-#[derive(Debug)]
-struct Configuration {
-    stores: Stores,
-    certificate: CertificateDer<'static>,
-    verifier: Arc<dyn ClientCertVerifier>,
-    server: Arc<ServerConfig>,
-    client: Arc<ClientConfig>,
+    /// The content that was read last, and its result. An unchanged store is not decrypted again.
+    latest: Mutex<(Snapshot, Result<Arc<Configuration>, StoreError>)>,
 }
 
 impl TlsContext {
@@ -51,9 +35,10 @@ impl TlsContext {
     ///
     /// # Errors
     /// A store cannot be read, or the key does not belong to the certificate.
-    pub fn load(settings: TlsSettings) -> Result<Self, TlsError> {
-        let current = Configuration::new(&settings, Stores::read(&settings)?)?;
-        Ok(Self { settings, current: ArcSwap::from_pointee(current) })
+    pub fn load(settings: TlsSettings) -> Result<Self, StoreError> {
+        let stores = Snapshot::read(Some(&settings.keystore), settings.truststore.as_ref());
+        let current = Arc::new(Configuration::new(&settings, &stores)?);
+        Ok(Self { settings, current: ArcSwap::new(current.clone()), latest: Mutex::new((stores, Ok(current))) })
     }
 
     /// Returns whether a handshake without a client certificate fails.
@@ -66,26 +51,50 @@ impl TlsContext {
         self.settings.client_auth != ClientAuth::None
     }
 
-    /// Reads the stores again and returns whether they have changed. `check` may reject a new certificate.
+    /// Reads the stores again and returns whether they have changed. A new certificate must be valid at `now_ms`, and
+    /// `check` may reject it.
     ///
     /// # Errors
     /// The new content is unusable. The previous configuration stays in use.
-    pub fn reload(&self, check: impl FnOnce(&[u8]) -> Result<(), String>) -> Result<bool, TlsError> {
-        let (stores, current) = (Stores::read(&self.settings)?, self.current.load());
-        if stores == current.stores {
+    pub fn reload(&self, now_ms: i64, check: impl FnOnce(&[u8]) -> Result<(), String>) -> Result<bool, StoreError> {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let stores = latest.0.read_again();
+        if stores != latest.0 {
+            latest.1 = Configuration::new(&self.settings, &stores).map(Arc::new);
+            latest.0 = stores;
+        }
+        let (new, current) = (latest.1.clone()?, self.current.load());
+        if Arc::ptr_eq(&new, &current) {
             return Ok(false);
         }
-        let new = Configuration::new(&self.settings, stores)?;
-        if new.certificate != current.certificate {
-            check(&new.certificate).map_err(|problem| self.settings.keystore.error(problem))?;
+        let certificate = new.identity.certificate();
+        if certificate != current.identity.certificate() {
+            let checked = validity_problem(certificate, unix_time(now_ms)).map_or_else(|| check(certificate), Err);
+            checked.map_err(|problem| self.settings.keystore.main.error(problem))?;
         }
-        self.current.store(Arc::new(new));
+        self.current.store(new);
         Ok(true)
     }
 
     /// Returns the certificate that this port presents, in DER.
     pub fn certificate(&self) -> Vec<u8> {
-        self.current.load().certificate.to_vec()
+        self.current.load().identity.certificate().to_vec()
+    }
+
+    /// Returns the reasons for which peers may refuse this port's certificate in any of the roles, and what else the
+    /// operator should know about the keystore. The expiry of the certificate is not among them.
+    pub fn warnings(&self, roles: &[Role], now_ms: i64) -> Vec<String> {
+        let (identity, now) = (&self.current.load().identity, unix_time(now_ms));
+        let mut all = identity.notes.clone();
+        for defect in roles.iter().flat_map(|role| identity.defects(*role, now)) {
+            all.extend((!all.contains(&defect)).then_some(defect));
+        }
+        all
+    }
+
+    /// Describes this port's certificate if it has expired or is not valid yet.
+    pub fn validity_problem(&self, now_ms: i64) -> Option<String> {
+        validity_problem(self.current.load().identity.certificate(), unix_time(now_ms))
     }
 
     /// Verifies the client certificate of an open connection again, with the current truststore.
@@ -94,8 +103,8 @@ impl TlsContext {
     /// A new handshake with this certificate would fail.
     pub fn verify_client(&self, stream: &TlsStream, now_ms: i64) -> io::Result<()> {
         let (certificate, chain) = stream.peer_chain().split_first().ok_or(io::ErrorKind::InvalidData)?;
-        let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms.max(0).unsigned_abs()));
-        self.current.load().verifier.verify_client_cert(certificate, chain, now).map(drop).map_err(io::Error::other)
+        let verifier = &self.current.load().verifier;
+        verifier.verify_chain(certificate, chain, Role::Client, unix_time(now_ms)).map_err(io::Error::other)
     }
 
     /// Performs the server's side of the handshake. The caller limits its duration.
@@ -134,66 +143,6 @@ pub async fn starts_with_handshake(socket: &TcpStream) -> io::Result<bool> {
     }
 }
 
-/// Returns the configuration of an HTTPS client. Without a truststore it trusts the operating system's authorities.
-pub(in crate::os::network) fn web_client(truststore: Option<&PemSource>) -> io::Result<Arc<ClientConfig>> {
-    let mut roots = RootCertStore::empty();
-    match truststore {
-        Some(source) => roots = source.read().and_then(|text| source.authorities(&text)).map_err(io::Error::other)?,
-        None => _ = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
-    }
-    let builder = ClientConfig::builder_with_provider(provider(&[])).with_safe_default_protocol_versions();
-    Ok(Arc::new(builder.map_err(io::Error::other)?.with_root_certificates(roots).with_no_client_auth()))
-}
-
-impl Stores {
-    fn read(settings: &TlsSettings) -> Result<Self, TlsError> {
-        let keystore = settings.keystore.read()?;
-        Ok(Self { keystore, truststore: settings.truststore.as_ref().map(PemSource::read).transpose()? })
-    }
-}
-
-impl Configuration {
-    fn new(settings: &TlsSettings, stores: Stores) -> Result<Self, TlsError> {
-        let (keystore, provider) = (&settings.keystore, provider(&settings.cipher_suites));
-        let (key, chain) = (keystore.private_key(&stores.keystore)?, keystore.certificates(&stores.keystore)?);
-        let certificate = chain[0].clone();
-        let identity = CertifiedKey::from_der(chain, key, &provider).map_err(|cause| match cause {
-            rustls::Error::InconsistentKeys(_) => {
-                keystore.error("the private key does not belong to the first certificate; put its certificate first")
-            }
-            cause => keystore.error(format!(
-                "{cause}; use an X.509 v3 certificate with an RSA (2048 to 4096 bits), P-256, P-384 or Ed25519 key"
-            )),
-        })?;
-        let identity = Arc::new(SingleCertAndKey::from(identity));
-        let roots = Arc::new(match settings.truststore.as_ref().zip(stores.truststore.as_ref()) {
-            Some((source, text)) => source.authorities(text)?,
-            None => RootCertStore::empty(),
-        });
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let verifier = match settings.client_auth {
-            ClientAuth::None => Ok(WebPkiClientVerifier::no_client_auth()),
-            ClientAuth::Requested => verifier.allow_unauthenticated().build(),
-            ClientAuth::Required => verifier.build(),
-        };
-        let verifier = verifier.map_err(|cause| keystore.error(cause))?;
-        let versions = settings.protocol_versions();
-        let mut server = ServerConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&versions)
-            .map_err(|cause| keystore.error(cause))?
-            .with_client_cert_verifier(verifier.clone())
-            .with_cert_resolver(identity.clone());
-        let mut client = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions)
-            .map_err(|cause| keystore.error(cause))?
-            .with_root_certificates(roots)
-            .with_client_cert_resolver(identity);
-        // A resumed session skips the verification of the peer's certificate, which may have expired since.
-        client.resumption = Resumption::disabled();
-        if settings.client_auth != ClientAuth::None {
-            server.send_tls13_tickets = 0;
-            server.session_storage = Arc::new(NoServerSessionStorage {});
-        }
-        Ok(Self { stores, certificate, verifier, server: Arc::new(server), client: Arc::new(client) })
-    }
+fn unix_time(ms: i64) -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_millis(ms.max(0).unsigned_abs()))
 }

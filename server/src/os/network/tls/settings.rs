@@ -6,8 +6,7 @@ use rustls::{
     SupportedCipherSuite, SupportedProtocolVersion,
     crypto::{CryptoProvider, ring},
 };
-
-use super::pem::PemSource;
+use tidemark_tls::{Keystore, Store};
 
 /// The value of `ssl.client.auth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,9 +32,9 @@ pub enum TlsVersion {
 #[derive(Debug, Clone)]
 pub struct TlsSettings {
     /// The private key and its certificate chain.
-    pub keystore: PemSource,
+    pub keystore: Keystore,
     /// The authorities that sign the certificates of peers.
-    pub truststore: Option<PemSource>,
+    pub truststore: Option<Store>,
     /// Whether clients present a certificate.
     pub client_auth: ClientAuth,
     /// The enabled protocol versions.

@@ -9,13 +9,14 @@ use rustls::{
     pki_types::{CertificateDer, ServerName},
     server::ParsedCertificate,
 };
+use tidemark_tls::explained;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncWrite},
     net::TcpStream,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::read_ahead::ReadAhead;
+use super::{failure::explain, read_ahead::ReadAhead};
 use crate::os::network::{Stream, stream::connect_tcp};
 
 /// Encrypted bytes that may wait for the socket. One write of a response fits, so it takes one system call.
@@ -27,7 +28,7 @@ pub struct TlsStream(tokio_rustls::TlsStream<ReadAhead>);
 
 impl TlsStream {
     pub(super) async fn accept(config: Arc<ServerConfig>, socket: TcpStream) -> io::Result<Stream> {
-        let mut stream = TlsAcceptor::from(config).accept(ReadAhead::new(socket)).await?;
+        let mut stream = explained(TlsAcceptor::from(config).accept(ReadAhead::new(socket))).await.map_err(explain)?;
         stream.get_mut().1.set_buffer_limit(Some(SEND_BUFFER_BYTES));
         Ok(Stream::Tls(Box::new(Self(stream.into()))))
     }
@@ -40,7 +41,7 @@ impl TlsStream {
     ) -> io::Result<Stream> {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         let socket = ReadAhead::new(connect_tcp(host, port).await?);
-        let stream = TlsConnector::from(config).connect(name, socket).await?;
+        let stream = explained(TlsConnector::from(config).connect(name, socket)).await.map_err(explain)?;
         Ok(Stream::Tls(Box::new(Self(stream.into()))))
     }
 

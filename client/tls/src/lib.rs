@@ -1,0 +1,34 @@
+//! Keystores, truststores and the verification of certificates, for every TLS connection of the client and the broker.
+//!
+//! `store` reads a file, and `format` recognizes its content: `pem`, `pkcs12` or DER, with `encryption` for all three.
+//! `identity` pairs a key with its chain, and `trust` holds the trusted certificates. `verifier` decides about a peer,
+//! `diagnosis` and `defects` put a refusal into words, and `handshake` hands those words to the caller. Callers read
+//! the settings and open the connections.
+
+mod certificate;
+mod defects;
+mod diagnosis;
+mod encryption;
+mod format;
+mod handshake;
+mod identity;
+mod pem;
+mod pkcs12;
+mod private_key;
+mod snapshot;
+mod store;
+mod trust;
+mod trusted;
+mod verifier;
+
+pub use certificate::Role;
+pub use defects::{defects, validity_problem};
+pub use handshake::{Refusal, explained};
+pub use identity::Identity;
+pub use snapshot::{Keystore, Snapshot};
+pub use store::{Content, Password, Store, StoreError};
+pub use trust::Trust;
+pub use verifier::Verifier;
+
+#[cfg(test)]
+mod tests;

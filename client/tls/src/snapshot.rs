@@ -1,0 +1,81 @@
+//! The stores of one side of a connection, and their content at one moment.
+
+use rustls::crypto::CryptoProvider;
+
+use crate::{Content, Identity, Store, StoreError, Trust};
+
+/// The stores that hold a private key and its certificate chain.
+#[derive(Debug, Clone)]
+pub struct Keystore {
+    /// The certificates, and perhaps the key.
+    pub main: Store,
+    /// The key, which is used if `main` has none.
+    pub key: Option<Store>,
+}
+
+/// The bytes of a keystore and a truststore. Comparing two snapshots also detects a replaced symbolic link or a
+/// preserved timestamp, and costs far less than decrypting a store.
+#[derive(Debug, PartialEq)]
+pub struct Snapshot {
+    main: Option<Reading>,
+    key: Option<Reading>,
+    truststore: Option<Reading>,
+}
+
+#[derive(Debug, Clone)]
+struct Reading {
+    store: Store,
+    content: Result<Content, StoreError>,
+}
+
+impl Snapshot {
+    /// Reads the stores. An error is reported when its store is used.
+    pub fn read(keystore: Option<&Keystore>, truststore: Option<&Store>) -> Self {
+        Self {
+            main: keystore.map(|keystore| Reading::of(&keystore.main)),
+            key: keystore.and_then(|keystore| keystore.key.as_ref()).map(Reading::of),
+            truststore: truststore.map(Reading::of),
+        }
+    }
+
+    /// Reads the same stores again. A pipe, such as a shell's `<(…)`, keeps its first content.
+    #[must_use]
+    pub fn read_again(&self) -> Self {
+        let again = |last: &Reading| if last.store.is_pipe() { last.clone() } else { Reading::of(&last.store) };
+        let [main, key, truststore] = [&self.main, &self.key, &self.truststore].map(|last| last.as_ref().map(again));
+        Self { main, key, truststore }
+    }
+
+    /// Returns the key with its chain, or `None` if there is no keystore.
+    ///
+    /// # Errors
+    /// A store cannot be read or decrypted, or no certificate belongs to the key.
+    pub fn identity(&self, provider: &CryptoProvider) -> Result<Option<Identity>, StoreError> {
+        let key = self.key.as_ref().map(Reading::content);
+        self.main.as_ref().map(|main| Identity::load(main.content()?, key, provider)).transpose()
+    }
+
+    /// Returns the trusted certificates, or `None` if there is no truststore.
+    ///
+    /// # Errors
+    /// The store cannot be read or decrypted, or it has no certificate.
+    pub fn trust(&self) -> Result<Option<Trust>, StoreError> {
+        self.truststore.as_ref().map(|truststore| Trust::load(truststore.content()?)).transpose()
+    }
+}
+
+impl Reading {
+    fn of(store: &Store) -> Self {
+        Self { store: store.clone(), content: store.read() }
+    }
+
+    fn content(&self) -> Result<&Content, StoreError> {
+        self.content.as_ref().map_err(Clone::clone)
+    }
+}
+
+impl PartialEq for Reading {
+    fn eq(&self, other: &Self) -> bool {
+        self.content == other.content
+    }
+}

@@ -1,0 +1,161 @@
+//! Decides whether a peer's certificate is accepted. `diagnosis` explains a refusal.
+//!
+//! A certificate is accepted if webpki finds a path to a trusted CA, or if the truststore holds it byte for byte. In
+//! both cases its validity period, its extended key usage and its host name count, and the peer must sign the handshake
+//! with its key.
+
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
+    },
+    crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{CertificateDer, ServerName, UnixTime},
+    server::{
+        ParsedCertificate,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
+};
+use webpki::{EndEntityCert, KeyUsage};
+
+use crate::{Refusal, Role, Trust, certificate::Certificate, diagnosis, trusted};
+
+/// Verifies the certificates of servers and of clients. Run the handshake in [`explained`](crate::explained) to get
+/// the cause of a refusal.
+#[derive(Debug)]
+pub struct Verifier {
+    trust: Trust,
+    algorithms: WebPkiSupportedAlgorithms,
+    /// Whether a server's certificate must have the host name. The default is true.
+    pub checks_host: bool,
+    /// Whether a client must present a certificate. The default is true.
+    pub requires_client: bool,
+}
+
+impl Verifier {
+    /// Uses the signature algorithms of the provider.
+    pub fn new(trust: Trust, provider: &CryptoProvider) -> Self {
+        Self { trust, algorithms: provider.signature_verification_algorithms, checks_host: true, requires_client: true }
+    }
+
+    /// Verifies a chain, but neither its host name nor that the peer has its key.
+    ///
+    /// # Errors
+    /// The chain is not trusted, or not valid at this time and for this role.
+    pub fn verify_chain(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), Refusal> {
+        if let Some(own) = self.trusted_as_itself(own) {
+            return trusted::verify(&own, role, now);
+        }
+        let usage = if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
+        let verified = EndEntityCert::try_from(own).and_then(|own| {
+            own.verify_for_usage(self.algorithms.all, &self.trust.roots.roots, issuers, now, usage, None, None)
+                .map(drop)
+        });
+        verified.map_err(|error| diagnosis::chain(&error, (own, issuers), &self.trust, role, now))
+    }
+
+    fn trusted_as_itself<'a>(&self, own: &'a CertificateDer<'a>) -> Option<Certificate<'a>> {
+        self.trust.holds(own).then(|| Certificate::parse(own)).flatten()
+    }
+
+    fn verify_host(&self, own: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Refusal> {
+        // The operator has chosen this certificate, so no CA and none of its name constraints vouch for the CN.
+        let by_common_name = self.trusted_as_itself(own).filter(|own| !own.has_hosts());
+        let verified = match &by_common_name {
+            Some(own) if own.common_name().is_some_and(|name| name.eq_ignore_ascii_case(&host.to_str())) => Ok(()),
+            Some(_) => Err(CertificateError::NotValidForName.into()),
+            None => ParsedCertificate::try_from(own).and_then(|own| verify_server_name(&own, host)),
+        };
+        verified.map_err(|error| diagnosis::host(error, own, host, by_common_name.is_some()))
+    }
+
+    fn verify_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+        is_tls13: bool,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let verified = match (self.trusted_as_itself(own).filter(|own| !own.is_version_3()), is_tls13) {
+            (None, true) => verify_tls13_signature(message, own, signature, &self.algorithms),
+            (None, false) => verify_tls12_signature(message, own, signature, &self.algorithms),
+            (Some(own), _) => trusted::verify_signature(message, &own, signature, &self.algorithms, is_tls13),
+        };
+        verified.map_err(|error| diagnosis::signature(error, own).report())
+    }
+}
+
+/// The two traits of rustls have these methods in common.
+macro_rules! signature_methods {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            own: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.verify_signature(message, own, signature, false)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            own: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.verify_signature(message, own, signature, true)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            self.algorithms.supported_schemes()
+        }
+    };
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.verify_chain(own, issuers, Role::Server, now).map_err(Refusal::report)?;
+        if self.checks_host {
+            self.verify_host(own, host).map_err(Refusal::report)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    signature_methods!();
+}
+
+impl ClientCertVerifier for Verifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.requires_client
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.trust.issuers
+    }
+
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.verify_chain(own, issuers, Role::Client, now).map_err(Refusal::report)?;
+        Ok(ClientCertVerified::assertion())
+    }
+
+    signature_methods!();
+}
