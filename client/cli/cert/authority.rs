@@ -8,7 +8,7 @@ use rcgen::{
 };
 
 use super::files;
-use crate::{failure::Failure, time};
+use crate::{failure::Failure, output::shell_word, time};
 
 pub(super) const CA_DAYS: u32 = 3650;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -36,9 +36,15 @@ impl Authority {
     pub fn load(dir: &Path, name: &str) -> Result<Self, Failure> {
         let path = dir.join(format!("{name}.pem"));
         let certificate = files::read(&path)?;
-        let issuer = KeyPair::from_pem(&files::read(&dir.join(format!("{name}-key.pem")))?)
-            .and_then(|key| Issuer::from_ca_cert_pem(&certificate, key))
-            .map_err(|_| {
+        let key_path = dir.join(format!("{name}-key.pem"));
+        let key = files::read(&key_path)?;
+        if ["ENCRYPTED", "RSA PRIVATE KEY", "EC PRIVATE KEY"].iter().any(|marker| key.contains(marker)) {
+            let key_path = shell_word(&key_path);
+            return Err(Failure::new(format!("{key_path} is encrypted, or not in the format PKCS#8"))
+                .next(format!("replace it with the output of `openssl pkcs8 -topk8 -nocrypt -in {key_path}`")));
+        }
+        let issuer =
+            KeyPair::from_pem(&key).and_then(|key| Issuer::from_ca_cert_pem(&certificate, key)).map_err(|_| {
                 Failure::new(format!("{} or its key is damaged", path.display())).next("restore both from a backup")
             })?;
         Ok(Self { certificate, issuer })

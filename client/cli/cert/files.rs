@@ -12,7 +12,8 @@ use std::{
 use crate::failure::Failure;
 
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|cause| Failure::new(format!("cannot read {}: {cause}", path.display())))
+    let text = fs::read_to_string(path).map(|text| text.trim_start_matches('\u{feff}').to_owned());
+    text.map_err(|cause| Failure::new(format!("cannot read {}: {cause}", path.display())))
 }
 
 /// Replaces a file atomically, so that a running broker never loads half of a certificate.

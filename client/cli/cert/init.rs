@@ -6,20 +6,15 @@ use clap::{Args, value_parser};
 use serde_json::json;
 
 use super::{
-    ADMIN, CLIENT_FILE, Manifest, SERVER_FILE, Store,
+    ADMIN, CLIENT_FILE, Manifest, Store,
     command::IssueOptions,
-    issue::{node_object, node_summary},
+    instructions::describe,
+    issue::node_object,
     manifest::{FIRST_PORT, Hosts},
+    migration::{self, NotCopied},
     running,
-    store::{CA_DIR, EXAMPLE_FILE},
 };
-use crate::{
-    address,
-    client_file::ClientFile,
-    connect::Bootstrap,
-    failure::Failure,
-    output::{self, shell_word},
-};
+use crate::{address, client_file::ClientFile, connect::Bootstrap, failure::Failure, output};
 
 const EXAMPLES: &str = r#"Examples:
   tidemark cert init certs --node localhost
@@ -27,8 +22,8 @@ const EXAMPLES: &str = r#"Examples:
   tidemark cert init certs --node a.example,10.0.0.1      one broker that clients reach by two names
   tidemark cert init certs --bootstrap a.example:9092     for a cluster that already runs
 
-With --json:
-  {"cluster_id":"…","admin":"/certs/admin/client.properties","nodes":[{"broker":1,"config":"/certs/a/server.properties","ssl":"a:9094","sasl_ssl":"a:9095"}]}"#;
+With --json; `config`, `ssl` and `sasl_ssl` can be null for a broker that already has security settings:
+  {"cluster_id":"…","admin":"/certs/admin/client.properties","nodes":[{"broker":1,"config":"/certs/a/server.properties","ssl":"a:9094","sasl_ssl":"a:9095","hosts":["a"],"not_copied":[{"key":"…","reason":"…"}]}]}"#;
 
 /// Creates the CAs, certificates and settings for a secure cluster
 ///
@@ -61,65 +56,42 @@ pub(crate) struct Init {
 impl Init {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let install_dir = self.install_dir.as_ref().map(absolute).transpose()?;
-        let manifest = Manifest { install_dir, ..self.plan().await? };
+        let (manifest, mut warnings) = self.plan().await?;
+        let manifest = Manifest { install_dir, ..manifest };
         let store = Store::create(&self.dir, &manifest, self.options.days)?;
-        let nodes: Vec<_> = manifest.nodes.iter().map(|node| node_object(&store, node)).collect();
+        let mut nodes = Vec::new();
+        for node in &manifest.nodes {
+            let current = &node.current_settings;
+            let has_copy = !current.values.is_empty() && !current.has_security();
+            let not_copied = if has_copy { migration::not_copied(current) } else { Vec::new() };
+            let warning = |own: &NotCopied<'_>| format!("broker {}: not copied: {}: {}", node.id, own.key, own.reason);
+            warnings.extend(not_copied.iter().map(warning));
+            let mut object = node_object(&store, node);
+            (object["hosts"], object["not_copied"]) = (json!(node.hosts), json!(not_copied));
+            nodes.push(object);
+        }
         let admin = store.dir.join(ADMIN).join(CLIENT_FILE);
+        if manifest.nodes.iter().all(|node| node.listener(node.ports.ssl).is_none()) {
+            warnings.push(format!("no broker has an SSL listener, so {} names no address", admin.display()));
+        }
         let object = json!({ "cluster_id": manifest.cluster_id, "admin": admin.to_string_lossy(), "nodes": nodes });
-        Ok(output::result(self.options.json, &object, &self.instructions(&store))?)
+        let printed = output::result(self.options.json, &object, &describe(&store, !self.bootstrap.is_empty()));
+        warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+        Ok(printed?)
     }
 
-    async fn plan(&self) -> Result<Manifest, Failure> {
+    /// Returns the manifest, and warnings about it.
+    async fn plan(&self) -> Result<(Manifest, Vec<String>), Failure> {
         if !self.bootstrap.is_empty() {
-            let client = Bootstrap::of(self.bootstrap.clone()).with_file(self.client_config.clone()).client().await?;
-            return running::manifest(&client.admin(), &self.node, self.first_port).await;
+            let cluster = Bootstrap::of(self.bootstrap.clone()).with_file(self.client_config.clone());
+            let admin = cluster.client().await?.admin();
+            return running::manifest((&admin, &cluster.config()), &self.node, self.first_port).await;
         }
         let mut manifest = Manifest::new_cluster()?;
         for (id, hosts) in (1..).zip(&self.node) {
             manifest.nodes.push(manifest.plan_node(id, hosts.clone(), self.first_port)?);
         }
         manifest.choose_voters();
-        Ok(manifest)
-    }
-
-    fn instructions(&self, store: &Store) -> String {
-        let nodes = &store.manifest.nodes;
-        if nodes.iter().any(|node| node.has_security_settings()) {
-            return format!(
-                "Created certificates in {}.\nBrokers that already have security settings get no server.properties; keep their \
-                 current files.\nMake all brokers and clients trust the new ca.pem and peer-ca.pem before you install a new \
-                 certificate.",
-                store.dir.display()
-            );
-        }
-        let summaries: String = nodes.iter().map(|node| format!("  {}\n", node_summary(node))).collect();
-        let start =
-            |node| format!("  tidemark server --config {}\n", shell_word(&store.installed(node).join(SERVER_FILE)));
-        let mut commands: Vec<_> = nodes.iter().map(start).collect();
-        commands.dedup();
-        let (action, last_step) = match self.bootstrap.is_empty() {
-            true => ("start the broker", "  tidemark acl allow alice read orders"),
-            false => (
-                "restart one broker at a time",
-                "\nPlain connections still work and ACLs are unchanged. The comments in server.properties give the next steps.",
-            ),
-        };
-        format!(
-            "Created {dir} for cluster {cluster_id}:
-  {CA_DIR}: the keys that sign certificates; back them up and keep them off the brokers
-{summaries}  {ADMIN}: the certificate of the super user
-  {EXAMPLE_FILE}: client settings for users with a password
-
-Copy each broker's folder to this path on its machine, check log.dirs, and {action}:
-{commands}
-Then add a user:
-  export TIDEMARK_CLIENT_CONFIG={admin}
-  tidemark user add alice
-{last_step}",
-            dir = store.dir.display(),
-            cluster_id = store.manifest.cluster_id,
-            commands = commands.concat(),
-            admin = shell_word(&store.dir.join(ADMIN).join(CLIENT_FILE)),
-        )
+        Ok((manifest, Vec::new()))
     }
 }

@@ -70,12 +70,15 @@ pub(super) fn node_object(store: &Store, node: &Node) -> Value {
     json!({
         "broker": node.id,
         "config": config.exists().then(|| config.to_string_lossy()),
-        "ssl": node.address(node.ports.ssl),
-        "sasl_ssl": node.address(node.ports.sasl),
+        "ssl": node.listener(node.ports.ssl),
+        "sasl_ssl": node.listener(node.ports.sasl),
     })
 }
 
-pub(super) fn node_summary(Node { id, folder, ports, .. }: &Node) -> String {
+pub(super) fn node_summary(Node { id, folder, ports, current_settings, .. }: &Node) -> String {
+    if current_settings.has_security() {
+        return format!("{folder}: the certificates of broker {id}");
+    }
     format!("{folder}: broker {id}, with port {} for certificates and port {} for passwords", ports.ssl, ports.sasl)
 }
 

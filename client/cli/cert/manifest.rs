@@ -1,13 +1,16 @@
 //! The brokers and clients that a certificate directory serves. It is stored as `ca/cluster.json`.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ring::rand::{SystemRandom, generate};
 use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 
-use super::store::{ADMIN, CA_DIR};
+use super::{
+    CurrentSettings,
+    store::{ADMIN, CA_DIR},
+};
 use crate::{
     address::{is_loopback, join},
     failure::Failure,
@@ -15,6 +18,8 @@ use crate::{
 
 /// Kafka's usual port between brokers. The client ports follow it.
 pub(super) const FIRST_PORT: u16 = 9093;
+/// Stands for a listener that a running broker does not have.
+pub(super) const NO_PORT: u16 = 0;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -36,9 +41,9 @@ pub(crate) struct Node {
     /// The names in the server certificate. The first is advertised.
     pub hosts: Vec<String>,
     pub ports: Ports,
-    /// The settings that the broker already runs with. `None` is a value that the broker does not reveal.
+    /// The settings that the broker already runs with.
     #[serde(skip)]
-    pub current_settings: BTreeMap<String, Option<String>>,
+    pub current_settings: CurrentSettings,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -51,7 +56,7 @@ pub(crate) struct Ports {
 
 /// The names of one machine, as `--node` takes them: `HOST[,ALIAS…]`.
 #[derive(Debug, Clone)]
-pub(super) struct Hosts(Vec<String>);
+pub(super) struct Hosts(pub Vec<String>);
 
 impl Hosts {
     pub fn parse(text: &str) -> Result<Self, String> {
@@ -66,6 +71,11 @@ impl Hosts {
         };
         text.split(',').map(host).collect::<Result<_, _>>().map(Self)
     }
+
+    pub fn add(&mut self, host: &str) {
+        let host = host.to_ascii_lowercase();
+        self.0.extend((!self.0.contains(&host)).then_some(host));
+    }
 }
 
 impl Node {
@@ -77,23 +87,9 @@ impl Node {
         join(self.host(), port)
     }
 
-    /// Returns one of the current settings, or an empty string.
-    pub(super) fn current(&self, key: &str) -> &str {
-        self.current_settings.get(key).and_then(Option::as_deref).unwrap_or_default()
-    }
-
-    /// Returns whether the broker may already use TLS, SASL or ACLs. It does not report super users or the settings of
-    /// single listeners, so a generated `server.properties` could weaken it.
-    pub(super) fn has_security_settings(&self) -> bool {
-        let names = self.current("listeners").split(',').filter_map(|listener| listener.trim().split_once("://"));
-        names.map(|(name, _)| name.to_ascii_uppercase()).any(|name| name != "PLAINTEXT" && name != "CONTROLLER")
-            || self
-                .current("listener.security.protocol.map")
-                .split(',')
-                .any(|entry| entry.trim().starts_with("PLAINTEXT:S"))
-            || self.current("tidemark.http.listener").starts_with("https:")
-            || !matches!(self.current("tidemark.raft.tls"), "" | "off")
-            || !self.current("authorizer.class.name").is_empty()
+    /// Returns the address of a listener that the broker may lack.
+    pub(super) fn listener(&self, port: u16) -> Option<String> {
+        (port != NO_PORT).then(|| self.address(port))
     }
 
     pub(super) fn runs_on(&self, host: &str) -> bool {
@@ -125,7 +121,7 @@ impl Manifest {
         while self.has_folder(&folder) {
             folder = format!("{folder}-{id}");
         }
-        Ok(Node { id, folder, hosts, ports, current_settings: BTreeMap::new() })
+        Ok(Node { id, folder, hosts, ports, current_settings: CurrentSettings::default() })
     }
 
     /// Makes the first one, three or five brokers the voters.

@@ -6,30 +6,36 @@ use std::{
 };
 
 use clap::Args;
-use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::Serialize;
 use serde_json::json;
-use x509_parser::{extensions::GeneralName, parse_x509_certificate};
+use tidemark_properties::{placeholders::read_file, shown_path};
+use tidemark_tls::{Password, Store, StoreError};
+use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x509_certificate};
 
-use super::files;
 use crate::{failure::Failure, output, time};
 
+/// The endings of the files that are read in a directory.
+const EXTENSIONS: [&str; 7] = ["pem", "crt", "cer", "der", "p12", "pfx", "jks"];
 const DAY_MS: i64 = 86_400_000;
 
 const EXAMPLES: &str = r#"Examples:
   tidemark cert show certs
   tidemark cert show /etc/tidemark/server.pem
+  tidemark cert show keystore.p12 --password-file password.txt
   tidemark cert show certs --json | jq 'select(.days_left < 30)'
 
 With --json, a line per certificate; `days_left` is negative once it has expired:
-  {"file":"certs/a/server.pem","subject":"CN=a","issuer":"CN=…","hosts":["a"],"expires":"2030-01-01T00:00:00Z","days_left":729}"#;
+  {"file":"certs/a/server.pem","subject":"CN=a","issuer":"CN=…","hosts":["a"],"expires":"2030-01-01T00:00:00Z","days_left":729,"defects":[]}"#;
 
-/// Lists certificates with their subjects, issuers and expiry
+/// Lists certificates with their subjects, issuers and expiry, and warns of weak or outdated ones
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Show {
-    /// A PEM file, or a directory with .pem files in it or in its folders
+    /// A PEM, DER or PKCS12 file, or a directory with such files in it or in its folders
     path: PathBuf,
+    /// A file whose first line is the password of the PKCS12 files
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
     /// Print JSON, one object per line
     #[arg(long)]
     json: bool,
@@ -43,16 +49,32 @@ struct Summary {
     hosts: Vec<String>,
     expires: String,
     days_left: i64,
+    defects: Vec<String>,
 }
 
 impl Show {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let mut rows = Vec::new();
-        for file in if self.path.is_dir() { pem_files(&self.path, true)? } else { vec![self.path.clone()] } {
-            for der in CertificateDer::pem_slice_iter(files::read(&file)?.trim_start_matches('\u{feff}').as_bytes()) {
-                let summary = der.ok().and_then(|der| summarize(&file, &der));
-                let summary =
-                    summary.ok_or_else(|| Failure::new(format!("{} has a damaged certificate", file.display())))?;
+        let password = self.password_file.as_deref().map(read_file).transpose().map_err(Failure::new)?;
+        let password = password.as_deref().map(String::from_utf8_lossy);
+        let password = password.as_deref().and_then(|text| text.trim_start_matches('\u{feff}').lines().next());
+        let (mut rows, mut warnings, is_dir) = (Vec::new(), Vec::new(), self.path.is_dir());
+        for file in if is_dir { files(&self.path, true)? } else { vec![self.path.clone()] } {
+            let store = Store::file("", &file).with_passwords([Password::new("--password-file", password)]);
+            let certificates = match store.read().and_then(|content| content.certificates()) {
+                Ok(certificates) => certificates,
+                Err(StoreError { path, problem, .. }) => {
+                    let message = format!("{}: {problem}", path.unwrap_or_default());
+                    if !is_dir || has_extension(&file, &EXTENSIONS[..1]) {
+                        return Err(Failure::new(message));
+                    }
+                    output::note(&format!("warning: skipped {message}"));
+                    continue;
+                }
+            };
+            for der in certificates {
+                let summary = summarize(&file, &der)
+                    .ok_or_else(|| Failure::new(format!("{} has a damaged certificate", file.display())))?;
+                warnings.extend(summary.defects.iter().map(|defect| format!("warning: {}: {defect}", summary.file)));
                 let days_left =
                     if summary.days_left < 0 { "expired".to_owned() } else { summary.days_left.to_string() };
                 rows.push((
@@ -62,38 +84,50 @@ impl Show {
             }
         }
         if rows.is_empty() {
-            return Err(Failure::new(format!("{} contains no certificate in PEM format", self.path.display())));
+            return Err(Failure::new(format!("{} contains no certificate", shown_path(&self.path))));
         }
-        Ok(output::list(self.json, ["FILE", "SUBJECT", "ISSUER", "DAYS LEFT", "HOSTS"], rows)?)
+        output::list(self.json, ["FILE", "SUBJECT", "ISSUER", "DAYS LEFT", "HOSTS"], rows)?;
+        warnings.iter().filter(|_| !self.json).for_each(|warning| output::note(warning));
+        Ok(())
     }
 }
 
-fn pem_files(dir: &Path, with_folders: bool) -> Result<Vec<PathBuf>, Failure> {
-    let mut files = Vec::new();
+fn files(dir: &Path, with_folders: bool) -> Result<Vec<PathBuf>, Failure> {
+    let mut found = Vec::new();
     for entry in dir.read_dir().map_err(|cause| Failure::new(format!("cannot read {}: {cause}", dir.display())))? {
         let path = entry?.path();
         if with_folders && path.is_dir() {
-            files.extend(pem_files(&path, false)?);
-        } else if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("pem")) {
-            files.push(path);
+            found.extend(files(&path, false)?);
+        } else if has_extension(&path, &EXTENSIONS) {
+            found.push(path);
         }
     }
-    files.sort();
-    Ok(files)
+    found.sort();
+    Ok(found)
+}
+
+fn has_extension(file: &Path, extensions: &[&str]) -> bool {
+    file.extension().is_some_and(|own| extensions.iter().any(|known| own.eq_ignore_ascii_case(known)))
 }
 
 fn summarize(file: &Path, der: &[u8]) -> Option<Summary> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
-    let names = certificate.subject_alternative_name().ok()?;
     let expires_ms = certificate.validity().not_after.timestamp().saturating_mul(1000);
     Some(Summary {
         file: file.display().to_string(),
         subject: certificate.subject().to_string(),
         issuer: certificate.issuer().to_string(),
-        hosts: names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect(),
+        hosts: hosts(&certificate),
         expires: time::format(expires_ms),
         days_left: (expires_ms - time::now_ms()).div_euclid(DAY_MS),
+        defects: tidemark_tls::defects(der),
     })
+}
+
+/// Returns the DNS names and IP addresses among the subject alternative names.
+pub(super) fn hosts(certificate: &X509Certificate<'_>) -> Vec<String> {
+    let names = certificate.subject_alternative_name().ok().flatten();
+    names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect()
 }
 
 fn host(name: &GeneralName<'_>) -> Option<String> {

@@ -42,10 +42,14 @@ impl Store {
         Authority::create(&dir.join(CA_DIR), "peer-ca")?;
         save(dir, manifest)?;
         let mut store = Self::open(dir, days)?;
+        // The file has no settings of running brokers.
+        store.manifest.nodes.clone_from(&manifest.nodes);
         manifest.nodes.iter().try_for_each(|node| store.write_node(node))?;
         store.add_client(ADMIN, None)?;
         files::write(dir, "ca.pem", &store.ca.certificate)?;
-        files::write(dir, EXAMPLE_FILE, &templates::password_client(manifest, &store.dir))?;
+        if manifest.nodes.iter().any(|node| node.listener(node.ports.sasl).is_some()) {
+            files::write(dir, EXAMPLE_FILE, &templates::password_client(manifest, &store.dir))?;
+        }
         Ok(store)
     }
 
@@ -56,7 +60,7 @@ impl Store {
                 .next("name the directory that `tidemark cert init` created; it must contain the folder ca")
         })?;
         let path = ca_dir.join(MANIFEST_FILE);
-        let manifest = serde_json::from_str(files::read(&path)?.trim_start_matches('\u{feff}')).map_err(|cause| {
+        let manifest = serde_json::from_str(&files::read(&path)?).map_err(|cause| {
             Failure::new(format!("{} is damaged: {cause}", path.display())).next("restore it from a backup")
         })?;
         let (ca, peer_ca) = (Authority::load(&ca_dir, "ca")?, Authority::load(&ca_dir, "peer-ca")?);
@@ -99,7 +103,7 @@ impl Store {
         self.issue_node(node)?;
         files::write(&dir, "ca.pem", &self.ca.certificate)?;
         files::write(&dir, "peer-ca.pem", &self.peer_ca.certificate)?;
-        if node.has_security_settings() {
+        if node.current_settings.has_security() {
             return Ok(());
         }
         files::write(&dir, SERVER_FILE, &templates::server(&self.manifest, node, &self.installed(node)))

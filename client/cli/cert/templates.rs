@@ -1,16 +1,20 @@
-//! The text of the generated `server.properties` and `client.properties`.
+//! The text of the generated `server.properties` and `client.properties`. `migration` has that for a running broker.
 
-use std::{collections::BTreeMap, path::Path};
+use std::path::Path;
 
-use super::{ADMIN, Manifest, Node, Ports};
+use super::{ADMIN, Manifest, Node, Ports, migration};
 use crate::address::{is_loopback, join};
 
-const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(super) const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Builds a broker's settings. `dir` is the path of its folder on its own machine.
 pub(super) fn server(manifest: &Manifest, node: &Node, dir: &Path) -> String {
     let dir = escape(&dir.to_string_lossy());
-    if node.current_settings.is_empty() { new_server(manifest, node, &dir) } else { migrating_server(node, &dir) }
+    if node.current_settings.values.is_empty() {
+        new_server(manifest, node, &dir)
+    } else {
+        migration::server(node, &dir)
+    }
 }
 
 fn new_server(manifest: &Manifest, node: &Node, dir: &str) -> String {
@@ -45,52 +49,7 @@ controller.quorum.voters={voters}
     )
 }
 
-/// Adds TLS to the settings of a running broker, in a way that keeps its clients and the other brokers working.
-fn migrating_server(node: &Node, dir: &str) -> String {
-    let mut kept = node.current_settings.clone();
-    let mut added = migrating_listeners(node, dir, &mut kept);
-    added += &format!(
-        "\n# To enable ACLs, uncomment the next line. Remove User:ANONYMOUS once all clients log in.\n\
-         #{AUTHORIZER}\nsuper.users=User:CN={ADMIN};User:ANONYMOUS\n"
-    );
-    if kept.contains_key("controller.quorum.voters") {
-        kept.remove("tidemark.raft.tls");
-        added += &format!(
-            "\n{}# Change this to `required` once all brokers run with `accept`.\ntidemark.raft.tls=accept\n",
-            peer_certificates(dir)
-        );
-    }
-    let kept = kept.iter().map(|(key, value)| match value {
-        Some(value) => format!("{key}={}\n", escape(value)),
-        None => format!("# Copy {key} from the current settings; the broker does not reveal its value.\n"),
-    });
-    format!("# The settings that the running broker reported.\n{}\n{added}", kept.collect::<String>())
-}
-
-/// Takes the current listeners out of `kept` and returns them together with the new ones.
-fn migrating_listeners(node: &Node, dir: &str, kept: &mut BTreeMap<String, Option<String>>) -> String {
-    if let Some(Some(map)) = kept.get_mut("listener.security.protocol.map") {
-        for name in ["SSL", "SASL_SSL"] {
-            if !map.split(',').any(|entry| entry.trim().starts_with(&format!("{name}:"))) {
-                *map += &format!(",{name}:{name}");
-            }
-        }
-    }
-    let mut take = |key, scheme| match kept.remove(key).flatten().unwrap_or_default() {
-        value if value.contains("://") || value == "none" => value,
-        value => format!("{scheme}://{value}"),
-    };
-    let (listeners, advertised) =
-        (take("listeners", "PLAINTEXT") + ",", take("advertised.listeners", "PLAINTEXT") + ",");
-    format!(
-        "{}\n# Write https:// once the HTTP clients are ready for it.\ntidemark.http.listener={}\n\
-         listener.name.http.ssl.client.auth=requested\n",
-        client_listeners(node, dir, &listeners, &advertised),
-        take("tidemark.http.listener", "http"),
-    )
-}
-
-fn client_listeners(node: &Node, dir: &str, other_listeners: &str, other_advertised: &str) -> String {
+pub(super) fn client_listeners(node: &Node, dir: &str, other_listeners: &str, other_advertised: &str) -> String {
     let [ssl, sasl] = [node.ports.ssl, node.ports.sasl].map(|port| bind(node, port));
     let [ssl_advertised, sasl_advertised] = [node.ports.ssl, node.ports.sasl].map(|port| node.address(port));
     format!(
@@ -105,7 +64,7 @@ ssl.truststore.location={dir}/ca.pem
     )
 }
 
-fn peer_certificates(dir: &str) -> String {
+pub(super) fn peer_certificates(dir: &str) -> String {
     format!(
         "# Brokers authenticate each other with certificates from a separate CA.
 listener.name.raft.ssl.keystore.location={dir}/peer.pem
@@ -154,11 +113,11 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 }
 
 fn bootstrap(manifest: &Manifest, port: fn(Ports) -> u16) -> String {
-    manifest.nodes.iter().map(|node| node.address(port(node.ports))).collect::<Vec<_>>().join(",")
+    manifest.nodes.iter().filter_map(|node| node.listener(port(node.ports))).collect::<Vec<_>>().join(",")
 }
 
 /// Escapes a value for a properties file. Java reads these files as Latin-1, so the result is ASCII.
-fn escape(value: &str) -> String {
+pub(super) fn escape(value: &str) -> String {
     let unit = |unit| match u8::try_from(unit) {
         Ok(b'\\') => r"\\".to_owned(),
         Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),

@@ -1,12 +1,12 @@
 //! The certificates and client settings of a cluster that `cluster up --secure` created.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 use tidemark_client::ClientConfig;
 
 use super::local::{LocalCluster, LocalNode};
 use crate::{
-    cert::{ADMIN, CLIENT_FILE, DEFAULT_DAYS, Manifest, Node, Ports, SERVER_FILE, Store},
+    cert::{ADMIN, CLIENT_FILE, CurrentSettings, DEFAULT_DAYS, Manifest, Node, Ports, SERVER_FILE, Store},
     client_file::ClientFile,
     failure::Failure,
 };
@@ -59,6 +59,6 @@ fn manifest_node(node: &LocalNode) -> Option<Node> {
         folder: format!("node-{}", node.id),
         hosts: vec!["127.0.0.1".to_owned(), "localhost".to_owned()],
         ports: Ports { raft: node.raft, ssl: node.kafka, sasl: node.sasl?, https: node.http },
-        current_settings: BTreeMap::new(),
+        current_settings: CurrentSettings::default(),
     })
 }

@@ -175,7 +175,7 @@ impl Admin {
     }
 
     /// Only a broker itself serves its own configs. Any broker serves the others.
-    async fn connection_for(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
+    pub(super) async fn connection_for(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
         match resource {
             ConfigResource::Broker(Some(id)) => self.cluster().broker(*id).await,
             ConfigResource::Topic(_) | ConfigResource::Broker(None) => self.cluster().controller().await,

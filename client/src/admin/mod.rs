@@ -19,6 +19,7 @@ mod quotas;
 mod reassignments;
 mod releases;
 mod share_groups;
+mod static_configs;
 mod topic_deletion;
 mod topics;
 mod transactions;

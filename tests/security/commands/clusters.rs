@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::fixture::{Workspace, fill_in};
 
 /// Finds 30 consecutive free ports. They are below the range that the system assigns, so no other test takes them.
-fn free_ports(from: u16) -> u16 {
+pub fn free_ports(from: u16) -> u16 {
     let is_free = |first: &u16| (*first..first + 30).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
     (from..).step_by(30).skip(std::process::id() as usize % 100).find(is_free).unwrap()
 }

@@ -3,3 +3,4 @@
 mod access;
 mod certificates;
 mod clusters;
+mod running;
