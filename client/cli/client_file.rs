@@ -51,8 +51,8 @@ impl ClientFile {
 pub(crate) fn read_properties(path: &str) -> Result<Vec<Property>, String> {
     #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
     let bytes = std::fs::read(path).map_err(|cause| format!("cannot read the file: {cause}"))?;
-    if bytes.starts_with(b"-----BEGIN") {
-        return Err("this is a PEM file; name the client.properties that refers to it".to_owned());
+    if bytes.starts_with(b"-----BEGIN") || matches!(bytes[..], [0x30, 0x80..=0x84, ..] | [0xfe, 0xed, 0xfe, 0xed, ..]) {
+        return Err("this is a PEM file or a keystore; name the client.properties that refers to it".to_owned());
     }
     let mut properties = tidemark_properties::parse(&bytes).map_err(|cause| cause.to_string())?;
     let (filled, errors) =

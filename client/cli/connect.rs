@@ -23,7 +23,8 @@ pub(crate) struct Bootstrap {
     )]
     bootstrap: Vec<String>,
     /// A Kafka client.properties with TLS and login settings; its bootstrap.servers is the default for --bootstrap
-    #[arg(long, value_name = "FILE", env = "TIDEMARK_CLIENT_CONFIG", value_parser = ClientFile::read)]
+    #[arg(long, value_name = "FILE", value_parser = ClientFile::read)]
+    #[arg(env = "TIDEMARK_CLIENT_CONFIG", hide_env_values = true)]
     client_config: Option<ClientFile>,
 }
 

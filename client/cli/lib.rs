@@ -32,6 +32,7 @@ mod server;
 mod time;
 mod topic;
 mod txn;
+mod usage;
 mod user;
 
 use std::process::ExitCode;
@@ -46,6 +47,7 @@ pub fn run() -> ExitCode {
             Err(failure) => failure.report(),
         },
         Err(usage) => {
+            let usage = usage::without_secrets(usage);
             // A closed pipe while printing help is not a failure.
             let _ = usage.print();
             if usage.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS }

@@ -44,7 +44,8 @@ impl EmbeddedMirror {
     pub fn resolve(settings: Option<&MirrorSettings>) -> Result<Option<Self>, Failure> {
         let Some(MirrorSettings { to, topics, prefix, to_config, bandwidth, mode }) = settings else { return Ok(None) };
         let invalid = |key: &'static str| move |cause: String| Failure::new(format!("tidemark.mirror.{key}: {cause}"));
-        let file = ClientFile::read(to_config).map_err(|cause| format!("{to_config}: {cause}"));
+        let file = ClientFile::read(to_config)
+            .map_err(|cause| format!("{}: {cause}", tidemark_properties::shown_path(to_config.as_ref())));
         let mut target = file.map_err(invalid("to.config"))?.config();
         target.bootstrap =
             to.iter().map(|to| address::with_port(to)).collect::<Result<_, _>>().map_err(invalid("to"))?;

@@ -10,7 +10,7 @@ use std::{
 };
 
 use tidemark_bridge_http::BridgeConfig;
-use tidemark_properties::{Property, is_name};
+use tidemark_properties::{Property, is_name, shown_path};
 use tidemark_server::{
     config::{Config, ConfigError, SecurityConfig, Settings as CheckedSettings, Unapplied, fill_placeholders},
     metadata::topic_config::broker_setting,
@@ -180,7 +180,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
 fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
     #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
     let bytes = std::fs::read(path).map_err(|cause| {
-        Failure::new(format!("--config {}: {cause}", path.display())).next("name a file that can be read")
+        Failure::new(format!("--config {}: {cause}", shown_path(path))).next("name a file that can be read")
     })?;
     tidemark_properties::parse(&bytes).map_err(|cause| {
         Failure::new(format!("--config {}, {cause}", path.display()))
@@ -192,7 +192,7 @@ fn read_file(path: &Path) -> Result<Vec<Property>, Failure> {
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.trim().to_owned())),
-        _ => Err(format!("`{text}` is not in the form key=value")),
+        _ => Err("it is not in the form key=value".to_owned()),
     }
 }
 

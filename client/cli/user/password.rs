@@ -8,6 +8,7 @@ use std::{
 
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use tidemark_client::wire::Secret;
+use tidemark_properties::shown_path;
 
 use crate::failure::Failure;
 
@@ -18,7 +19,7 @@ pub(super) fn read(user: &str, file: Option<&Path>) -> Result<Secret, Failure> {
     if let Some(path) = file {
         #[allow(clippy::disallowed_methods, reason = "this is the user's file, not a broker's data")]
         let file =
-            File::open(path).map_err(|cause| Failure::new(format!("cannot read {}: {cause}", path.display())))?;
+            File::open(path).map_err(|cause| Failure::new(format!("cannot read {}: {cause}", shown_path(path))))?;
         return first_line(BufReader::new(file));
     }
     if !io::stdin().is_terminal() {

@@ -1,6 +1,6 @@
 //! What each key of `mm2.properties` means to the mirror, as `tidemark mirror check` prints it.
 
-use tidemark_properties::Property;
+use tidemark_properties::{Property, is_name};
 
 use super::properties::{
     KeyUse::{self, Ignored, Mapped, Unknown, Unsupported, Used},
@@ -94,6 +94,12 @@ pub(super) fn is_client_key(key: &str) -> bool {
     matches!(key, "client.id" | "request.timeout.ms" | "security.protocol")
         || key.starts_with("ssl.")
         || key.starts_with("sasl.")
+}
+
+/// Whether a line may belong to a secret that was pasted into the file, so that no report may repeat its key.
+pub(super) fn may_be_secret(Property { key, value, .. }: &Property) -> bool {
+    let is_setting = key.contains('.') || key.contains("->") || value.starts_with("->");
+    !is_setting && !is_name(key) && meaning(&key.to_lowercase()).is_none()
 }
 
 /// Explains a key that no flow has read.

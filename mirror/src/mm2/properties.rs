@@ -4,6 +4,8 @@ use std::{cell::RefCell, collections::BTreeMap};
 
 use tidemark_properties::Property;
 
+use super::keys;
+
 /// What the mirror does with a key. The variants are ordered so that the greatest describes a key with several uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyUse {
@@ -93,7 +95,14 @@ impl Properties {
                 _ => explain(property),
             });
         }
-        verdicts.into_iter().map(|((line, key), (usage, reason))| KeyReport { line, key, usage, reason }).collect()
+        let report = |((line, key), (usage, reason)): ((usize, String), (KeyUse, String))| {
+            if self.get(&key).is_some_and(keys::may_be_secret) {
+                let reason = "the line holds no setting; end each line of a long value with a backslash".to_owned();
+                return KeyReport { line, key: "[not shown]".to_owned(), usage, reason };
+            }
+            KeyReport { line, key, usage, reason }
+        };
+        verdicts.into_iter().map(report).collect()
     }
 }
 
