@@ -18,3 +18,4 @@ mod mirror;
 mod permissions;
 mod quotas;
 mod secrets;
+mod stores;
