@@ -61,6 +61,12 @@ impl Client {
         self.cluster.throttled_until(traffic).map(|until| until - Instant::now())
     }
 
+    /// Returns how many connections for fetches have failed or were closed by a broker. If the number has changed, a
+    /// later fetch may have reached a broker that was restarted, or restored from a backup.
+    pub fn fetch_connections_lost(&self) -> u64 {
+        self.cluster.fetch_connections_lost()
+    }
+
     /// Returns a handle for administrative operations.
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())

@@ -8,7 +8,7 @@ mod pool;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, PoisonError, RwLock, atomic::Ordering},
 };
 
 use futures_util::future::BoxFuture;
@@ -245,6 +245,10 @@ impl Cluster {
 
     pub(crate) fn throttled_until(&self, traffic: Traffic) -> Option<Instant> {
         self.pool.throttle(traffic).ahead()
+    }
+
+    pub(crate) fn fetch_connections_lost(&self) -> u64 {
+        self.pool.fetch_losses.load(Ordering::Relaxed)
     }
 
     pub(crate) fn retry(&self) -> &RetryConfig {

@@ -1,8 +1,9 @@
 //! The settings of a client. Producers, readers and consumers have additional settings of their own.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::{
+    connection::HiddenBytes,
     connector::Connector,
     retry::RetryConfig,
     security::{Login, Properties, Security, SettingError},
@@ -15,9 +16,10 @@ pub struct ClientConfig {
     pub bootstrap: Vec<String>,
     /// Sent with every request; brokers log it and count quotas by it.
     pub client_id: String,
-    /// The timeout for connecting and for the first response. Default 10 s.
+    /// The timeout for connecting, and the longest time without progress until the login is done. Default 10 s.
     pub connect_timeout: Duration,
-    /// The timeout for a response, after which the connection is closed. Default 30 s.
+    /// How long a request may wait while no byte of it is sent and no byte of a response arrives. The connection is
+    /// then closed. Default 30 s.
     pub request_timeout: Duration,
     /// The most bytes one response may have; memory grows only as they arrive. Default 100 MiB.
     pub response_bytes_max: usize,
@@ -98,6 +100,16 @@ impl ClientConfig {
     #[must_use]
     pub fn with_login(mut self, login: Login) -> Self {
         self.connector.security.login = Some(login);
+        self
+    }
+
+    /// Prepares for a link that may be slow and may buffer whole requests, as modems and tunnels do. A request then
+    /// also gets the time that its size needs: at the speed of earlier requests, or at first one `request_timeout` for
+    /// each 128 KiB. A timeout doubles that time. Clones share the estimate, which belongs to the connector, so assign
+    /// `connector` and `request_timeout` first.
+    #[must_use]
+    pub fn for_slow_link(mut self) -> Self {
+        self.connector.hidden_bytes.get_or_insert_with(|| Arc::new(HiddenBytes::new(self.request_timeout)));
         self
     }
 

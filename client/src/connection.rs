@@ -2,8 +2,11 @@
 //! retries.
 //!
 //! One task per connection writes the requests and delivers the responses. It ends, and fails all pending calls, when
-//! the stream ends, when a response is late or invalid, or when the last handle is dropped.
+//! the stream ends, when it makes no progress for the timeout of a call, when a response is invalid, or when the last
+//! handle is dropped.
 
+mod hidden_bytes;
+mod progress;
 mod sasl;
 mod task;
 mod throttle;
@@ -12,16 +15,18 @@ use std::{
     collections::HashMap,
     io,
     marker::PhantomData,
-    sync::{Arc, PoisonError},
+    sync::{Arc, OnceLock, PoisonError, atomic::AtomicU64},
     time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
+pub(crate) use hidden_bytes::HiddenBytes;
 use kafka_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
 };
+use progress::{Progress, WatchedStream};
 use sasl::{Session, Transport};
 use task::{Caller, Closure, OutgoingRequest, State};
 pub(crate) use throttle::Throttle;
@@ -58,6 +63,7 @@ struct Shared {
     requests: mpsc::Sender<OutgoingRequest>,
     /// The first and last version that the broker supports, by API key.
     versions: HashMap<i16, (i16, i16)>,
+    own_versions: OnceLock<Vec<(i16, i16, i16)>>,
     state: Arc<State>,
 }
 
@@ -118,11 +124,13 @@ impl Connection {
     /// Sets up a new stream: the TLS handshake if configured, then ApiVersions (KIP-511), then the login if configured.
     ///
     /// # Errors
-    /// A step exceeds the connect timeout, the peer is not a broker, or a certificate or the login is rejected.
+    /// A step makes no progress for the connect timeout, the peer is not a broker, or a certificate or the login is
+    /// rejected.
     pub async fn open(address: &str, stream: Box<dyn Stream>, config: &ClientConfig) -> Result<Self, ClientError> {
-        let stream = encrypt(address, stream, config).await?;
+        let state = Arc::new(State::new(Arc::new(Progress::new(config.connector.hidden_bytes.clone()))));
+        let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
+        let stream = encrypt(address, stream, config, &state).await?;
         let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
-        let state = Arc::new(State::default());
         tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
         let mut shared = Shared {
             address: address.into(),
@@ -131,6 +139,7 @@ impl Connection {
             in_flight: Arc::new(Semaphore::new(config.in_flight_max.max(1))),
             requests,
             versions: HashMap::new(),
+            own_versions: OnceLock::new(),
             state,
         };
         shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
@@ -234,6 +243,26 @@ impl Connection {
         self.0.state.throttle.report_to(summary);
     }
 
+    /// Increments `losses` if this connection fails or the broker closes it.
+    pub(crate) fn report_loss_to(&self, losses: &Arc<AtomicU64>) {
+        self.0.state.losses.get_or_init(|| Arc::clone(losses));
+    }
+
+    /// Accepts the empty frames with which a broker shows that a request is still arriving.
+    pub(crate) fn expect_progress_notices(&self) {
+        self.0.state.progress.expect_notices();
+    }
+
+    /// Returns the cell for the versions of Tidemark's own requests, which `mirror_link` asks for once per connection.
+    pub(crate) fn own_versions(&self) -> &OnceLock<Vec<(i16, i16, i16)>> {
+        &self.0.own_versions
+    }
+
+    /// Closes the connection at once. Requests that are queued are not written.
+    pub(crate) fn close(&self) {
+        self.0.state.release();
+    }
+
     /// The broker's `host:port`.
     pub fn address(&self) -> &str {
         &self.0.address
@@ -316,7 +345,8 @@ impl Shared {
                 let replied = self.enqueue(frame, Reply::Frame, permit)?;
                 replied.await.map_err(|_| self.lost())
             };
-            self.state.throttle.within(wait_max, exchange).await.unwrap_or_else(|| Err(self.late(api, wait_max)))
+            let body = self.state.progress.within(wait_max, &self.state.throttle, exchange).await;
+            body.unwrap_or_else(|| Err(self.late(api, wait_max)))
         })
     }
 
@@ -339,7 +369,7 @@ impl Shared {
         replied: oneshot::Receiver<Bytes>,
         wait_max: Duration,
     ) -> Result<Bytes, ClientError> {
-        match self.state.throttle.within(wait_max, replied).await {
+        match self.state.progress.within(wait_max, &self.state.throttle, replied).await {
             Some(body) => body.map_err(|_| self.lost()),
             None => Err(self.late(api, wait_max)),
         }
@@ -347,6 +377,7 @@ impl Shared {
 
     /// Closes the connection after a timeout. Responses arrive in order, so all later ones would be late too.
     fn late(&self, api: &'static str, after: Duration) -> ClientError {
+        self.state.progress.give_up();
         self.state.close(Closure::Other(format!("no response to {api} in {after:?}")));
         ClientError::Timeout { address: self.address.to_string(), api, after }
     }
@@ -367,12 +398,13 @@ async fn encrypt(
     address: &str,
     stream: Box<dyn Stream>,
     config: &ClientConfig,
+    state: &State,
 ) -> Result<Box<dyn Stream>, ClientError> {
     let Some(tls) = &config.security().tls else { return Ok(stream) };
     let after = config.connect_timeout;
-    match timeout(after, tls.encrypt(address, stream)).await {
-        Ok(result) => result.map_err(|error| setup_error(address, error.into())),
-        Err(_) => Err(ClientError::Timeout { address: address.to_owned(), api: "the TLS handshake", after }),
+    match state.progress.within(after, &state.throttle, tls.encrypt(address, stream)).await {
+        Some(result) => result.map_err(|error| setup_error(address, error.into())),
+        None => Err(ClientError::Timeout { address: address.to_owned(), api: "the TLS handshake", after }),
     }
 }
 

@@ -7,7 +7,12 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::Security;
+use crate::{Security, connection::HiddenBytes};
+
+/// The kernel takes no more bytes while it has this many that it has not sent. It would otherwise take megabytes, and a
+/// slow link would look like a dead one until they are sent.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 32 << 10;
 
 /// The byte stream of a connection.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -21,6 +26,8 @@ pub struct Connector {
     open: Arc<dyn Fn(String) -> ConnectFuture + Send + Sync>,
     /// Applied to each stream by `Connection::open`.
     pub(crate) security: Security,
+    /// Set by [`ClientConfig::for_slow_link`](crate::ClientConfig::for_slow_link).
+    pub(crate) hidden_bytes: Option<Arc<HiddenBytes>>,
 }
 
 impl Connector {
@@ -30,6 +37,9 @@ impl Connector {
         Self::new(|address| async move {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
+            // Some sandboxes lack the option, and the connection works without it.
+            #[cfg(target_os = "linux")]
+            let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
             Ok(stream)
         })
     }
@@ -59,19 +69,19 @@ impl Connector {
             let opening = open(address);
             Box::pin(async move { Ok(Box::new(opening.await?) as Box<dyn Stream>) })
         };
-        Self { open: Arc::new(open), security: Security::default() }
+        Self { open: Arc::new(open), security: Security::default(), hidden_bytes: None }
     }
 
     /// Uses this connector for the given addresses, and plain TCP for all others.
     #[must_use]
     pub fn only_for(self, addresses: impl IntoIterator<Item = String>) -> Self {
         let (tcp, addresses) = (Self::tcp(), addresses.into_iter().collect::<Vec<_>>());
-        let security = self.security.clone();
+        let (security, hidden_bytes) = (self.security.clone(), self.hidden_bytes.clone());
         let open = move |address| {
             let connector = if addresses.contains(&address) { &self } else { &tcp };
             (connector.open)(address)
         };
-        Self { open: Arc::new(open), security }
+        Self { open: Arc::new(open), security, hidden_bytes }
     }
 
     /// Opens a stream.

@@ -37,6 +37,9 @@ impl Client {
     pub async fn mirror_link(&self, broker: i32) -> Result<MirrorLink, ClientError> {
         let connection = self.cluster().lend(broker, Purpose::Produce).await?;
         let version = version_served::<MirrorAppendRequest>(&connection).await?;
+        if version >= mirror::PROGRESS_NOTICES_SINCE {
+            connection.expect_progress_notices();
+        }
         Ok(MirrorLink { connection, request_timeout: self.cluster().config.request_timeout, version })
     }
 }
@@ -68,18 +71,27 @@ impl MirrorLink {
 /// There is no common version, or the request failed.
 pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i16, ClientError> {
     let unsupported = || ClientError::UnsupportedVersion { address: connection.address().to_owned(), api: C::NAME };
+    let served = match connection.own_versions().get() {
+        Some(served) => served,
+        None => {
+            let served = ask_versions(connection).await?;
+            connection.own_versions().get_or_init(|| served)
+        }
+    };
+    let known = served.iter().find(|(key, ..)| *key == C::KEY);
+    let version = known.map(|&(_, first, last)| (first, last.min(C::VERSION_MAX)));
+    version.filter(|(first, last)| first <= last).map(|(_, last)| last).ok_or_else(unsupported)
+}
+
+async fn ask_versions(connection: &Connection) -> Result<Vec<(i16, i16, i16)>, ClientError> {
     let ask = |version| {
         let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
         if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
     };
     let response = match connection.call(ask).await {
         // The broker is too old for DescribeCluster.
-        Err(ClientError::UnsupportedVersion { .. }) => return Err(unsupported()),
+        Err(ClientError::UnsupportedVersion { .. }) => return Ok(Vec::new()),
         response => response?,
     };
-    let served =
-        response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default();
-    let known = served.into_iter().find(|(key, ..)| *key == C::KEY);
-    let version = known.map(|(_, first, last)| (first, last.min(C::VERSION_MAX)));
-    version.filter(|(first, last)| first <= last).map(|(_, last)| last).ok_or_else(unsupported)
+    Ok(response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default())
 }

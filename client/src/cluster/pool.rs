@@ -6,7 +6,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
 };
 
 use futures_util::future::BoxFuture;
@@ -47,6 +47,8 @@ pub(super) struct Pool {
     idle: Mutex<HashMap<(String, Purpose), Vec<Connection>>>,
     /// Indexed by [`Traffic`].
     throttles: [Arc<Throttle>; 3],
+    /// The number of connections for fetches that have failed or that a broker has closed.
+    pub(super) fetch_losses: Arc<AtomicU64>,
 }
 
 impl Pool {
@@ -118,6 +120,9 @@ impl Pool {
         Box::pin(async move {
             let connection = Connection::connect(address, config).await?;
             connection.report_throttling_to(self.throttle(traffic));
+            if traffic == Traffic::Fetch {
+                connection.report_loss_to(&self.fetch_losses);
+            }
             Ok(connection)
         })
     }

@@ -4,7 +4,10 @@
 use std::{
     collections::VecDeque,
     io,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::{Bytes, BytesMut};
@@ -15,6 +18,7 @@ use tokio::{
 
 use super::{
     Reply,
+    progress::Progress,
     sasl::{Session, Transport},
     throttle::Throttle,
 };
@@ -28,9 +32,12 @@ use crate::{
 const CLOSED_BY_BROKER: &str = "the broker closed it";
 
 /// The state that the task shares with the handles of its connection.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct State {
     pub throttle: Throttle,
+    pub progress: Arc<Progress>,
+    /// Counts this connection if it ends for another reason than that the client is done with it.
+    pub losses: OnceLock<Arc<AtomicU64>>,
     /// The session after the first login, until the task takes it over.
     pub new_session: Mutex<Option<Session>>,
     closure: OnceLock<Closure>,
@@ -58,9 +65,23 @@ impl From<io::Error> for Closure {
 }
 
 impl State {
-    /// Ends the task. Only the first reason is kept.
+    pub fn new(progress: Arc<Progress>) -> Self {
+        let (throttle, losses, new_session, closure, closed) = Default::default();
+        Self { throttle, progress, losses, new_session, closure, closed }
+    }
+
+    /// Ends the task after a failure. Only the first reason is kept.
     pub fn close(&self, closure: Closure) {
-        self.closure.get_or_init(|| closure);
+        self.closure.get_or_init(|| {
+            self.losses.get().map(|losses| losses.fetch_add(1, Ordering::Relaxed));
+            closure
+        });
+        self.closed.notify_one();
+    }
+
+    /// Ends the task because the client is done with the connection.
+    pub fn release(&self) {
+        self.closure.get_or_init(|| Closure::Other("the client closed it".to_owned()));
         self.closed.notify_one();
     }
 
@@ -102,12 +123,12 @@ pub(super) async fn run(
     state: Arc<State>,
 ) {
     let (read, stream) = tokio::io::split(stream);
-    let pending = PendingCalls::default();
-    let mut writer = Writer { address: &address, stream, pending: &pending, correlation_id: 0 };
+    let (pending, progress) = (PendingCalls::default(), &*state.progress);
+    let mut writer = Writer { address: &address, stream, pending: &pending, progress, correlation_id: 0 };
     // The reason is stored before `pending` is dropped, because that wakes the callers.
     tokio::select! {
         () = writer.write_requests(&mut outgoing, &state) => {}
-        closure = read_responses(FrameReader::new(read, response_bytes_max), &pending) => state.close(closure),
+        closure = read_responses(FrameReader::new(read, response_bytes_max), &pending, progress) => state.close(closure),
         () = state.closed.notified() => {}
     }
     tracing::debug!(%address, cause = state.cause(), "connection ended");
@@ -117,6 +138,7 @@ struct Writer<'a> {
     address: &'a str,
     stream: WriteHalf<Box<dyn Stream>>,
     pending: &'a PendingCalls,
+    progress: &'a Progress,
     correlation_id: i32,
 }
 
@@ -137,7 +159,7 @@ impl Writer<'_> {
                 return state.close(error.into());
             }
         }
-        state.close(Closure::Other("the client closed it".to_owned()));
+        state.release();
     }
 
     async fn write(&mut self, OutgoingRequest { mut frame, reply, caller }: OutgoingRequest) -> io::Result<()> {
@@ -146,12 +168,14 @@ impl Writer<'_> {
         let waits_for_write = match reply {
             Reply::Frame => {
                 self.pending.lock().unwrap_or_else(PoisonError::into_inner).push_back((self.correlation_id, caller));
+                self.progress.begin_request(frame.len());
                 None
             }
             Reply::None => Some(caller),
         };
         self.stream.write_all(&frame).await?;
         self.stream.flush().await?;
+        self.progress.end_request();
         if let Some(caller) = waits_for_write {
             let _ = caller.response.send(Bytes::new());
         }
@@ -170,9 +194,14 @@ impl Transport for Writer<'_> {
     }
 }
 
-async fn read_responses(mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>, pending: &PendingCalls) -> Closure {
+async fn read_responses(
+    mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>,
+    pending: &PendingCalls,
+    progress: &Progress,
+) -> Closure {
     loop {
         let mut frame = match frames.next().await {
+            Ok(Some(frame)) if frame.is_empty() && progress.has_notices() => continue,
             Ok(Some(frame)) => frame,
             Ok(None) => return Closure::Other(CLOSED_BY_BROKER.to_owned()),
             Err(error @ FrameError::Length { len, .. }) => {
@@ -183,6 +212,7 @@ async fn read_responses(mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>, pend
         let expected = pending.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         match (take_correlation(&mut frame), expected) {
             (Some(found), Some((expected, caller))) if found == expected => {
+                progress.answer();
                 // The caller may have gone away.
                 let _ = caller.response.send(frame);
             }

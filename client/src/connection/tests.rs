@@ -12,13 +12,18 @@ use super::*;
 
 /// An open connection, and the peer's end of its stream.
 async fn opened() -> (Connection, DuplexStream) {
-    let (ours, mut theirs) = tokio::io::duplex(64 * 1024);
-    let config = ClientConfig {
+    opened_with(64 * 1024, |config| config).await
+}
+
+/// Like [`opened`], over a stream that buffers this many bytes.
+async fn opened_with(buffer_bytes: usize, adjust: fn(ClientConfig) -> ClientConfig) -> (Connection, DuplexStream) {
+    let (ours, mut theirs) = tokio::io::duplex(buffer_bytes);
+    let config = adjust(ClientConfig {
         request_timeout: Duration::from_secs(5),
         response_bytes_max: 1000,
         in_flight_max: 3,
         ..ClientConfig::new(["peer:1"])
-    };
+    });
     let greeting = async {
         let correlation_id = request(&mut theirs).await;
         let known = ApiVersion::default().with_api_key(22).with_max_version(1);
@@ -194,4 +199,61 @@ async fn a_silent_broker_is_given_up_though_it_throttled() {
     let ((result, took), ()) = tokio::join!(calls, script);
     assert!(matches!(result, Err(ClientError::Timeout { .. })), "{result:?}");
     assert_eq!(took.as_secs(), 6, "one second of throttling, and five for the answer");
+}
+
+/// Sends a request of 256 KiB, and returns its result and duration.
+async fn ask_at_length(connection: &Connection) -> (Result<i64, ClientError>, u64) {
+    let (begun, mut frame) = (Instant::now(), BytesMut::zeroed(4 + (256 << 10)));
+    frame[..4].copy_from_slice(&(256_u32 << 10).to_be_bytes());
+    let body = connection.0.transmit_frame("a long request", frame, connection.0.request_timeout).await;
+    let response = body.and_then(|body| connection.0.decoded::<InitProducerIdRequest>(1, body));
+    (response.map(|response| response.producer_id.0), begun.elapsed().as_secs())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_and_a_response_that_move_slowly_do_not_time_out() {
+    let (connection, mut peer) = opened_with(1024, |config| config).await;
+    let script = async {
+        peer.read_u32().await.unwrap();
+        for _ in 0..256 {
+            sleep(Duration::from_secs(1)).await;
+            peer.read_exact(&mut [0; 1024]).await.unwrap();
+        }
+        let body = numbered(7);
+        for byte in [&(4 + body.len() as u32).to_be_bytes()[..], &2_i32.to_be_bytes(), &body].concat() {
+            sleep(Duration::from_secs(3)).await;
+            peer.write_u8(byte).await.unwrap();
+        }
+    };
+    assert_eq!(tokio::join!(ask_at_length(&connection), script).0.0, Ok(7));
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_requests_do_not_keep_a_dead_connection_open() {
+    let (connection, _peer) = opened().await;
+    let later = async {
+        sleep(Duration::from_secs(4)).await;
+        ask(&connection).await
+    };
+    let begun = Instant::now();
+    assert!(matches!(tokio::join!(ask(&connection), later).0, Err(ClientError::Timeout { .. })));
+    assert_eq!(begun.elapsed().as_secs(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_buffered_request_gets_time_for_its_size_unless_the_broker_reports_progress() {
+    let (ordinary, _peer) = opened_with(1 << 20, |config| config).await;
+    assert_eq!(ask_at_length(&ordinary).await.1, 5);
+    let (patient, _peer) = opened_with(1 << 20, ClientConfig::for_slow_link).await;
+    assert_eq!(ask_at_length(&patient).await.1, 15);
+    let (informed, mut peer) = opened_with(1 << 20, ClientConfig::for_slow_link).await;
+    informed.expect_progress_notices();
+    let notices = async {
+        for _ in 0..100 {
+            sleep(Duration::from_secs(1)).await;
+            peer.write_u32(0).await.unwrap();
+        }
+    };
+    let ((result, seconds), ()) = tokio::join!(ask_at_length(&informed), notices);
+    assert!(matches!(result, Err(ClientError::Timeout { .. })) && seconds == 105, "{result:?} after {seconds} s");
 }

@@ -2,12 +2,11 @@
 //! connection, because the broker stops reading from that connection only. `wire::call` extracts the value.
 
 use std::{
-    pin::pin,
     sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use crate::retry::later;
 
@@ -59,19 +58,8 @@ impl Throttle {
         }
     }
 
-    /// Waits for `reply`, or returns `None` after `wait_max`. Throttle time does not count.
-    pub(super) async fn within<T>(&self, wait_max: Duration, reply: impl Future<Output = T>) -> Option<T> {
-        let mut reply = pin!(reply);
-        let mut begun = Instant::now();
-        loop {
-            match timeout_at(later(begun, wait_max), &mut reply).await {
-                Ok(reply) => return Some(reply),
-                Err(_) => begun = self.last().filter(|until| *until > begun)?,
-            }
-        }
-    }
-
-    fn last(&self) -> Option<Instant> {
+    /// Returns the end of the latest throttle time, which may be in the past.
+    pub(super) fn last(&self) -> Option<Instant> {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
+    time::Duration,
 };
 
 use futures_util::future::join_all;
@@ -58,6 +59,9 @@ pub struct BatchProducer {
     sequences: HashMap<(String, i32), i32>,
     /// The partitions of the open transaction.
     added: HashSet<(String, i32)>,
+    /// A partition that is added to every transaction at its beginning.
+    always_added: Option<(String, i32)>,
+    in_flight_max: usize,
 }
 
 impl BatchProducer {
@@ -73,7 +77,34 @@ impl BatchProducer {
             Some(transactional) => transactional.identify(None).await?,
             None => identify(&cluster).await?,
         };
-        Ok(Self { cluster, transactional, identity, sequences: HashMap::new(), added: HashSet::new() })
+        let (sequences, added, in_flight_max) = (HashMap::new(), HashSet::new(), pipeline::IN_FLIGHT_DEFAULT);
+        Ok(Self { cluster, transactional, identity, sequences, added, always_added: None, in_flight_max })
+    }
+
+    /// Sets the number of requests in flight per broker, up to the client's own limit. The default is 5, because
+    /// brokers recognise a retry only among that many batches. With more, a write whose responses are lost can fail
+    /// instead of being retried.
+    pub fn set_in_flight_max(&mut self, requests: usize) {
+        self.in_flight_max = requests.min(self.cluster.config.in_flight_max).max(1);
+    }
+
+    /// Adds a partition to every transaction together with the first ones, which saves a round trip later.
+    pub fn add_to_every_transaction(&mut self, topic: &str, partition: i32) {
+        self.always_added = Some((topic.to_owned(), partition));
+    }
+
+    /// Changes `transaction.timeout.ms`, which begins a new epoch. Call it between two transactions.
+    ///
+    /// # Errors
+    /// INVALID_TRANSACTION_TIMEOUT (50) if the broker does not allow the value; the previous one then still applies.
+    /// Otherwise as [`Self::restart`].
+    pub async fn set_transaction_timeout(&mut self, timeout: Duration) -> Result<(), ClientError> {
+        if let Some(transactional) = &mut self.transactional {
+            self.identity = transactional.identify_with_timeout(self.identity, timeout).await?;
+            self.sequences.clear();
+            self.added.clear();
+        }
+        Ok(())
     }
 
     /// Aborts the open transaction and begins a new epoch. Unlike [`Self::open`], this never fences a newer producer.
@@ -102,8 +133,13 @@ impl BatchProducer {
     pub async fn write(&mut self, partitions: Vec<PartitionBatches>) -> Result<Vec<BatchOutcome>, ClientError> {
         let mut writes: Vec<PartitionWrite> = partitions.into_iter().map(|batches| self.stamp(batches)).collect();
         self.add_partitions(&mut writes).await?;
-        let mut backoff = Backoff::new(self.cluster.retry());
+        let (mut backoff, mut written) = (Backoff::new(self.cluster.retry()), 0);
         while let Err(error) = self.attempt(&mut writes).await {
+            let before = std::mem::replace(&mut written, writes.iter().map(|one| one.outcome.base_offsets.len()).sum());
+            if written > before {
+                // The time for retries counts from the last progress.
+                backoff = Backoff::new(self.cluster.retry());
+            }
             writes.iter().filter(|write| !write.is_done()).for_each(|write| self.cluster.invalidate(&write.key.0));
             if !error.retryable() {
                 return Err(error);
@@ -162,6 +198,8 @@ impl BatchProducer {
         if new.is_empty() {
             return Ok(());
         }
+        let always = self.always_added.clone().filter(|key| !self.added.contains(key) && !new.contains(key));
+        new.extend(always);
         let is_denied =
             |error: &ClientError| error.kafka_error().is_some_and(|error| error.code == TOPIC_AUTHORIZATION_FAILED);
         match transactional.add(self.identity, &new).await {
@@ -194,7 +232,7 @@ impl BatchProducer {
         let mut sends = Vec::new();
         for (leader, writes) in by_leader {
             let id = self.transactional.as_ref().map(Transactional::id);
-            sends.push(pipeline::send(&self.cluster, leader, id, writes));
+            sends.push(pipeline::send(&self.cluster, leader, id, writes, self.in_flight_max));
         }
         let errors = join_all(sends).await.into_iter().filter_map(Result::err);
         errors.min_by_key(ClientError::retryable).map_or(Ok(()), Err)

@@ -14,12 +14,12 @@ use crate::{
     ClientError, KafkaError,
     admin::topic_name,
     cluster::{Cluster, Purpose},
-    connection::Reply,
+    connection::{Connection, Reply},
     error::Subject,
 };
 
 /// Brokers recognise a retry among the last five batches of a producer.
-const IN_FLIGHT_MAX: usize = 5;
+pub(super) const IN_FLIGHT_DEFAULT: usize = 5;
 /// A request takes no further partition once it has this size.
 const REQUEST_BYTES: usize = 1 << 20;
 /// Later versions use the transaction protocol of KIP-890.
@@ -100,19 +100,31 @@ impl PartitionWrite {
     }
 }
 
+/// A borrowed connection that is closed unless it is given back. After a failure, its queued requests would otherwise
+/// occupy the link.
+struct Borrowed(Option<Connection>);
+
+impl Drop for Borrowed {
+    fn drop(&mut self) {
+        self.0.iter().for_each(Connection::close);
+    }
+}
+
 /// Sends every unacknowledged batch once. A request carries at most one batch per partition, as Kafka requires.
 pub(super) async fn send(
     cluster: &Cluster,
     leader: i32,
     transactional_id: Option<TransactionalId>,
     mut writes: Vec<&mut PartitionWrite>,
+    in_flight_max: usize,
 ) -> Result<(), ClientError> {
     writes.iter_mut().for_each(|write| write.begin_attempt());
     let connection = cluster.lend(leader, Purpose::Produce).await?;
+    let mut borrowed = Borrowed(Some(connection.clone()));
     let timeout = cluster.config.request_timeout;
     let mut in_flight = VecDeque::new();
     loop {
-        while in_flight.len() < IN_FLIGHT_MAX {
+        while in_flight.len() < in_flight_max {
             let Some((request, included)) = next_request(&mut writes) else { break };
             let request = request
                 .with_transactional_id(transactional_id.clone())
@@ -132,6 +144,7 @@ pub(super) async fn send(
             write.acknowledge(partition)?;
         }
     }
+    borrowed.0 = None;
     cluster.give_back(Purpose::Produce, connection);
     writes.into_iter().find_map(|write| write.failure.take()).map_or(Ok(()), Err)
 }

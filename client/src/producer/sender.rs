@@ -243,13 +243,10 @@ impl Sender {
             connection.start(reply, version_max, |_| request)
         });
         let silent = acks == Acks::None;
-        // Responses arrive in order, so on a slow link the last request takes as long as all of them together. If the
-        // first times out, the connection closes and the others fail at once.
-        let response_timeout = wait_max.saturating_mul(u32::try_from(link.in_flight).unwrap_or(1));
         self.events.push(Box::pin(async move {
             let response = match started {
-                Ok(started) if silent => started.written(response_timeout).await.map(|()| None),
-                Ok(started) => started.response(response_timeout).await.map(Some),
+                Ok(started) if silent => started.written(wait_max).await.map(|()| None),
+                Ok(started) => started.response(wait_max).await.map(Some),
                 Err(error) => Err(error),
             };
             Event::Answered(broker, batches, response)

@@ -1,7 +1,7 @@
 //! Transactions make records in several partitions and the offsets of a group visible atomically. Each partition is
 //! added with AddPartitionsToTxn before its first write; the newer protocol of KIP-890 is not used.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use kafka_protocol::{
     messages::{
@@ -53,7 +53,7 @@ impl Transactional {
     /// Returns `None` without a transactional id.
     pub(super) fn new(cluster: &Arc<Cluster>, config: &ProducerConfig) -> Option<Self> {
         let id = config.transactional_id.clone()?;
-        let timeout_ms = i32::try_from(config.transaction_timeout.as_millis()).unwrap_or(i32::MAX);
+        let timeout_ms = millis(config.transaction_timeout);
         let coordinator = Coordinator::new(cluster, CoordinatorType::Transactions, &id);
         Some(Self { id, timeout_ms, coordinator })
     }
@@ -64,11 +64,26 @@ impl Transactional {
 
     /// Gets a new epoch for the id. With `old`, it fails if another producer has taken the id since.
     pub(super) async fn identify(&self, old: Option<Identity>) -> Result<Identity, ClientError> {
+        self.init(old, self.timeout_ms).await
+    }
+
+    /// Like [`Self::identify`], with another transaction timeout. It is kept if the coordinator accepts it.
+    pub(super) async fn identify_with_timeout(
+        &mut self,
+        old: Identity,
+        timeout: Duration,
+    ) -> Result<Identity, ClientError> {
+        let identity = self.init(Some(old), millis(timeout)).await?;
+        self.timeout_ms = millis(timeout);
+        Ok(identity)
+    }
+
+    async fn init(&self, old: Option<Identity>, timeout_ms: i32) -> Result<Identity, ClientError> {
         let old = old.unwrap_or(Identity { id: -1, epoch: -1 });
         let build = |_| {
             InitProducerIdRequest::default()
                 .with_transactional_id(Some(self.id()))
-                .with_transaction_timeout_ms(self.timeout_ms)
+                .with_transaction_timeout_ms(timeout_ms)
                 .with_producer_id(ProducerId(old.id))
                 .with_producer_epoch(old.epoch)
         };
@@ -152,6 +167,10 @@ impl Transactional {
         };
         coordinator.ask(RetryPolicy::Always, build, read).await
     }
+}
+
+fn millis(timeout: Duration) -> i32 {
+    i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
 }
 
 /// Returns the most informative error.

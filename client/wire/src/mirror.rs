@@ -199,11 +199,23 @@ fields! {
 }
 
 exchanges! {
-    30001 "MirrorAppend": MirrorAppendRequest => MirrorAppendResponse;
+    30001 "MirrorAppend" up to 1: MirrorAppendRequest => MirrorAppendResponse;
     30002 "AlterMirrors": AlterMirrorsRequest => AlterMirrorsResponse;
     30003 "DescribeMirrors": DescribeMirrorsRequest => DescribeMirrorsResponse;
     30004 "DigestBatches": DigestBatchesRequest => DigestBatchesResponse;
     30005 "ReportMirrored": ReportMirroredRequest => ReportMirroredResponse;
+}
+
+/// From this version of MirrorAppend on, a broker sends an empty frame twice a second while the request is arriving. The
+/// mirror can then tell a slow link from a dead one, however much the link buffers.
+pub const PROGRESS_NOTICES_SINCE: i16 = 1;
+
+/// Returns whether the sender of a request expects progress notices. `start` begins with the API key.
+pub fn expects_progress_notices(start: &[u8]) -> bool {
+    start.first_chunk().is_some_and(|&[key_high, key_low, high, low]| {
+        i16::from_be_bytes([key_high, key_low]) == MirrorAppendRequest::KEY
+            && i16::from_be_bytes([high, low]) >= PROGRESS_NOTICES_SINCE
+    })
 }
 
 /// A mirror process claims the topic, which is created if it does not exist.
@@ -236,7 +248,7 @@ pub const WAITING: i8 = 5;
 
 /// The API key and the first and last supported version of each request.
 pub const VERSIONS: [(i16, i16, i16); 5] = [
-    (MirrorAppendRequest::KEY, 0, 0),
+    (MirrorAppendRequest::KEY, 0, PROGRESS_NOTICES_SINCE),
     (AlterMirrorsRequest::KEY, 0, 0),
     (DescribeMirrorsRequest::KEY, 0, 0),
     (DigestBatchesRequest::KEY, 0, 0),

@@ -268,18 +268,19 @@ macro_rules! fields {
     };
 }
 
-/// Pairs two structs as request and response. The arguments are key, name, request and response.
+/// Pairs two structs as request and response. The arguments are key, name, request and response. All versions of a
+/// request have the same fields; `up to` names the last one if it is not 0.
 macro_rules! exchanges {
-    ($($key:literal $name:literal: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
+    ($($key:literal $name:literal $(up to $last:literal)?: $request:ident => $response:ident $(, $throttle:ident)?;)*) => {
         $(impl kafka_protocol::protocol::Message for $request {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
-                kafka_protocol::protocol::VersionRange { min: 0, max: 0 };
+                kafka_protocol::protocol::VersionRange { min: 0, max: 0 $(+ $last)? };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
         }
 
         impl kafka_protocol::protocol::Message for $response {
             const VERSIONS: kafka_protocol::protocol::VersionRange =
-                kafka_protocol::protocol::VersionRange { min: 0, max: 0 };
+                kafka_protocol::protocol::VersionRange { min: 0, max: 0 $(+ $last)? };
             const DEPRECATED_VERSIONS: Option<kafka_protocol::protocol::VersionRange> = None;
         }
 

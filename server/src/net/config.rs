@@ -23,9 +23,9 @@ pub struct NetConfig {
     pub idle_max: Duration,
     /// The time for the TLS handshake and the SASL exchange together.
     pub login_max: Duration,
-    /// The timeout for the next 128 KiB of a partial frame, or for the whole frame while memory is short.
+    /// The timeout for the next KiB of a partial frame, or for the whole frame while memory is short.
     pub frame_max: Duration,
-    /// The timeout for writing the next 128 KiB of a response.
+    /// How long a response may wait while the peer acknowledges none of its bytes.
     pub write_max: Duration,
     /// The time that pending responses get at shutdown.
     pub drain_max: Duration,

@@ -45,7 +45,7 @@ pub(super) struct Connection {
 
 enum Event {
     ResponseReady(Result<(), Close>),
-    Frame(Result<Frame, Close>),
+    Frame(Result<Option<Frame>, Close>),
     PeerClosed(Close),
     Shutdown,
     DrainedLongEnough,
@@ -158,11 +158,19 @@ impl Connection {
         };
         match event {
             Event::ResponseReady(ready) => ready,
-            Event::Frame(Ok(frame)) => self.handle(frame),
+            Event::Frame(Ok(Some(frame))) => self.handle(frame),
+            Event::Frame(Ok(None)) => self.send_progress_notice().await,
             Event::Frame(Err(close)) | Event::PeerClosed(close) => self.end(close),
             Event::Shutdown => self.end(Close::Shutdown),
             Event::DrainedLongEnough => Err(Close::Shutdown),
         }
+    }
+
+    /// Sends an empty frame, which tells a mirror that its request is still arriving.
+    async fn send_progress_notice(&mut self) -> Result<(), Close> {
+        let Self { net, stream, writer, .. } = self;
+        writer.add(Part::Bytes(Bytes::from_static(&[0; 4])), stream, net.config.write_max).await?;
+        writer.flush(stream, net.config.write_max).await
     }
 
     /// Stops reading. Pending Produce responses are still sent, because the peer may have closed only its sending side.

@@ -10,6 +10,7 @@
 use std::{future::pending, time::Duration};
 
 use bytes::{Buf, Bytes, BytesMut};
+use tidemark_wire::mirror::expects_progress_notices;
 use tokio::time::{Instant, timeout_at};
 
 use super::{close::Close, config::NetConfig};
@@ -27,7 +28,9 @@ const TINY_BYTES: usize = 2 * 1024;
 /// How long the memory of a large frame is kept for the next one.
 const KEEP: Duration = Duration::from_secs(1);
 /// The timeout of a frame restarts after this much progress, unless memory is short, so slow networks still work.
-const STEP_BYTES: usize = 128 * 1024;
+const STEP_BYTES: usize = 1024;
+/// The time between two progress notices for a request that expects them.
+const NOTICE_INTERVAL: Duration = Duration::from_millis(500);
 /// The longest frame of a client that has not authenticated.
 pub(super) const LOGIN_FRAME_BYTES_MAX: usize = 64 * 1024;
 const LEN_BYTES: usize = 4;
@@ -49,6 +52,8 @@ pub(super) struct FrameReader {
     charge: Option<Charge>,
     /// The start of the timeout of the current frame, if part of one has arrived.
     started: Option<Instant>,
+    /// When the sender of the current frame gets its next progress notice, if it expects any.
+    notice_due: Option<Instant>,
     /// The time of the last activity.
     quiet_since: Instant,
     /// The number of bytes that are read before the full length is allocated.
@@ -61,6 +66,7 @@ impl FrameReader {
             buf: BytesMut::new(),
             charge: None,
             started: None,
+            notice_due: None,
             quiet_since: Instant::now(),
             first_bytes: FIRST_BYTES,
         }
@@ -71,17 +77,22 @@ impl FrameReader {
         self.quiet_since = Instant::now();
     }
 
+    /// Returns the next frame, or `None` if more of it has arrived and its sender is due a progress notice.
     pub(super) async fn next(
         &mut self,
         stream: &mut Stream,
         config: &NetConfig,
         budget: &Budget,
-    ) -> Result<Frame, Close> {
+    ) -> Result<Option<Frame>, Close> {
+        let mut has_read = false;
         loop {
             let len = frame_len(&self.buf, config.request_bytes_max)?;
             let whole = len.map_or(self.first_bytes, |len| LEN_BYTES + len);
             if len.is_some() && self.buf.len() >= whole {
-                return Ok(self.take(whole));
+                return Ok(Some(self.take(whole)));
+            }
+            if has_read && self.is_notice_due() {
+                return Ok(None);
             }
             if whole > self.buf.capacity() && self.buf.len() >= self.first_bytes {
                 // Release the previous charge first, or two connections could deadlock on each other's memory.
@@ -96,10 +107,21 @@ impl FrameReader {
             let capacity = end.max(self.first_bytes) - self.buf.len();
             let steps = self.buf.len() / STEP_BYTES;
             self.fill(stream, config, capacity).await?;
+            has_read = true;
             if self.buf.len() / STEP_BYTES > steps && budget.has_headroom() {
                 self.started = Some(Instant::now());
             }
         }
+    }
+
+    fn is_notice_due(&mut self) -> bool {
+        if !self.buf.get(LEN_BYTES..).is_some_and(expects_progress_notices) {
+            return false;
+        }
+        let now = Instant::now();
+        let is_due = self.notice_due.take_if(|due| *due <= now).is_some();
+        self.notice_due.get_or_insert(now + NOTICE_INTERVAL);
+        is_due
     }
 
     /// Reads a frame of a SASL exchange, which may be a bare token and thus shorter than a request. The caller limits
@@ -165,7 +187,7 @@ impl FrameReader {
     }
 
     fn take(&mut self, whole: usize) -> Frame {
-        self.started = None;
+        (self.started, self.notice_due) = (None, None);
         self.touch();
         self.first_bytes = if whole > TINY_BYTES { FIRST_BYTES_MAX } else { FIRST_BYTES };
         let mut bytes = self.buf.split_to(whole);

@@ -365,10 +365,10 @@ async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_link_delivers_a_long_request_unless_memory_is_short() {
     let long = long_request(1, 1 << 20);
-    for (memory_bytes_max, comes) in [(256 << 20, true), (2 << 20, false)] {
+    for (memory_bytes_max, rate, comes) in [(256 << 20, 6144, true), (256 << 20, 500, true), (2 << 20, 6144, false)] {
         let fixture = Fixture::new(NetConfig { memory_bytes_max, ..NetConfig::default() }).await;
         let mut stream = fixture.connect().await;
-        for piece in long.chunks(6 * 1024) {
+        for piece in long.chunks(rate) {
             tokio::time::sleep(Duration::from_secs(1)).await;
             if stream.write_all(piece).await.is_err() {
                 break;

@@ -3,6 +3,7 @@
 use std::{
     future::Future,
     io::{self, IoSlice},
+    pin::pin,
     time::Duration,
 };
 
@@ -12,12 +13,16 @@ use tokio::time::timeout;
 use super::close::Close;
 use crate::{
     api::Part,
-    os::{disk::SharedFile, network::Stream},
+    os::{
+        disk::SharedFile,
+        network::{SendQueue, Stream},
+    },
 };
 
-/// The write timeout applies to each chunk of this size, whatever the length of the response. At the default of 30 s, a
-/// network with 5 KB/s is fast enough.
+/// The most that one write takes. The write timeout restarts with each write, and whenever the peer acknowledges bytes.
 const WRITE_BYTES: usize = 128 * 1024;
+/// How often the send queue of a blocked write is checked within the write timeout.
+const CHECKS: u32 = 10;
 /// A file range up to this size is corked into one packet with the surrounding bytes. Longer ranges are sent in slices
 /// of almost a packet each, which corking would misalign (measured: 0.40 against 0.30 CPU s/GB).
 const HELD_BYTES: usize = 32 * 1024;
@@ -87,7 +92,7 @@ impl Writer {
                 }
             }
             let mut slices: Vec<IoSlice<'_>> = chunk.iter().map(|bytes| IoSlice::new(bytes)).collect();
-            in_time(write_timeout, stream.write_parts(&mut slices, more)).await?;
+            in_time(write_timeout, SendQueue::of(stream), stream.write_parts(&mut slices, more)).await?;
         }
         Ok(())
     }
@@ -102,7 +107,7 @@ async fn send(
 ) -> Result<(), Close> {
     while len > 0 {
         let chunk = len.min(WRITE_BYTES);
-        match in_time(write_timeout, stream.send_file(&**file, position, chunk)).await {
+        match in_time(write_timeout, SendQueue::of(stream), stream.send_file(&**file, position, chunk)).await {
             Err(Close::Io(error)) => return Err(side_that_failed(file, position, chunk, error)),
             sent => sent?,
         }
@@ -136,6 +141,49 @@ fn side_that_failed(file: &SharedFile, position: u64, len: usize, error: io::Err
     Close::Io(error)
 }
 
-async fn in_time(write_timeout: Duration, write: impl Future<Output = io::Result<()>>) -> Result<(), Close> {
-    timeout(write_timeout, write).await.map_err(|_| Close::SlowReader)?.map_err(Close::Io)
+/// Waits for a write until its send queue has not changed for `write_timeout`.
+async fn in_time(
+    write_timeout: Duration,
+    queue: SendQueue,
+    write: impl Future<Output = io::Result<()>>,
+) -> Result<(), Close> {
+    let (mut write, mut queued, mut unchanged) = (pin!(write), None, 0);
+    while unchanged < CHECKS {
+        if let Ok(written) = timeout(write_timeout / CHECKS, &mut write).await {
+            return written.map_err(Close::Io);
+        }
+        let before = std::mem::replace(&mut queued, queue.bytes());
+        unchanged = if before.is_some() && before != queued { 0 } else { unchanged + 1 };
+    }
+    Err(Close::SlowReader)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{io::AsyncReadExt, net::TcpSocket, time::sleep};
+
+    use super::*;
+    use crate::os::network::Listener;
+
+    #[tokio::test]
+    async fn a_peer_that_reads_slowly_is_kept_although_the_socket_does_not_become_writable() {
+        let mut listener = Listener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(4096).unwrap();
+        let mut peer = socket.connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut writer = Writer::default();
+        let mut write = pin!(writer.add(Part::Bytes(vec![0; 32 << 20].into()), &mut stream, Duration::from_secs(1)));
+        let read = async {
+            for _ in 0..40 {
+                peer.read_exact(&mut [0; 2048]).await.unwrap();
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::select! {
+            written = &mut write => panic!("{written:?}"),
+            () = read => {}
+        }
+        assert!(matches!(write.await, Err(Close::SlowReader)), "the peer has stopped reading");
+    }
 }

@@ -1,0 +1,175 @@
+//! Tracks when a connection last moved bytes, so that a timeout means a lack of progress and not a slow link.
+//!
+//! Responses arrive in order, so all requests wait for the oldest one. Progress is any byte that is read, or a byte of
+//! the oldest request that is written. The writes of later requests do not count, because the kernel accepts them even
+//! if the link is dead. `hidden_bytes` handles buffers between the client and the broker.
+
+use std::{
+    collections::VecDeque,
+    io,
+    pin::{Pin, pin},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::{Instant, timeout_at},
+};
+
+use super::{hidden_bytes::HiddenBytes, throttle::Throttle};
+use crate::{connector::Stream, retry::later};
+
+/// The shortest time between two checks of a deadline.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+/// The progress of one connection.
+#[derive(Debug)]
+pub(super) struct Progress(Mutex<Activity>);
+
+#[derive(Debug)]
+struct Activity {
+    read: Instant,
+    written: Instant,
+    /// The requests whose write has begun and that wait for a response, the oldest first.
+    unanswered: VecDeque<Request>,
+    hidden_bytes: Option<Arc<HiddenBytes>>,
+    /// The broker sends an empty frame while a request arrives slowly.
+    has_notices: bool,
+}
+
+#[derive(Debug)]
+struct Request {
+    bytes: usize,
+    begun: Instant,
+    written: Option<Instant>,
+}
+
+impl Progress {
+    pub fn new(hidden_bytes: Option<Arc<HiddenBytes>>) -> Self {
+        let (now, unanswered) = (Instant::now(), VecDeque::new());
+        Self(Mutex::new(Activity { read: now, written: now, unanswered, hidden_bytes, has_notices: false }))
+    }
+
+    /// Relies on the broker's notices from here on. They show the progress exactly, whatever the link buffers.
+    pub fn expect_notices(&self) {
+        let mut activity = self.lock();
+        (activity.has_notices, activity.hidden_bytes) = (true, None);
+    }
+
+    pub fn has_notices(&self) -> bool {
+        self.lock().has_notices
+    }
+
+    /// Records that the write of a request with a response begins.
+    pub fn begin_request(&self, bytes: usize) {
+        self.lock().unanswered.push_back(Request { bytes, begun: Instant::now(), written: None });
+    }
+
+    /// Records that the stream has accepted the whole request.
+    pub fn end_request(&self) {
+        if let Some(request) = self.lock().unanswered.back_mut() {
+            request.written.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Records the response to the oldest request.
+    pub fn answer(&self) {
+        let mut activity = self.lock();
+        if let (Some(request), Some(hidden)) = (activity.unanswered.pop_front(), &activity.hidden_bytes) {
+            hidden.on_response(request.bytes, request.begun.elapsed());
+        }
+    }
+
+    /// Records that the oldest request has timed out.
+    pub fn give_up(&self) {
+        let mut activity = self.lock();
+        if let (Some(hidden), Some(request)) = (activity.hidden_bytes.take(), activity.unanswered.front()) {
+            hidden.on_timeout(request.bytes);
+        }
+    }
+
+    /// Waits for `reply`, or returns `None` after `wait_max` without progress. Throttle time does not count.
+    pub async fn within<T>(
+        &self,
+        wait_max: Duration,
+        throttle: &Throttle,
+        reply: impl Future<Output = T>,
+    ) -> Option<T> {
+        let (mut reply, begun) = (pin!(reply), Instant::now());
+        let mut check = later(begun, wait_max);
+        loop {
+            if let Ok(reply) = timeout_at(check, &mut reply).await {
+                return Some(reply);
+            }
+            let (moved, allowance) = self.last();
+            let since = moved.max(throttle.last().unwrap_or(begun));
+            let (deadline, now) = (later(since, wait_max.saturating_add(allowance)), Instant::now());
+            if deadline <= now {
+                return None;
+            }
+            // The allowance ends with its request, so the deadline can also move closer.
+            check = deadline.min(later(now, wait_max.max(CHECK_INTERVAL_MIN)));
+        }
+    }
+
+    /// Returns the time of the last progress, and how long the oldest request may need to leave the link's buffers.
+    fn last(&self) -> (Instant, Duration) {
+        let activity = self.lock();
+        let oldest = activity.unanswered.front();
+        let written = oldest.and_then(|request| request.written).unwrap_or(activity.written);
+        let allowance = oldest.zip(activity.hidden_bytes.as_ref()).map(|(request, hidden)| hidden.time(request.bytes));
+        (activity.read.max(written), allowance.unwrap_or_default())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Activity> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A stream that records its reads and writes. It lies below TLS, which delivers only whole records.
+pub(super) struct WatchedStream {
+    pub stream: Box<dyn Stream>,
+    pub progress: Arc<Progress>,
+}
+
+impl AsyncRead for WatchedStream {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        if polled.is_ready() {
+            self.progress.lock().read = Instant::now();
+        }
+        polled
+    }
+}
+
+impl AsyncWrite for WatchedStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[io::IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let polled = Pin::new(&mut self.stream).poll_write_vectored(cx, parts);
+        if polled.is_ready() {
+            self.progress.lock().written = Instant::now();
+        }
+        polled
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
