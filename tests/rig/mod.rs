@@ -2,6 +2,7 @@
 //!
 //! - `Fleet` kills, pauses, restarts and wipes broker processes.
 //! - `Network` puts TCP proxies between brokers to cut, stall and delay their links.
+//! - `SlowLink` stands for the link between a site and its core, with a rate and a delay.
 //! - `Schedule` derives the faults and their timing from a seed, and `Cluster` carries them out.
 //! - `Workload` sends, polls and queries offsets with Tidemark's client or librdkafka, and logs to a `Recorder`.
 //! - `Transactions` does the same in transactions, including offset commits.
@@ -28,6 +29,7 @@ mod recorder;
 mod replicas;
 mod schedule;
 mod slow_disk;
+mod slow_link;
 mod transactional;
 mod transactions;
 mod volume;
@@ -48,6 +50,7 @@ pub use recorder::Recorder;
 pub use replicas::compare_replicas;
 pub use schedule::{Fault, Faults, Pace, Schedule, Step, run};
 pub use slow_disk::SlowDisk;
+pub use slow_link::{LinkShape, SlowLink};
 pub use transactions::Transactions;
 pub use volume::Volume;
 pub use wall_clock::{WALL_CLOCK, WallClock};
