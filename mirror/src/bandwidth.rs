@@ -10,6 +10,9 @@ use tokio::time::{Instant, sleep};
 /// A waiting sender notices a changed limit after this time at the latest.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A mirror that has sent no record for this time is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(60);
+
 /// A bandwidth limit that all clones share. The default is unlimited.
 ///
 /// Batches cannot be split, so a sender may send any amount at once and then waits until the average is back at the
@@ -24,6 +27,8 @@ struct State {
     excess_bytes: f64,
     updated: Option<Instant>,
     was_used: bool,
+    /// When records were last sent, or else when that was first asked.
+    used_at: Option<Instant>,
 }
 
 impl Bandwidth {
@@ -56,7 +61,12 @@ impl Bandwidth {
     pub(crate) fn consume(&self, bytes: usize) {
         let mut state = self.current();
         state.excess_bytes += bytes as f64;
-        state.was_used = true;
+        (state.was_used, state.used_at) = (true, state.updated);
+    }
+
+    /// Returns whether no record was sent for a minute.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.current().used_at.get_or_insert_with(Instant::now).elapsed() > IDLE_AFTER
     }
 
     /// Returns whether anything was sent since the last call, or the limit is delaying the sender.

@@ -11,6 +11,8 @@
 //! | `verify`, `status` | compare copies with their sources, and show their state |
 //! | `store` | the state of exact mode at the target: `history`, `report`, `group_offsets`, `copy_names`, `limit` |
 //! | `selection`, `settings` | which topics and topic settings are mirrored |
+//! | `pace`, `fetch_size` | the size of requests and the frequency of polls, by the speed of the link |
+//! | `fingerprint`, `retention` | recognise a restored source, and records that the target will not keep |
 //! | `bandwidth`, `metrics` | the bandwidth limit and the metrics |
 
 mod bandwidth;
@@ -18,6 +20,8 @@ mod config;
 mod copy_names;
 mod exact;
 mod failover;
+mod fetch_size;
+mod fingerprint;
 mod flow;
 mod group_offsets;
 mod history;
@@ -25,20 +29,26 @@ mod limit;
 mod lookup;
 mod metrics;
 mod mm2;
+mod pace;
 mod permission;
 mod relay;
 mod report;
+mod retention;
 mod selection;
 mod settings;
 mod status;
 mod store;
+mod store_reader;
 mod system;
 mod verify;
 
 pub use bandwidth::Bandwidth;
 pub use config::MirrorConfig;
 pub use exact::{MirrorError, run};
-pub use failover::{FailoverError, GroupOutcome, Promotion, Resumption, Reversal, promote, resume, reverse};
+pub use failover::{
+    FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, Resumption, Reversal, promote,
+    promote_with, resume, reverse,
+};
 pub use flow::{
     config::FlowConfig,
     error::FlowError,
@@ -55,11 +65,13 @@ pub use mm2::{
     properties::{KeyReport, KeyUse},
 };
 pub use relay::seek::{SeekOffset, seek};
-pub use report::Report;
+pub use report::{Condition, Report};
 pub use selection::{PatternError, Selection, TopicRule};
-pub use status::{CopyStatus, status};
+pub use status::{CopyDetails, CopyStatus, status, status_details};
 pub use store::StoreError;
-pub use verify::{Difference, VerifyError, VerifyReport, verify};
+pub use verify::{
+    Cause, Difference, OneSided, Verification, VerifyError, VerifyOptions, VerifyReport, verify, verify_with,
+};
 
 /// Receives a line that describes what a long operation is doing at the moment.
 pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);

@@ -1,7 +1,42 @@
 //! The report that a mirror stores at the target for each topic, so that `status` works while the source is
 //! unreachable.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+
+use crate::system;
+
+/// A mirror reports at least every two minutes, so after this time it is not running or cannot reach the target.
+pub(crate) const SILENCE: Duration = Duration::from_secs(180);
+/// The field to which a reader of reports copies the timestamp of the record.
+pub(crate) const STORED_MS: &str = "stored_ms";
+pub(crate) const SOURCE_MISSING: &str = "the source topic was deleted, or the mirror may not describe it";
+
+/// Whether a copy follows its source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Condition {
+    /// Nothing is known to hold up its records.
+    #[default]
+    Following,
+    /// The mirror runs, but at least one partition cannot advance. [`Report::trouble`] says why.
+    Stalled,
+    /// The source topic was deleted, or the mirror may not describe it.
+    SourceMissing,
+    /// The mirror process has exited, and no other has taken over.
+    Exited,
+    /// The mirror has not reported for three minutes.
+    Silent,
+}
+
+/// The names of the conditions that a mirror stores.
+const CONDITIONS: [(Condition, &str); 4] = [
+    (Condition::Following, "following"),
+    (Condition::Stalled, "stalled"),
+    (Condition::SourceMissing, "source_missing"),
+    (Condition::Exited, "exited"),
+];
 
 /// The progress of a topic's copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -50,6 +85,63 @@ impl Report {
     }
 }
 
+/// A report with the fields that earlier releases neither write nor read.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct StoredReport {
+    pub report: Report,
+    pub condition: Condition,
+    pub warning: Option<String>,
+    /// Whether a report that was read has these fields.
+    pub is_detailed: bool,
+    /// When a report that was read was stored. It is the target's time if the state topic has `LogAppendTime`.
+    pub stored_ms: i64,
+}
+
+impl StoredReport {
+    pub fn new(report: Report, condition: Condition, warning: Option<&str>) -> Self {
+        Self { report, condition, warning: warning.map(str::to_owned), ..Self::default() }
+    }
+
+    /// Whether this report has to be stored after `last`: it differs, or `last` is older than `repeat`.
+    pub fn is_due_after(&self, last: &Self, repeat: Duration) -> bool {
+        !self.report.is_like(&last.report)
+            || (self.condition, &self.warning) != (last.condition, &last.warning)
+            || u128::from(self.report.at_ms.abs_diff(last.report.at_ms)) >= repeat.as_millis()
+    }
+
+    /// Returns the condition in view of the report's age.
+    pub fn current_condition(&self) -> Condition {
+        let is_old = system::wall_ms().saturating_sub(self.stored_ms) > SILENCE.as_millis() as i64;
+        match self.condition {
+            Condition::Following | Condition::Stalled if is_old => Condition::Silent,
+            condition => condition,
+        }
+    }
+
+    pub fn to_json(&self) -> Value {
+        let mut value = self.report.to_json();
+        value["condition"] = json!(CONDITIONS.iter().find(|(one, _)| *one == self.condition).map(|(_, name)| name));
+        if let Some(warning) = &self.warning {
+            value["warning"] = json!(warning);
+        }
+        value
+    }
+
+    pub fn from_json(value: &Value) -> Option<Self> {
+        let report = Report::from_json(value)?;
+        let named = CONDITIONS.iter().find(|(_, name)| value["condition"] == *name).map(|(condition, _)| *condition);
+        // Earlier releases begin the trouble of a partition in this way.
+        let is_stalled = report.trouble.as_ref().is_some_and(|trouble| trouble.starts_with("partition "));
+        Some(Self {
+            condition: named.unwrap_or(if is_stalled { Condition::Stalled } else { Condition::Following }),
+            warning: value["warning"].as_str().map(str::to_owned),
+            is_detailed: value.get("condition").is_some(),
+            stored_ms: value[STORED_MS].as_i64().unwrap_or(report.at_ms),
+            report,
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -62,5 +154,16 @@ mod tests {
         assert!(report.is_like(&Report { at_ms: 9, lag_ms: 9, ..report.clone() }));
         assert!(!report.is_like(&Report { lag_records: 9, ..report.clone() }));
         assert_eq!(Report::from_json(&json!({ "at_ms": 5 })), None);
+    }
+
+    #[test]
+    fn the_age_of_a_report_is_taken_from_its_record_and_not_from_the_clock_of_its_mirror() {
+        let from_1970 = StoredReport::new(Report::default(), Condition::Stalled, Some("careful"));
+        let mut value = from_1970.to_json();
+        assert_eq!(Report::from_json(&value), Some(Report::default()));
+        assert_eq!(StoredReport::from_json(&value).unwrap().current_condition(), Condition::Silent);
+        value[STORED_MS] = system::wall_ms().into();
+        let read = StoredReport::from_json(&value).unwrap();
+        assert_eq!((read.current_condition(), read.warning), (Condition::Stalled, from_1970.warning));
     }
 }

@@ -1,22 +1,26 @@
-//! The state of a target's copies, from its metadata and from the last reports of their mirrors.
+//! The state of a target's copies, from its metadata, its logs and the last reports of their mirrors.
 
+use std::ops::Range;
+
+use serde::Deserialize;
 use tidemark_client::{
-    Client, ClientError,
-    admin::{MirrorState, MirroredTopic},
+    Client,
+    admin::{MirrorState, MirroredTopic, OffsetSpec},
 };
 
 use crate::{
     Mode,
     history::{Gap, History},
+    lookup::exact_copies,
     relay,
-    report::Report,
+    report::{Condition, Report, SOURCE_MISSING, StoredReport},
     store::{self, Keys, StoreError, Values, with_prefix},
 };
 
 /// The state of one copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyStatus {
-    /// The copy and its source.
+    /// The copy and its source. A copy whose mirror has exited or is silent has the state `Waiting`.
     pub copy: MirroredTopic,
     /// Whether the topic is copied in exact or in relay mode.
     pub mode: Mode,
@@ -26,33 +30,92 @@ pub struct CopyStatus {
     pub gaps: Vec<(i32, Gap)>,
 }
 
+/// A [`CopyStatus`] with what else is known of the copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CopyDetails {
+    /// The state.
+    pub status: CopyStatus,
+    /// Whether a copy that should follow its source does so.
+    pub condition: Condition,
+    /// A recent warning of the mirror that does not hold up records.
+    pub warning: Option<String>,
+    /// The offsets of the copy that the target has deleted although the source had them at the last report, by partition.
+    pub deleted: Vec<(i32, Range<i64>)>,
+    /// For each partition where it is known, the first offset of the copy whose record the source still has.
+    pub(crate) source_starts: Vec<(i32, i64)>,
+}
+
+impl CopyDetails {
+    /// Combines the state in the metadata or in the positions with the last report.
+    pub(crate) fn new(mut status: CopyStatus, stored: Option<StoredReport>, has_exited: bool) -> Self {
+        let condition = match (&status.copy.state, &stored) {
+            (MirrorState::Mirroring, Some(stored)) if stored.condition == Condition::SourceMissing => stored.condition,
+            (MirrorState::Mirroring, _) if has_exited => Condition::Exited,
+            (MirrorState::Mirroring, Some(stored)) => stored.current_condition(),
+            _ => Condition::Following,
+        };
+        match condition {
+            Condition::SourceMissing => status.copy.state = MirrorState::Stopped(SOURCE_MISSING.to_owned()),
+            Condition::Exited | Condition::Silent => status.copy.state = MirrorState::Waiting,
+            Condition::Following | Condition::Stalled => {}
+        }
+        let (report, warning) = stored.map(|stored| (stored.report, stored.warning)).unzip();
+        let (status, warning) = (CopyStatus { report, ..status }, warning.flatten());
+        Self { status, condition, warning, deleted: Vec::new(), source_starts: Vec::new() }
+    }
+}
+
 /// Returns the state of the named copies, or of all copies if `topics` is empty.
 ///
 /// # Errors
 /// A request failed.
 pub async fn status(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, StoreError> {
-    let mut statuses = exact_statuses(target, topics).await?;
-    if topics.is_empty() || statuses.len() < topics.len() {
-        statuses.extend(relay::status::statuses(target, topics).await?);
-    }
-    Ok(statuses)
+    Ok(reported(target, topics).await?.into_iter().map(|details| details.status).collect())
 }
 
-async fn exact_statuses(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, StoreError> {
-    let copies = match target.admin().describe_mirrors(topics).await {
-        Err(ClientError::UnsupportedVersion { .. }) => Vec::new(),
-        copies => copies?,
-    };
-    if copies.is_empty() {
-        return Ok(Vec::new());
+/// Like [`status`], and also finds the records that the target has deleted before the source has.
+///
+/// # Errors
+/// A request failed.
+pub async fn status_details(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, StoreError> {
+    let mut copies = reported(target, topics).await?;
+    for details in copies.iter_mut().filter(|details| details.status.copy.state != MirrorState::Writable) {
+        details.deleted = deleted(target, &details.status.copy.topic, &details.source_starts).await;
     }
-    let values = store::read_all(target).await?;
-    Ok(copies.into_iter().map(|copy| status_of(copy, &values)).collect())
+    Ok(copies)
 }
 
-fn status_of(mut copy: MirroredTopic, values: &Values) -> CopyStatus {
+pub(crate) async fn reported(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, StoreError> {
+    let copies = exact_copies(&target.admin(), topics).await?.unwrap_or_default();
+    let values = if copies.is_empty() { Values::new() } else { store::read_all(target).await? };
+    let mut all: Vec<_> = copies.into_iter().map(|copy| exact_details(copy, &values)).collect();
+    if topics.is_empty() || all.len() < topics.len() {
+        let mut relayed = relay::status::statuses(target, topics).await?;
+        // Exact mode takes over a relayed copy that has never had a record.
+        relayed.retain(|one| all.iter().all(|exact| exact.status.copy.topic != one.status.copy.topic));
+        all.append(&mut relayed);
+    }
+    Ok(all)
+}
+
+/// Returns the offsets from each of the `starts` up to the log start offset of the copy. A partition that cannot be
+/// asked is left out, so that `status` also works while a broker is down.
+pub(crate) async fn deleted(target: &Client, copy: &str, starts: &[(i32, i64)]) -> Vec<(i32, Range<i64>)> {
+    if starts.is_empty() {
+        return Vec::new();
+    }
+    let Ok(topic) = target.topic(copy).await else { return Vec::new() };
+    let led = starts.iter().filter(|(index, _)| topic.partition(*index).is_some_and(|one| one.leader.is_some()));
+    let wanted: Vec<_> = led.clone().map(|(index, _)| (copy, *index, OffsetSpec::Earliest)).collect();
+    let listed = target.admin().list_offsets(&wanted).await;
+    let ranges =
+        led.zip(listed).filter_map(|((index, start), (.., listed))| Some((*index, *start..listed.ok()?.offset?)));
+    ranges.filter(|(_, offsets)| !offsets.is_empty()).collect()
+}
+
+pub(crate) fn exact_details(mut copy: MirroredTopic, values: &Values) -> CopyDetails {
     let keys = Keys::of(&copy);
-    let report = values.get(&keys.report()).and_then(Report::from_json);
     let gaps_of = |partition| {
         let history = values.get(&keys.history(partition)).and_then(History::from_json).unwrap_or_default();
         history.gaps().iter().map(|gap| (partition, *gap)).collect::<Vec<_>>()
@@ -63,7 +126,13 @@ fn status_of(mut copy: MirroredTopic, values: &Values) -> CopyStatus {
             "the mirror now reads from cluster {cluster}: the source's disk was replaced, or two sources share a prefix"
         ));
     }
-    CopyStatus { copy, mode: Mode::Exact, report, gaps }
+    let report = values.get(&keys.report()).and_then(StoredReport::from_json);
+    let has_exited = keys.has_exited(values, copy.epoch);
+    // A mirror of an earlier release does not update the starts, so they count only beside a report of this one.
+    let starts = values.get(&keys.starts()).filter(|_| report.as_ref().is_some_and(|report| report.is_detailed));
+    let starts = starts.and_then(|starts| Vec::<i64>::deserialize(starts).ok());
+    let details = CopyDetails::new(CopyStatus { copy, mode: Mode::Exact, report: None, gaps }, report, has_exited);
+    CopyDetails { source_starts: (0..).zip(starts.unwrap_or_default()).collect(), ..details }
 }
 
 /// Returns the id of another cluster whose mirror has tried to feed the copy since the copy's own mirror last reported.

@@ -2,29 +2,33 @@
 //!
 //! ```text
 //! COPY ID/SOURCE CLUSTER/report             the last report about the topic (`report`)
+//! COPY ID/SOURCE CLUSTER/starts             the log start offsets of the source, by partition (`status`)
+//! COPY ID/SOURCE CLUSTER/exit               the epoch of the last mirror process that has exited
 //! COPY ID/SOURCE CLUSTER/history/PARTITION  leader epochs and gaps (`history`)
 //! COPY ID/SOURCE CLUSTER/group/GROUP        a consumer group's offsets (`group_offsets`)
 //! COPY ID/SOURCE CLUSTER/promotion          where the copied records end (`failover`)
+//! COPY ID/SOURCE CLUSTER/inherited          the group offsets from before a failback (`failover`)
 //! limit/SOURCE CLUSTER                      an operator's bandwidth limit (`limit`)
 //! name/COPY                                 the copy that replaces this one (`copy_names`)
 //! ```
 //! Values are JSON. Partition 0 has the last two kinds, which change rarely and are therefore cheap to watch. The other
 //! keys of a source cluster share one of the remaining partitions, so that an edge reads only a part of the topic.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use tidemark_client::{
-    Client, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError, Reader,
-    ReaderConfig, Start,
-    admin::{MirroredTopic, NewTopic, OffsetSpec},
+    Client, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord, ReadError,
+    admin::{MirroredTopic, NewTopic},
 };
+use tokio::sync::Mutex;
 use uuid::Uuid;
 
 use crate::{
     lookup::{find_topic, has_code},
     permission::{PermissionContext, Side, denied, is_denied},
+    store_reader::StoreReader,
 };
 
 pub(crate) const TOPIC: &str = "__mirror_state";
@@ -32,7 +36,10 @@ pub(crate) const TOPIC: &str = "__mirror_state";
 pub(crate) const OPERATOR_PARTITION: i32 = 0;
 /// Fixed, so that adding partitions to the topic does not move any key.
 const PARTITIONS: i32 = 8;
-/// Small segments let compaction remove old values early.
+/// The settings of the topics in which both modes keep their state. A mirror reads its state at every start, so short
+/// segments let compaction remove old values early. The target's clock dates the reports, because a site's may be wrong.
+pub(crate) const STATE_SETTINGS: [(&str, &str); 2] =
+    [("segment.ms", "600000"), ("message.timestamp.type", "LogAppendTime")];
 const SEGMENT_BYTES: &str = "1048576";
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -85,6 +92,23 @@ impl Keys {
     pub fn promotion(&self) -> String {
         format!("{}promotion", self.0)
     }
+
+    pub fn inherited(&self) -> String {
+        format!("{}inherited", self.0)
+    }
+
+    pub fn starts(&self) -> String {
+        format!("{}starts", self.0)
+    }
+
+    pub fn exit(&self) -> String {
+        format!("{}exit", self.0)
+    }
+
+    /// Whether the mirror process with this epoch has exited.
+    pub fn has_exited(&self, values: &Values, epoch: i32) -> bool {
+        values.get(&self.exit()).is_some_and(|exited| *exited == epoch)
+    }
 }
 
 /// The latest value of each key.
@@ -95,11 +119,12 @@ pub(crate) fn with_prefix(values: &Values, prefix: String) -> impl Iterator<Item
     values.range(prefix.clone()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix.as_str())?, value)))
 }
 
-/// Reads and writes the values of one source cluster. Clones share the producer.
+/// Reads and writes the values of one source cluster. Clones share the producer and what was read.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     target: Client,
     producer: Producer,
+    reader: Arc<Mutex<StoreReader>>,
     source_cluster: String,
 }
 
@@ -111,15 +136,22 @@ impl Store {
                 .partitions(PARTITIONS)
                 .config("cleanup.policy", "compact")
                 .config("segment.bytes", SEGMENT_BYTES);
+            let topic = STATE_SETTINGS.iter().fold(topic, |topic, (name, value)| topic.config(*name, *value));
             for (_, created) in target.admin().create_topics(&[topic], false).await? {
                 if !created.as_ref().is_err_and(|error| has_code(error, KafkaError::TOPIC_ALREADY_EXISTS)) {
                     created.requires(Side::Target, "Create", TOPIC)?;
                 }
             }
         }
-        let config = ProducerConfig { buffer_bytes: BUFFER_BYTES, ..ProducerConfig::default() };
-        let producer = Producer::new(target.clone(), config);
-        Ok(Self { target: target.clone(), producer, source_cluster: source_cluster.to_owned() })
+        Ok(Self::existing(target, source_cluster))
+    }
+
+    /// Opens a store whose topic exists.
+    pub fn existing(target: &Client, source_cluster: &str) -> Self {
+        let config =
+            ProducerConfig { buffer_bytes: BUFFER_BYTES, waits_while_acknowledged: true, ..ProducerConfig::default() };
+        let (target, producer) = (target.clone(), Producer::new(target.clone(), config));
+        Self { target, producer, reader: Arc::default(), source_cluster: source_cluster.to_owned() }
     }
 
     pub fn keys(&self, copy_id: Uuid) -> Keys {
@@ -151,7 +183,8 @@ impl Store {
 
     /// Returns the values of this source cluster.
     pub async fn read(&self) -> Result<Values, StoreError> {
-        read_partition(&self.target, partition_of(&self.source_cluster), Some(&self.source_cluster)).await
+        let cluster = self.source_cluster.as_str();
+        self.reader.lock().await.read(&self.target, partition_of(cluster), Some(cluster)).await
     }
 }
 
@@ -169,35 +202,7 @@ async fn read_if_present(target: &Client, partitions: std::ops::Range<i32>) -> R
     let mut values = Values::new();
     if find_topic(target, TOPIC).await.requires(Side::Target, "Read", TOPIC)?.is_some() {
         for partition in partitions {
-            values.append(&mut read_partition(target, partition, None).await?);
-        }
-    }
-    Ok(values)
-}
-
-async fn read_partition(target: &Client, partition: i32, source_cluster: Option<&str>) -> Result<Values, StoreError> {
-    let mut values = Values::new();
-    let end = target.list_offset(TOPIC, partition, OffsetSpec::Latest).await?.offset.unwrap_or(0);
-    if end == 0 {
-        return Ok(values);
-    }
-    let mut reader = Reader::open(target.clone(), TOPIC, partition, Start::Earliest, ReaderConfig::default()).await?;
-    while reader.position() < end {
-        let fetched = reader.fetch(Duration::from_secs(1)).await?;
-        if fetched.is_empty() {
-            // Compaction has removed all remaining records.
-            break;
-        }
-        for record in fetched.records() {
-            let record = record?;
-            let Some(key) = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok()) else { continue };
-            if source_cluster.is_some() && key.split('/').nth(1) != source_cluster {
-                continue;
-            }
-            match record.value.and_then(|value| serde_json::from_slice(&value).ok()) {
-                Some(value) => values.insert(key, value),
-                None => values.remove(&key),
-            };
+            values.append(&mut StoreReader::default().read(target, partition, None).await?);
         }
     }
     Ok(values)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
-use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, promote};
+use tidemark_mirror::{FailoverError, GroupOutcome, Promotion, PromotionReport, PromotionRules, promote_with};
 
 use super::{
     options::{Security, connect_to},
@@ -18,10 +18,11 @@ Examples:
   tidemark mirror promote plant-7.sensors --to core.example:9092                             the same, where only the mirror reaches the source
   tidemark mirror promote plant-7.sensors --to core.example:9092 --now                       the source is lost
 
-The mirror is fenced, open transactions are aborted, and the offsets of the source's consumer groups are committed.
+The mirror is fenced, open transactions are aborted, and the offsets of the source's consumer groups are committed. A \
+group that has offsets of its own in the copy is left alone. Records of the source that the copy lacks are named.
 
 With --json, a line per topic:
-  {\"topic\":\"plant-7.sensors\",\"writable\":true,\"groups\":[{\"group\":\"alarms\",\"committed\":true,\"offsets\":[{\"partition\":0,\"offset\":17}]}]}";
+  {\"topic\":\"plant-7.sensors\",\"writable\":true,\"groups\":[{\"group\":\"alarms\",\"committed\":true,\"offsets\":[{\"partition\":0,\"offset\":17}]}],\"warnings\":[]}";
 
 /// Makes a copy writable, once it has its source's last record
 #[derive(Debug, Args)]
@@ -44,6 +45,12 @@ pub(crate) struct Promote {
     /// How long to wait for the last record
     #[arg(long, value_name = "SPAN", default_value = "2m", value_parser = time::span)]
     timeout: Duration,
+    /// Promote even if the target has deleted records that the source still has
+    #[arg(long)]
+    allow_shorter_history: bool,
+    /// Also move the groups that have offsets of their own in the copy; this still works after the promotion
+    #[arg(long)]
+    overwrite_group_offsets: bool,
     /// One JSON object per topic and line
     #[arg(long)]
     json: bool,
@@ -57,32 +64,54 @@ impl Promote {
             false => Some(connect_to(self.security.source(self.from), "--from").await?),
         };
         let options = Promotion { source, now: self.now, timeout: self.timeout };
+        let rules = PromotionRules {
+            allows_shorter_history: self.allow_shorter_history,
+            overwrites_group_offsets: self.overwrite_group_offsets,
+        };
         for topic in &self.topics {
-            let groups = with_spinner(async |progress| promote(&target, topic, &options, progress).await).await?;
+            let PromotionReport { groups, own_offsets, warnings, .. } =
+                with_spinner(async |progress| promote_with(&target, topic, &options, &rules, progress).await).await?;
+            let groups = groups.iter().map(|group| (group, own_offsets.get(&group.group).map(Vec::as_slice)));
             if self.json {
-                let groups: Vec<_> = groups.iter().map(group_json).collect();
-                output::print_line(&json!({ "topic": topic, "writable": true, "groups": groups }).to_string())?;
+                let groups: Vec<_> = groups.map(group_json).collect();
+                let line = json!({ "topic": topic, "writable": true, "groups": groups, "warnings": warnings });
+                output::print_line(&line.to_string())?;
             } else {
                 output::print_line(&format!("topic {topic} is writable"))?;
-                groups.iter().try_for_each(|group| output::print_line(&group_line(group)))?;
+                groups.map(group_line).chain(warnings).try_for_each(|line| output::print_line(&line))?;
             }
         }
         Ok(())
     }
 }
 
-fn group_json(GroupOutcome { group, offsets, is_committed }: &GroupOutcome) -> serde_json::Value {
-    let offsets: Vec<_> =
-        offsets.iter().map(|(index, offset)| json!({ "partition": index, "offset": offset })).collect();
-    json!({ "group": group, "committed": is_committed, "offsets": offsets })
+/// A group of the source, and the offsets that it has of its own at the target.
+type Group<'a> = (&'a GroupOutcome, Option<&'a [(i32, i64)]>);
+
+fn group_json((GroupOutcome { group, offsets, is_committed }, own): Group<'_>) -> serde_json::Value {
+    let list = |offsets: &[(i32, i64)]| -> Vec<_> {
+        offsets.iter().map(|(index, offset)| json!({ "partition": index, "offset": offset })).collect()
+    };
+    let mut object = json!({ "group": group, "committed": is_committed, "offsets": list(offsets) });
+    if let Some(own) = own {
+        object["own_offsets"] = list(own).into();
+    }
+    object
 }
 
-fn group_line(GroupOutcome { group, offsets, is_committed }: &GroupOutcome) -> String {
-    let offsets: Vec<_> = offsets.iter().map(|(partition, offset)| format!("{partition}:{offset}")).collect();
-    let offsets = offsets.join(", ");
-    match is_committed {
-        true => format!("group {group:?} continues at partition:offset {offsets}"),
-        false => format!(
+fn group_line((GroupOutcome { group, offsets, is_committed }, own): Group<'_>) -> String {
+    let list = |offsets: &[(i32, i64)]| {
+        offsets.iter().map(|(partition, offset)| format!("{partition}:{offset}")).collect::<Vec<_>>().join(", ")
+    };
+    let offsets = list(offsets);
+    match (is_committed, own) {
+        (true, _) => format!("group {group:?} continues at partition:offset {offsets}"),
+        (false, Some(own)) => format!(
+            "group {group:?} has offsets of its own at the target and stays at partition:offset {}; to continue at the \
+             source's {offsets}, run the command again with --overwrite-group-offsets",
+            list(own)
+        ),
+        (false, None) => format!(
             "group {group:?} has active members at the target and was not changed; to continue at the source's \
              partition:offset {offsets}, stop them and use `tidemark group reset`"
         ),
@@ -94,7 +123,8 @@ impl From<FailoverError> for Failure {
         match error {
             FailoverError::Behind { .. } => Self::new(error)
                 .next("stop the source's producers and check that its mirror runs, or give up the rest with --now"),
-            FailoverError::NoCopy(_) => Self::new(error).next("`tidemark mirror status` lists the copies"),
+            FailoverError::NoCopy(_) => Self::new(error)
+                .next("`tidemark mirror status` lists the copies; one in relay mode is writable already"),
             error => Self::new(error),
         }
     }

@@ -23,8 +23,8 @@ Examples:
   tidemark mirror run --from 127.0.0.1:9092 --to core.example:9092 --topics 'sensors.*' --prefix plant-7.
   tidemark mirror run mm2.properties
 
-With --from and --to, a topic is copied in exact mode if the target is a Tidemark and the topic is new there or was created by \
-that mode. All other topics, and all topics of a properties file, are copied in relay mode. After a restart, the mirror \
+With --from and --to, a topic is copied in exact mode if the target is a Tidemark and the topic is new there, has never had \
+a record, or was created by that mode. All other topics, and all topics of a properties file, are copied in relay mode. After a restart, the mirror \
 continues where the copies end. `tidemark server --mirror-to` runs a mirror inside a broker.";
 
 #[derive(Debug, Clone, Copy, ValueEnum)]

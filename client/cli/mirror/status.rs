@@ -5,7 +5,7 @@ use std::{io::Write, time::Duration};
 use clap::Args;
 use serde_json::json;
 use tidemark_client::{Client, admin::MirrorState};
-use tidemark_mirror::{CopyStatus, Mode, Report, status};
+use tidemark_mirror::{Condition, CopyDetails, Mode, Report, status_details};
 
 use super::options::Target;
 use crate::{
@@ -23,7 +23,7 @@ Examples:
 The figures are from the mirror's last report, and LAST CONTACT is the time of that report.
 
 With --json, a line per copy; values are null before the first report:
-  {\"topic\":\"plant-7.sensors\",\"mode\":\"exact\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[]}";
+  {\"topic\":\"plant-7.sensors\",\"mode\":\"exact\",\"state\":\"mirroring\",\"reason\":null,\"source_cluster\":\"abc\",\"source_topic\":\"sensors\",\"partitions\":1,\"lag_records\":0,\"lag_bytes\":0,\"lag_ms\":0,\"last_contact_ms\":1790000000000,\"trouble\":null,\"gaps\":[],\"deleted\":[],\"warning\":null}";
 
 /// The refresh interval of --watch.
 const WATCH_EVERY: Duration = Duration::from_secs(2);
@@ -59,8 +59,8 @@ impl Status {
 
     async fn show(&self, target: &Client) -> Result<(), Failure> {
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).collect();
-        let copies = status(target, &topics).await?;
-        if let Some(missing) = topics.iter().find(|topic| !copies.iter().any(|status| status.copy.topic == **topic)) {
+        let copies = status_details(target, &topics).await?;
+        if let Some(missing) = topics.iter().find(|topic| !copies.iter().any(|one| one.status.copy.topic == **topic)) {
             return Err(Failure::new(format!("topic {missing} is not a mirrored copy"))
                 .next("`tidemark mirror status` without a topic lists all copies"));
         }
@@ -74,11 +74,18 @@ impl Status {
         if copies.is_empty() {
             output::note("this cluster has no mirrored topics; `tidemark mirror run` creates them");
         }
-        let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT"];
+        let head = ["TOPIC", "STATE", "SOURCE", "RECORDS BEHIND", "BYTES", "SECONDS", "LAST CONTACT", "MODE"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
         rows.extend(copies.iter().map(row));
         table(&mut out, if copies.is_empty() { &[] } else { &rows })?;
-        for status in &copies {
+        for CopyDetails { status, deleted, warning, .. } in &copies {
+            for (partition, offsets) in deleted {
+                let (topic, first, last) = (&status.copy.topic, offsets.start, offsets.end - 1);
+                writeln!(
+                    out,
+                    "{topic}-{partition} lacks offsets {first} to {last}: the target has deleted them, and the source has not"
+                )?;
+            }
             for (partition, gap) in &status.gaps {
                 let (topic, last) = (&status.copy.topic, gap.to - 1);
                 writeln!(
@@ -87,7 +94,7 @@ impl Status {
                     gap.from
                 )?;
             }
-            if let Some(trouble) = status.report.as_ref().and_then(|report| report.trouble.as_ref()) {
+            for trouble in status.report.iter().flat_map(|report| &report.trouble).chain(warning) {
                 writeln!(out, "{} has a problem: {trouble}", status.copy.topic)?;
             }
         }
@@ -95,8 +102,15 @@ impl Status {
     }
 }
 
-fn state(status: &CopyStatus) -> (&'static str, Option<&str>) {
-    match &status.copy.state {
+fn mode(details: &CopyDetails) -> &'static str {
+    if details.status.mode == Mode::Relay { "relay" } else { "exact" }
+}
+
+fn state(details: &CopyDetails) -> (&'static str, Option<&str>) {
+    match &details.status.copy.state {
+        _ if details.condition == Condition::Stalled => ("stalled", None),
+        _ if details.condition == Condition::Exited => ("waiting", Some("its mirror has exited")),
+        _ if details.condition == Condition::Silent => ("silent", Some("its mirror has not reported for 3 minutes")),
         MirrorState::Mirroring => ("mirroring", None),
         MirrorState::Stopped(why) => ("stopped", Some(why)),
         MirrorState::Promoting => ("promoting", None),
@@ -106,9 +120,9 @@ fn state(status: &CopyStatus) -> (&'static str, Option<&str>) {
     }
 }
 
-fn row(status: &CopyStatus) -> Vec<String> {
-    let source = &status.copy.source;
-    let (state, why) = state(status);
+fn row(details: &CopyDetails) -> Vec<String> {
+    let (status, source) = (&details.status, &details.status.copy.source);
+    let (state, why) = state(details);
     let state = why.map_or_else(|| state.to_owned(), |why| format!("{state}: {why}"));
     let number =
         |value: fn(&Report) -> i64| status.report.as_ref().map_or("-".to_owned(), |report| value(report).to_string());
@@ -121,12 +135,16 @@ fn row(status: &CopyStatus) -> Vec<String> {
         number(|report| report.lag_bytes),
         number(|report| report.lag_ms / 1000),
         contact,
+        mode(details).to_owned(),
     ]
 }
 
-fn line(status: &CopyStatus) -> serde_json::Value {
-    let (state, why) = state(status);
-    let source = &status.copy.source;
+fn line(details: &CopyDetails) -> serde_json::Value {
+    let (state, why) = state(details);
+    let (status, source) = (&details.status, &details.status.copy.source);
+    let deleted = details.deleted.iter();
+    let deleted =
+        deleted.map(|(partition, offsets)| json!({ "partition": partition, "from": offsets.start, "to": offsets.end }));
     let report = status.report.as_ref();
     let gaps: Vec<_> = status
         .gaps
@@ -135,7 +153,7 @@ fn line(status: &CopyStatus) -> serde_json::Value {
         .collect();
     json!({
         "topic": status.copy.topic,
-        "mode": if status.mode == Mode::Relay { "relay" } else { "exact" },
+        "mode": mode(details),
         "state": state,
         "reason": why,
         "source_cluster": source.cluster_id,
@@ -147,5 +165,7 @@ fn line(status: &CopyStatus) -> serde_json::Value {
         "last_contact_ms": report.map(|report| report.at_ms),
         "trouble": report.and_then(|report| report.trouble.as_ref()),
         "gaps": gaps,
+        "deleted": deleted.collect::<Vec<_>>(),
+        "warning": details.warning,
     })
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemark_mirror::{Difference, VerifyReport, verify};
+use tidemark_mirror::{Cause, Difference, OneSided, Verification, VerifyOptions, VerifyReport, verify_with};
 
 use super::{
     options::{Security, connect_to},
@@ -16,11 +16,11 @@ Examples:
   tidemark mirror verify --from 127.0.0.1:9092 --to core.example:9092 --topics 'sensors.*' --prefix plant-7.
   tidemark mirror verify --from 127.0.0.1:9092 --to core.example:9092 --topics sensors --json
 
-Compares the offsets that both sides have, also while records arrive. Tidemark brokers send only digests of their batches. \
-Exit codes: 0 equal, 1 different, 2 could not be compared.
+Compares the offsets that both sides have, also while records arrive, and names those that only one side has. Tidemark \
+brokers send only digests of their batches. Exit codes: 0 equal, 1 different, 2 could not be compared.
 
 With --json, one object:
-  {\"equal\":false,\"topics\":1,\"partitions\":1,\"offsets\":1000,\"to_come\":0,\"differences\":[{\"topic\":\"sensors\",\"partition\":0,\"offset\":17,\"what\":\"the bytes of the batch differ\"}],\"gaps\":[]}";
+  {\"equal\":false,\"topics\":1,\"partitions\":1,\"offsets\":1000,\"to_come\":0,\"differences\":[{\"topic\":\"sensors\",\"partition\":0,\"offset\":17,\"what\":\"the bytes of the batch differ\"}],\"gaps\":[],\"one_sided\":[{\"topic\":\"sensors\",\"partition\":0,\"side\":\"copy\",\"from\":0,\"to\":10,\"cause\":\"deleted_at_source\"}]}";
 
 /// The sides could not be compared.
 const EXIT_NOT_COMPARED: u8 = 2;
@@ -39,6 +39,9 @@ pub(crate) struct Verify {
     security: Security,
     #[command(flatten)]
     topics: Topics,
+    /// Accept that the target has deleted records which the source still has
+    #[arg(long)]
+    allow_shorter_history: bool,
     /// Print the result as a JSON object
     #[arg(long)]
     json: bool,
@@ -52,7 +55,8 @@ impl Verify {
                 connect_to(self.security.source(self.from), "--from").await?,
                 connect_to(self.security.target(self.to), "--to").await?,
             );
-            with_spinner(async |progress| verify(&source, &target, &selection, progress).await)
+            let options = VerifyOptions { allows_shorter_history: self.allow_shorter_history };
+            with_spinner(async |progress| verify_with(&source, &target, &selection, &options, progress).await)
                 .await
                 .map_err(Failure::new)
         };
@@ -61,12 +65,35 @@ impl Verify {
             output::print_line(&line(&verified).to_string())?;
         } else {
             print(&verified)?;
+            if !self.allow_shorter_history && verified.one_sided.iter().any(|one| one.cause == Cause::DeletedAtTarget) {
+                output::note("if the target is meant to keep records for a shorter time, use --allow-shorter-history");
+            }
         }
-        if verified.differences.is_empty() { Ok(()) } else { Err(Failure::already_reported()) }
+        if verified.report.differences.is_empty() { Ok(()) } else { Err(Failure::already_reported()) }
     }
 }
 
-fn print(verified: &VerifyReport) -> Result<(), Failure> {
+/// Returns the name of a cause in JSON, and its explanation.
+fn explain(cause: Cause) -> (&'static str, &'static str) {
+    match cause {
+        Cause::NotCopiedYet => ("not_copied_yet", "they are not copied yet"),
+        Cause::DeletedAtTarget => ("deleted_at_target", "the target has deleted them"),
+        Cause::DeletedAtSource => ("deleted_at_source", "the source has deleted them"),
+        _ => ("before_start", "they are from before the flow's start, `adopt` or `seek`"),
+    }
+}
+
+fn side(cause: Cause) -> &'static str {
+    if cause.is_at_source() { "source" } else { "copy" }
+}
+
+fn print(Verification { report: verified, one_sided, .. }: &Verification) -> Result<(), Failure> {
+    for OneSided { topic, partition, offsets, cause, .. } in one_sided {
+        let (side, first, last, (_, why)) = (side(*cause), offsets.start, offsets.end - 1, explain(*cause));
+        output::print_line(&format!(
+            "{topic}-{partition}: offsets {first} to {last} of the {side} are not compared: {why}"
+        ))?;
+    }
     for (topic, partition, gap) in &verified.gaps {
         let last = gap.to - 1;
         output::print_line(&format!(
@@ -85,7 +112,14 @@ fn print(verified: &VerifyReport) -> Result<(), Failure> {
     Ok(output::print_line(&format!("{compared}, {to_come} are not copied yet"))?)
 }
 
-fn line(verified: &VerifyReport) -> serde_json::Value {
+fn line(Verification { report: verified, one_sided, .. }: &Verification) -> serde_json::Value {
+    let one_sided: Vec<_> = one_sided
+        .iter()
+        .map(|OneSided { topic, partition, offsets, cause, .. }| {
+            let (side, from, to, (cause, _)) = (side(*cause), offsets.start, offsets.end, explain(*cause));
+            json!({ "topic": topic, "partition": partition, "side": side, "from": from, "to": to, "cause": cause })
+        })
+        .collect();
     let differences: Vec<_> = verified
         .differences
         .iter()
@@ -108,5 +142,6 @@ fn line(verified: &VerifyReport) -> serde_json::Value {
         "to_come": verified.to_come,
         "differences": differences,
         "gaps": gaps,
+        "one_sided": one_sided,
     })
 }

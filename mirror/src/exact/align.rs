@@ -15,6 +15,7 @@ use tidemark_client::{
 };
 
 use super::{
+    continuity::find_fork,
     error::{CopyError, appended},
     links::leader_of,
     topic::{Clusters, Topic},
@@ -23,6 +24,7 @@ use crate::{
     history::History,
     lookup::find_topic,
     permission::{PermissionContext, Side},
+    retention::Retention,
 };
 
 /// The number of a topic's partitions whose last batches are compared concurrently.
@@ -37,6 +39,8 @@ pub(super) struct Start {
     pub source_start: i64,
     /// The high watermark of the source.
     pub source_end: i64,
+    /// The retention of the copy.
+    pub retention: Retention,
     pub source_leader: i32,
     pub target_leader: i32,
     /// The source's metadata. Fetches carry its leader epoch, so a change of leader forces a new alignment.
@@ -60,7 +64,9 @@ pub(super) async fn align(
     let copy = find_topic(&clusters.target, copy_name).await.requires(Side::Target, "Write", copy_name)?;
     let copy = copy.filter(|copy| copy.id == Some(topic.copy.id)).ok_or(CopyError::Unclaimed)?;
     let partitions: Vec<i32> = histories.iter().map(|(partition, _)| *partition).collect();
-    let copied = copied_ends(clusters, topic, &copy, &partitions).await;
+    let target = clusters.target.admin();
+    let (copied, retention) =
+        tokio::join!(copied_ends(clusters, topic, &copy, &partitions), Retention::read(&target, copy_name));
     for (partition, history) in &mut histories {
         if let Some(Ok(copied)) = copied.get(partition) {
             history.cut_to(*copied);
@@ -68,8 +74,7 @@ pub(super) async fn align(
     }
     let bounds = source_bounds(&clusters.source, name, &partitions).await;
     let epochs = epoch_ends(&clusters.source, name, &histories).await;
-    let is_compacted = topic.settings.is_compacted;
-    let responses = Responses { clusters, source, copy, is_compacted, copied, bounds, epochs };
+    let responses = Responses { clusters, source, copy, retention, copied, bounds, epochs };
     let mut starts = Vec::with_capacity(histories.len());
     for chunk in histories.chunks(COMPARISONS_MAX) {
         let checks: Vec<_> = chunk.iter().map(|(partition, history)| responses.start(*partition, history)).collect();
@@ -83,7 +88,7 @@ struct Responses<'a> {
     clusters: &'a Clusters,
     source: Arc<TopicMetadata>,
     copy: Arc<TopicMetadata>,
-    is_compacted: bool,
+    retention: Retention,
     copied: ByPartition<i64>,
     bounds: ByPartition<(i64, i64)>,
     epochs: ByPartition<Option<EpochEnd>>,
@@ -103,29 +108,14 @@ impl Responses<'_> {
             let problem = format!("the source ends at offset {source_end}, but was copied up to offset {copied}");
             return Err(CopyError::SourceBehind(problem));
         }
-        if source_start < copied && !self.is_compacted {
-            self.compare_last_batch(partition, copied).await?;
+        let (source, copy) = ((&self.clusters.source, &self.source), (&self.clusters.target, &self.copy));
+        if let Some(offset) = find_fork(source, copy, partition, source_start..copied).await? {
+            return Err(CopyError::Diverged(format!(
+                "the source has lost the end of its log: it has other records at offset {offset} than were copied"
+            )));
         }
-        Ok(Start { copied, source_start, source_end, source_leader, target_leader, source: Some(self.source.clone()) })
-    }
-
-    /// Detects a source that was restored from a backup and has used the same leader epochs again for other records.
-    async fn compare_last_batch(&self, partition: i32, copied: i64) -> Result<(), CopyError> {
-        let last = copied - 1;
-        let digests = tokio::try_join!(
-            self.clusters.source.digest_batches(&self.source, partition, last..copied),
-            self.clusters.target.digest_batches(&self.copy, partition, last..copied),
-        );
-        match digests {
-            Ok((source, copy)) if source.next_offset == copied && copy.base_offset.is_some() && source != copy => {
-                Err(CopyError::Diverged(format!(
-                    "the source has lost the end of its log: it has other records at offset {last} than were copied"
-                )))
-            }
-            Err(error) if error.retryable() => Err(error.into()),
-            // One side has deleted the batch or cannot read it, so the leader epochs are the only evidence.
-            _ => Ok(()),
-        }
+        let (retention, source) = (self.retention, Some(self.source.clone()));
+        Ok(Start { copied, source_start, source_end, retention, source_leader, target_leader, source })
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{
     store::StoreError,
 };
 
-const POLICY_VIOLATION: i16 = 44;
+pub(super) const POLICY_VIOLATION: i16 = 44;
 const PRODUCER_FENCED: i16 = 90;
 
 /// Why a partition or topic cannot continue at the moment.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::{
     error::CopyError,
     links::{CopyHandle, Links},
-    marker::abort_marker,
+    marker::abort,
 };
 use crate::history::Gap;
 
@@ -20,13 +20,16 @@ pub(super) async fn abort_transactions(
     let mut open = links.producers(copy, partition).await?;
     open.retain(|producer| producer.transaction_start.is_some());
     open.sort_by_key(|producer| producer.transaction_start);
-    let markers: Vec<Bytes> = (gap.from..gap.to)
-        .zip(&open)
-        .map(|(offset, open)| abort_marker(open, i16::try_from(open.producer_epoch).unwrap_or(i16::MAX), offset))
-        .collect();
+    let markers: Vec<Bytes> = (gap.from..gap.to).zip(&open).map(|(offset, open)| abort(open, offset)).collect();
     if markers.len() < open.len() {
-        let (topic, left) = (&copy.name, open.len() - markers.len());
-        tracing::warn!(topic, partition, left, "transactions stay open: the gap has too few offsets for their markers");
+        // The next commit of a producer would commit a transaction that stays open, even if it was aborted.
+        return Err(CopyError::Diverged(format!(
+            "the source has deleted offsets {} to {} of partition {partition}, which are too few for the abort markers \
+             of {} open transactions",
+            gap.from,
+            gap.to - 1,
+            open.len()
+        )));
     }
     if markers.is_empty() {
         return Ok(gap.from);

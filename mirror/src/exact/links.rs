@@ -62,6 +62,8 @@ impl Links {
             return Ok(link);
         }
         let link = self.target.mirror_link(broker).await?;
+        // Appends must stay in order, so a connection that another caller has opened meanwhile is kept.
+        let link = self.get(broker).unwrap_or(link);
         self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, link.clone());
         Ok(link)
     }

@@ -4,6 +4,11 @@ use bytes::Bytes;
 use tidemark_client::admin::ProducerState;
 use tidemark_record::{BatchHeader, EndTransactionMarker, HEADER_LEN, TransactionResult, builder};
 
+/// Builds the marker that aborts a producer's transaction at `offset`, and leaves the producer its epoch.
+pub(super) fn abort(producer: &ProducerState, offset: i64) -> Bytes {
+    abort_marker(producer, i16::try_from(producer.producer_epoch).unwrap_or(i16::MAX), offset)
+}
+
 /// Builds the marker that aborts a producer's transaction at `offset`.
 pub(crate) fn abort_marker(producer: &ProducerState, epoch: i16, offset: i64) -> Bytes {
     let marker = EndTransactionMarker {

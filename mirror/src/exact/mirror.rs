@@ -7,30 +7,30 @@ use std::{
 };
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemark_client::{ClientError, MirrorAppendedPartition, ReadError, Stored, StoredLimits, StoredPlace};
+use tidemark_client::{ClientError, MirrorAppendedPartition};
 use tokio::time::Instant;
 
 use super::{
     align::{Alignment, align},
-    discovery::{Discovery, KnownTopics, Refusal, discover},
+    discovery::{Discovery, KnownTopics, discover},
     error::CopyError,
+    fetching::{FETCH_WAIT, Fetch},
     hold::Holds,
     links::CopyHandle,
     partition::{Batches, Generation, Partition, Progress, Stage},
+    refusal::Refused,
     reporting::Reporter,
-    survey::Survey,
+    survey::{SettingsSurvey, Survey},
     topic::{Clusters, Topic},
     window::Window,
 };
-use crate::{config::MirrorConfig, metrics::FlowMetrics, system};
+use crate::{
+    config::MirrorConfig, fetch_size::FetchSize, metrics::FlowMetrics, retention::RetentionWarnings, store::Values,
+    system,
+};
 
 /// The number of topics that are aligned concurrently.
 const ALIGNING_MAX: usize = 8;
-/// Concurrent fetches per source broker: one that waits on idle partitions, and one for the busy ones.
-const FETCHES_MAX: usize = 2;
-/// How long a fetch waits for records. Partitions that become ready in the meantime may wait as long.
-const FETCH_WAIT: Duration = Duration::from_secs(1);
-const PARTITION_FETCH_BYTES_MIN: i32 = 64 << 10;
 /// How often all claims are checked. A mirror without new records would not notice otherwise that it was fenced.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -41,17 +41,17 @@ pub(super) type Key = (String, i32);
 pub(super) enum Event {
     Discovered(Result<Discovery, CopyError>),
     Aligned { partitions: Vec<(Key, Generation)>, result: Result<Alignment, CopyError> },
-    Fetched { leader: i32, partitions: Vec<(Key, Generation)>, response: FetchResponse },
-    HistoryStored { key: Key, generation: Generation, result: Result<Batches, CopyError> },
+    Fetched(Fetch),
+    Prepared { key: Key, generation: Generation, batches: Batches, had_open_transactions: Result<bool, CopyError> },
     GapClosed { key: Key, generation: Generation, copied: Result<i64, CopyError> },
     Appended { sent: Vec<(Key, Generation, Progress)>, latency: Duration, response: AppendResponse },
     Surveyed(Survey),
+    SettingsSurveyed(SettingsSurvey),
     Reported(Reporter),
     Released { topic: String, result: Result<(), ClientError> },
     Stopped { topic: String, result: Result<(), ClientError> },
 }
 
-pub(super) type FetchResponse = Result<Vec<Result<Stored, ReadError>>, ClientError>;
 pub(super) type AppendResponse = Result<Vec<MirrorAppendedPartition>, ClientError>;
 
 /// Copies topics from one cluster to another until it is dropped. Topics are keyed by their name at the source.
@@ -63,11 +63,21 @@ pub(super) struct Mirror {
     pub partitions: BTreeMap<Key, Partition>,
     /// The topics whose claim the next discovery checks.
     pub unconfirmed: BTreeSet<String>,
-    pub refused: BTreeMap<String, Refusal>,
+    pub refused: BTreeMap<String, Refused>,
+    /// How often this process has taken a topic back from another.
+    pub takeovers: HashMap<String, u32>,
     /// The copies that were stopped since the last discovery. One that is still running must not confirm them.
     pub stopped: Vec<CopyHandle>,
     pub window: Window,
+    pub fetch_size: FetchSize,
+    /// How long the source last took to list its topics.
+    pub source_round_trip: Duration,
+    /// The connections that the source's client had lost when the partitions were last aligned for that reason.
+    pub source_connections_lost: u64,
     pub holds: Holds,
+    pub retention_warnings: RetentionWarnings,
+    /// The last reports about topics that the source no longer has, until the reporter takes them.
+    pub farewells: Values,
     /// `None` while reports are being stored.
     pub reporter: Option<Reporter>,
     /// The number of fetches in flight, by source broker.
@@ -79,10 +89,12 @@ pub(super) struct Mirror {
     pub discovery_error: Option<CopyError>,
     /// `None` while a survey is running.
     pub survey_due: Option<Instant>,
+    /// `None` while the settings are being read.
+    pub settings_due: Option<Instant>,
     check_due: Instant,
     requests: FuturesUnordered<BoxFuture<'static, Event>>,
     /// Rotates the partitions in a fetch, because a broker fills the response in order.
-    rotation: usize,
+    pub rotation: usize,
     /// Consecutive failures to reach a cluster, and the end of the current backoff.
     connection_failures: u32,
     backoff_until: Instant,
@@ -104,7 +116,14 @@ impl Mirror {
             refused: BTreeMap::new(),
             stopped: Vec::new(),
             window: Window::new(config.unacknowledged_bytes_max),
+            takeovers: HashMap::new(),
+            fetch_size: FetchSize::default(),
+            source_round_trip: Duration::ZERO,
+            source_connections_lost: 0,
             holds: Holds::default(),
+            retention_warnings: RetentionWarnings::default(),
+            farewells: Values::new(),
+            settings_due: Some(now + config.report),
             reporter: Some(Reporter::default()),
             fetches: HashMap::new(),
             aligning: 0,
@@ -135,13 +154,24 @@ impl Mirror {
         self.topics.values().for_each(|topic| self.metrics.remove_topic(&topic.copy.name));
     }
 
+    /// Tells `status` and any process on standby that this process no longer feeds its copies.
+    pub fn record_exit(self) -> impl Future<Output = ()> {
+        let store = self.clusters.store.clone();
+        let exits = self.topics.values().map(|topic| (store.keys(topic.copy.id).exit(), topic.copy.epoch.into()));
+        let exits: Values = exits.collect();
+        async move {
+            if let Err(error) = store.write_all(exits).await {
+                tracing::debug!(%error, "the exit could not be stored at the target");
+            }
+        }
+    }
+
     /// Starts the requests that are due, and returns when the next one will be.
     fn start_due_requests(&mut self, now: Instant) -> Instant {
-        if self.survey_due.is_some_and(|due| due <= now) {
-            self.start_survey();
-        }
+        self.check_source_connections();
+        self.start_surveys(now);
         self.start_release();
-        let latest = self.survey_due.unwrap_or(now + self.config.refresh);
+        let latest = self.survey_due.into_iter().chain(self.settings_due).fold(now + self.config.refresh, Instant::min);
         if now < self.backoff_until {
             return latest.min(self.backoff_until);
         }
@@ -175,13 +205,15 @@ impl Mirror {
             self.check_due = now + CHECK_INTERVAL;
             self.unconfirmed.extend(self.topics.keys().cloned());
         }
-        let (clusters, selection) = (self.clusters.clone(), self.config.selection.clone());
+        let clusters = self.clusters.clone();
         let known = KnownTopics {
+            config: self.config.clone(),
+            takeovers: self.takeovers.clone(),
             topics: self.topics.clone(),
             unconfirmed: self.unconfirmed.clone(),
             refused: self.refused.clone(),
         };
-        self.start(async move { Event::Discovered(discover(&clusters, &selection, &known).await) });
+        self.start(async move { Event::Discovered(discover(&clusters, known).await) });
     }
 
     fn start_alignments(&mut self, now: Instant) {
@@ -200,35 +232,6 @@ impl Mirror {
             self.aligning += 1;
             let clusters = self.clusters.clone();
             self.start(async move { Event::Aligned { partitions, result: align(&clusters, &topic, histories).await } });
-        }
-    }
-
-    fn start_fetches(&mut self) {
-        let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
-        let mut lagging = 0;
-        for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
-            let (leader, offset) = (partition.source_leader, partition.fetch_offset());
-            let Some(topic) = partition.source.clone() else { continue };
-            if self.fetches.get(&leader).copied().unwrap_or(0) < FETCHES_MAX {
-                partition.stage = Stage::Busy;
-                lagging += i32::from(partition.source_end > offset);
-                let position = StoredPlace { topic, partition: key.1, offset };
-                by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
-            }
-        }
-        let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
-        let partition_bytes_max = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
-        let limits = StoredLimits { bytes_max, partition_bytes_max, wait_max: FETCH_WAIT };
-        for (leader, mut wanted) in by_leader {
-            self.rotation = self.rotation.wrapping_add(1);
-            let first = self.rotation % wanted.len();
-            wanted.rotate_left(first);
-            let (partitions, positions): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
-            *self.fetches.entry(leader).or_default() += 1;
-            let source = self.clusters.source.clone();
-            self.start(async move {
-                Event::Fetched { leader, partitions, response: source.fetch_stored(leader, &positions, &limits).await }
-            });
         }
     }
 

@@ -1,38 +1,46 @@
-//! Handles the results of the requests that `mirror` has started.
+//! Handles the results of the requests that `mirror` has started. `fetching` handles those of fetches.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::{
     align::{Alignment, Start},
-    discovery::{Discovery, Refusal},
+    discovery::Discovery,
     error::{CopyError, appended},
     gap::abort_transactions,
-    mirror::{AppendResponse, Event, FetchResponse, Key, Mirror},
+    mirror::{AppendResponse, Event, Key, Mirror},
     partition::{Batches, Generation, Partition, Progress, Stage},
+    refusal::{Refusal, Refused},
     topic::Topic,
 };
-use crate::{history::History, store::Values};
+use crate::{
+    history::History,
+    pace::{POLL_PAUSE_MAX, poll_pause},
+    report::{Condition, Report, SOURCE_MISSING, StoredReport},
+    store::Values,
+    system,
+};
 
 impl Mirror {
     pub fn handle(&mut self, event: Event) {
         match event {
             Event::Discovered(result) => self.on_discovered(result),
             Event::Aligned { partitions, result } => self.on_aligned(partitions, result),
-            Event::Fetched { leader, partitions, response } => {
-                self.fetches.entry(leader).and_modify(|fetches| *fetches -= 1);
-                self.on_fetched(partitions, response);
-            }
-            Event::HistoryStored { key, generation, result } => match (self.current(&key, generation), result) {
-                (None, _) => {}
-                (Some(partition), Ok(batches)) => {
-                    (partition.is_unsaved, partition.stage) = (false, Stage::Ready);
-                    let leader = partition.target_leader;
-                    self.send(leader, vec![(key, batches)]);
+            Event::Fetched(fetch) => self.on_fetched(fetch),
+            Event::Prepared { key, generation, batches, had_open_transactions } => {
+                self.window.cancel(batches.progress.bytes);
+                match (self.current(&key, generation), had_open_transactions) {
+                    (None, _) => {}
+                    (Some(partition), Ok(had_open_transactions)) => {
+                        (partition.is_unsaved, partition.stage) = (false, Stage::Ready);
+                        partition.may_have_open_transactions |= had_open_transactions;
+                        let leader = partition.target_leader;
+                        self.send(leader, vec![(key, batches)]);
+                    }
+                    (Some(_), Err(error)) => self.fail(&key, &error),
                 }
-                (Some(_), Err(error)) => self.fail(&key, &error),
-            },
+            }
             Event::GapClosed { key, generation, copied } => match (self.current(&key, generation), copied) {
                 (None, _) => {}
                 (Some(partition), Ok(copied)) => partition.continue_after_gap(copied),
@@ -40,6 +48,7 @@ impl Mirror {
             },
             Event::Appended { sent, latency, response } => self.on_appended(sent, latency, &response),
             Event::Surveyed(survey) => self.on_surveyed(survey),
+            Event::SettingsSurveyed(survey) => self.on_settings_surveyed(survey),
             Event::Reported(reporter) => self.reporter = Some(reporter),
             Event::Released { topic, result } => self.holds.on_released(&topic, result),
             Event::Stopped { result: Ok(()), .. } => {}
@@ -50,7 +59,7 @@ impl Mirror {
     }
 
     /// Returns the partition unless it has failed or restarted since the request was sent.
-    fn current(&mut self, key: &Key, generation: Generation) -> Option<&mut Partition> {
+    pub fn current(&mut self, key: &Key, generation: Generation) -> Option<&mut Partition> {
         self.partitions.get_mut(key).filter(|partition| partition.generation == generation)
     }
 
@@ -67,24 +76,42 @@ impl Mirror {
             Err(_) if previous_error == self.discovery_error => return,
             Err(error) => return tracing::warn!(%error, "cannot look for new topics; the mirror keeps retrying"),
         };
+        let pause = poll_pause(self.config.refresh, found.took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
+        (self.discovery_due, self.source_round_trip) = (Some(now + pause), found.took);
         for name in found.removed {
-            if self.refused.remove(&name).is_none() {
-                tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
-            }
+            self.refused.remove(&name);
+            self.takeovers.remove(&name);
+            self.report_missing(&name);
             self.remove_topic(&name);
         }
-        for (name, reason) in found.refused {
+        for (name, refused) in found.refused {
             self.remove_topic(&name);
-            if self.refused.get(&name) != Some(&reason) {
-                tracing::error!(topic = name, %reason, "the topic is not mirrored");
-                self.refused.insert(name, reason);
+            if self.refused.get(&name).is_none_or(|known| known.reason != refused.reason) {
+                tracing::error!(topic = name, reason = %refused.reason, "the topic is not mirrored");
             }
+            self.refused.insert(name, refused);
+        }
+        found.abandoned.into_iter().for_each(|name| *self.takeovers.entry(name).or_default() += 1);
+        for name in &found.confirmed {
+            self.end_backoff();
+            self.unconfirmed.remove(name);
         }
         let stopped = std::mem::take(&mut self.stopped);
         for topic in found.topics.into_iter().filter(|topic| !stopped.contains(&topic.copy)) {
             self.end_backoff();
             self.add_topic(topic, &found.stored, now);
         }
+    }
+
+    /// Prepares the last report about a topic that is being copied and that the source no longer lists.
+    fn report_missing(&mut self, name: &str) {
+        let Some(topic) = self.topics.get(name) else { return };
+        tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
+        let report = Report { trouble: Some(SOURCE_MISSING.to_owned()), ..self.report_of(name, system::wall_ms()) };
+        let keys = self.clusters.store.keys(topic.copy.id);
+        self.farewells.insert(keys.report(), StoredReport::new(report, Condition::SourceMissing, None).to_json());
+        self.farewells.insert(keys.starts(), serde_json::Value::Null);
+        self.survey_due = self.survey_due.map(|_| Instant::now());
     }
 
     /// Starts to copy a topic, or its new partitions.
@@ -147,40 +174,10 @@ impl Mirror {
         });
     }
 
-    fn on_fetched(&mut self, partitions: Vec<(Key, Generation)>, response: FetchResponse) {
-        let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
-        let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
-        for ((key, generation), result) in partitions.into_iter().zip(results) {
-            let Some(partition) = self.current(&key, generation) else { continue };
-            let stored = result.map_err(|error| CopyError::of_fetch(error, &key.0));
-            match stored.and_then(|stored| partition.take(&stored).map_err(|error| CopyError::Diverged(error.0))) {
-                Ok(None) => partition.stage = Stage::Ready,
-                Ok(Some(batches)) if partition.is_unsaved => self.store_history(key, generation, batches),
-                Ok(Some(batches)) => {
-                    partition.stage = Stage::Ready;
-                    by_leader.entry(partition.target_leader).or_default().push((key, batches));
-                }
-                Err(error) => self.fail(&key, &error),
-            }
-        }
-        by_leader.into_iter().for_each(|(leader, batches)| self.send(leader, batches));
-    }
-
-    /// Stores a new leader epoch of the source before the first batch of that epoch is sent.
-    fn store_history(&mut self, key: Key, generation: Generation, batches: Batches) {
-        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { return };
-        let (store, history) = (self.clusters.store.clone(), partition.history.to_json());
-        let store_key = store.keys(topic.copy.id).history(key.1);
-        self.start(async move {
-            let result = store.write(store_key, history).await.map(|()| batches).map_err(CopyError::from);
-            Event::HistoryStored { key, generation, result }
-        });
-    }
-
     /// Sends batches to the target broker that leads their partitions.
-    fn send(&mut self, leader: i32, batches: Vec<(Key, Batches)>) {
+    pub fn send(&mut self, leader: i32, batches: Vec<(Key, Batches)>) {
         let (mut request, mut sent) = (Vec::with_capacity(batches.len()), Vec::with_capacity(batches.len()));
-        for (key, Batches { expected_end, records, progress }) in batches {
+        for (key, Batches { expected_end, records, progress, .. }) in batches {
             let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { continue };
             request.push(topic.copy.request(key.1, expected_end, records));
             sent.push((key, partition.generation, progress));
@@ -219,7 +216,7 @@ impl Mirror {
     }
 
     /// Schedules a retry of a partition, or stops its topic.
-    fn fail(&mut self, key: &Key, error: &CopyError) {
+    pub fn fail(&mut self, key: &Key, error: &CopyError) {
         let message = Some(error.to_string());
         let is_logged = self.partitions_of(&key.0).any(|(_, partition)| partition.error == message);
         let Some(partition) = self.partitions.get_mut(key) else { return };
@@ -246,7 +243,7 @@ impl Mirror {
         tracing::error!(topic = name, reason = %refusal, "mirroring has stopped");
         self.remove_topic(name);
         self.holds.reset(&topic);
-        self.refused.insert(name.to_owned(), refusal);
+        self.refused.insert(name.to_owned(), Refused::new(refusal, topic.source.id));
         self.stopped.push(topic.copy.clone());
         let admin = self.clusters.target.admin();
         self.start(async move {

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use tidemark_client::{Stored, cluster::TopicMetadata};
 use tokio::time::Instant;
 
-use super::{align::Start, error::CopyError};
+use super::{align::Start, error::CopyError, lost_markers::is_emptied_marker};
 use crate::{
     history::{Gap, History, SourceDivergence},
     metrics::PartitionMetrics,
+    retention::Retention,
     system,
 };
 
@@ -26,7 +27,7 @@ pub(super) enum Stage {
     Due(Instant),
     /// The partition can be fetched.
     Ready,
-    /// The partition is being aligned or fetched, or its history is being stored.
+    /// The partition is being aligned or fetched, or its batches are being prepared.
     Busy,
 }
 
@@ -57,6 +58,12 @@ pub(super) struct Partition {
     pub source_end: i64,
     /// Why the partition is not making progress.
     pub error: Option<String>,
+    /// The last known log start offset of the source.
+    pub log_start: Option<i64>,
+    /// The retention of the copy as of the last alignment.
+    pub retention: Retention,
+    /// False if the copy is known to have no open transaction after the batches that were sent.
+    pub may_have_open_transactions: bool,
     /// The log start offset of the source as of the last alignment.
     source_start: i64,
     /// The offset after the last acknowledged batch.
@@ -68,6 +75,8 @@ pub(super) struct Partition {
     /// The average size of the records that were fetched last.
     record_bytes: u64,
     failures: u32,
+    /// `error` is an outage, which a successful alignment ends.
+    was_unreachable: bool,
     /// How many alignments in a row found the source behind the copy.
     behind: u32,
     metrics: PartitionMetrics,
@@ -80,6 +89,10 @@ pub(super) struct Batches {
     pub expected_end: i64,
     pub records: Bytes,
     pub progress: Progress,
+    /// The largest timestamp of the first batch.
+    pub first_timestamp_ms: i64,
+    /// Compaction has removed offsets or markers, and the copy may have open transactions; see `lost_markers`.
+    pub may_lack_markers: bool,
 }
 
 /// What an append adds to the copy.
@@ -104,12 +117,16 @@ impl Partition {
             target_leader: -1,
             source_end: 0,
             error: None,
+            log_start: None,
+            retention: Retention::default(),
+            may_have_open_transactions: false,
             source_start: 0,
             copied: 0,
             sent: 0,
             complete_until_ms: -1,
             record_bytes: 0,
             failures: 0,
+            was_unreachable: false,
             behind: 0,
             metrics,
         }
@@ -119,10 +136,13 @@ impl Partition {
     pub fn start(&mut self, start: &Start) -> Option<(Gap, bool)> {
         self.history.cut_to(start.copied);
         (self.stage, self.behind) = (Stage::Ready, 0);
+        self.error.take_if(|_| self.was_unreachable);
         self.source.clone_from(&start.source);
         (self.source_leader, self.target_leader) = (start.source_leader, start.target_leader);
         (self.copied, self.sent) = (start.copied, start.copied);
         (self.source_start, self.source_end) = (start.source_start, start.source_end);
+        (self.log_start, self.retention) = (Some(start.source_start), start.retention);
+        self.may_have_open_transactions = start.copied > 0;
         self.metrics.set_lag(self.lag());
         if start.source_start <= start.copied {
             return None;
@@ -152,11 +172,13 @@ impl Partition {
     /// The batches do not continue what was copied.
     pub fn take(&mut self, stored: &Stored) -> Result<Option<Batches>, SourceDivergence> {
         self.source_end = stored.high_watermark;
+        self.log_start = self.log_start.max(Some(stored.log_start_offset));
         if self.lag() == 0 {
             (self.failures, self.error) = (0, None);
         }
         let (mut skipped, mut count, mut timestamp_ms) = (0, 0, -1);
-        let expected_end = self.sent;
+        let (expected_end, mut first_timestamp_ms) = (self.sent, None);
+        let (mut is_compacted, mut has_transactions) = (false, false);
         for header in &stored.headers {
             if header.next_offset() <= expected_end {
                 skipped += header.size_in_bytes();
@@ -172,6 +194,9 @@ impl Partition {
             self.is_unsaved |= self.history.note_epoch(header.partition_leader_epoch, header.base_offset)?;
             count += u64::try_from(header.records_count).unwrap_or(0);
             timestamp_ms = header.max_timestamp;
+            first_timestamp_ms.get_or_insert(timestamp_ms);
+            is_compacted |= header.base_offset > self.sent || is_emptied_marker(header);
+            has_transactions |= header.attributes.is_transactional();
             self.sent = header.next_offset();
         }
         let records = stored.records.slice(skipped..);
@@ -181,7 +206,18 @@ impl Partition {
         self.metrics.fetched(timestamp_ms);
         self.record_bytes = (records.len() as u64).div_ceil(count.max(1));
         let progress = Progress { bytes: records.len(), next_offset: self.sent, count, timestamp_ms };
-        Ok(Some(Batches { expected_end, records, progress }))
+        // The check for lost markers finds out whether the earlier transactions are still open.
+        let may_lack_markers = is_compacted && std::mem::take(&mut self.may_have_open_transactions);
+        self.may_have_open_transactions |= has_transactions;
+        let first_timestamp_ms = first_timestamp_ms.unwrap_or(-1);
+        Ok(Some(Batches { expected_end, records, progress, first_timestamp_ms, may_lack_markers }))
+    }
+
+    /// Ignores the requests in flight and aligns the partition again, without counting a failure.
+    pub fn realign(&mut self) {
+        if !matches!(self.stage, Stage::Due(_)) {
+            (self.generation, self.stage) = (Generation::next(), Stage::Due(Instant::now()));
+        }
     }
 
     /// Records that the target has committed an append of this generation.
@@ -225,7 +261,7 @@ impl Partition {
         }
         self.failures = self.failures.saturating_add(1);
         self.stage = Stage::Due(now + system::pause(self.failures));
-        self.error = Some(error.to_string());
+        (self.error, self.was_unreachable) = (Some(error.to_string()), matches!(error, CopyError::Unreachable(_)));
         Ok(())
     }
 

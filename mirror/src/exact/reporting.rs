@@ -1,8 +1,13 @@
 //! Stores the results of a survey at the target: changed settings, group offsets, and a report about each topic.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use tidemark_client::{Client, admin::MirrorState};
+use tokio::time::Instant;
 
 use super::{
     error::CopyError,
@@ -13,45 +18,65 @@ use super::{
 use crate::{
     group_offsets::{self, GroupOffsets},
     metrics::FlowMetrics,
-    report::Report,
+    pace::POLL_PAUSE_MAX,
+    report::{Condition, StoredReport},
     settings::TopicSettings,
     store::Values,
     system,
 };
 
 /// An unchanged report is repeated after this time, to show that the mirror is alive.
-const REPEAT_MS: u64 = 60_000;
+const REPEAT: Duration = Duration::from_secs(60);
+/// On a slow link, the reports take at most one part in this many of its time.
+const LINK_SHARE: u32 = 10;
 
 /// The current state of one topic.
 pub(super) struct Update {
     pub topic: Topic,
     /// `None` if the offsets could not be read.
     pub groups: Option<GroupOffsets>,
-    pub report: Report,
+    /// The log start offsets of the source, if all are known.
+    pub starts: Option<Vec<i64>>,
+    pub report: StoredReport,
 }
 
 /// Remembers what the target has, so that only changes are sent.
 #[derive(Default)]
-pub(super) struct Reporter(HashMap<CopyHandle, TargetState>);
+pub(super) struct Reporter {
+    copies: HashMap<CopyHandle, TargetState>,
+    /// The last round failed, so it is unknown which of its writes succeeded.
+    is_uncertain: bool,
+    /// The last reports about topics that the source no longer has.
+    farewells: Values,
+    not_before: Option<Instant>,
+}
 
 #[derive(Default)]
 struct TargetState {
     settings: Option<Arc<TopicSettings>>,
     settings_error: Option<String>,
     groups: GroupOffsets,
-    report: Report,
+    starts: Option<Vec<i64>>,
+    report: StoredReport,
 }
 
 impl Mirror {
-    /// Starts to store the updates, unless earlier updates are still being stored.
+    /// Starts to store the updates, unless earlier updates are still being stored or took long.
     pub fn start_reporting(&mut self, updates: Vec<Update>) {
-        let Some(mut reporter) = self.reporter.take() else { return };
-        let (clusters, metrics) = (self.clusters.clone(), self.metrics.clone());
+        let begun = Instant::now();
+        let Some(mut reporter) = self.reporter.take_if(|one| one.not_before.is_none_or(|at| at <= begun)) else {
+            return;
+        };
+        reporter.farewells.append(&mut self.farewells);
+        // While records wait, frequent reports show a process on standby that this one is alive.
+        let (clusters, metrics, busy_repeat) =
+            (self.clusters.clone(), self.metrics.clone(), self.config.report * 3 / 2);
         self.start(async move {
-            if let Err(error) = reporter.store(&clusters, &metrics, updates).await {
-                tracing::debug!(%error, "the reports could not be stored and will be retried");
-                // It is unknown which writes succeeded.
-                reporter = Reporter::default();
+            let stored = reporter.store(&clusters, &metrics, updates, busy_repeat).await;
+            reporter.is_uncertain = stored.is_err();
+            match stored {
+                Ok(()) => reporter.not_before = Some(begun + (begun.elapsed() * LINK_SHARE).min(POLL_PAUSE_MAX)),
+                Err(error) => tracing::debug!(%error, "the reports could not be stored and will be retried"),
             }
             Event::Reported(reporter)
         });
@@ -64,27 +89,40 @@ impl Reporter {
         clusters: &Clusters,
         metrics: &FlowMetrics,
         updates: Vec<Update>,
+        busy_repeat: Duration,
     ) -> Result<(), CopyError> {
-        let mut previous = std::mem::take(&mut self.0);
-        let is_known = updates.iter().all(|update| previous.contains_key(&update.topic.copy));
+        clusters.store.write_all(self.farewells.clone()).await?;
+        self.farewells.clear();
+        let current: HashSet<&CopyHandle> = updates.iter().map(|update| &update.topic.copy).collect();
+        self.copies.retain(|copy, _| current.contains(copy));
+        let is_known = !self.is_uncertain && self.copies.len() == updates.len();
         let stored = if is_known { Values::new() } else { clusters.store.read().await? };
         let (mut offsets, mut reports, mut checkpoints) = (Values::new(), Values::new(), Vec::new());
-        for Update { topic, groups, mut report } in updates {
+        for Update { topic, groups, starts, mut report } in updates {
             let keys = clusters.store.keys(topic.copy.id);
-            let load = || TargetState { groups: group_offsets::stored(&stored, &keys), ..TargetState::default() };
-            let mut state = previous.remove(&topic.copy).unwrap_or_else(load);
+            let is_new = self.is_uncertain || !self.copies.contains_key(&topic.copy);
+            let claimed = || TargetState { settings: topic.claimed_settings.clone(), ..TargetState::default() };
+            let state = self.copies.entry(topic.copy.clone()).or_insert_with(claimed);
+            if is_new {
+                (state.groups, state.starts) = (group_offsets::stored(&stored, &keys), None);
+                state.report = StoredReport { condition: Condition::Silent, ..StoredReport::default() };
+            }
             state.follow_settings(&clusters.target, &topic).await?;
-            report.trouble = report.trouble.or_else(|| state.settings_error.clone());
+            report.report.trouble = report.report.trouble.or_else(|| state.settings_error.clone());
             if let Some(groups) = groups.filter(|groups| *groups != state.groups) {
                 offsets.append(&mut group_offsets::changes(&state.groups, &groups, &keys));
-                checkpoints.push((topic.copy.name.clone(), groups.clone(), report.at_ms));
+                checkpoints.push((topic.copy.name.clone(), groups.clone(), report.report.at_ms));
                 state.groups = groups;
             }
-            if !report.is_like(&state.report) || report.at_ms.abs_diff(state.report.at_ms) >= REPEAT_MS {
+            if starts.is_some() && starts != state.starts {
+                offsets.insert(keys.starts(), serde_json::json!(starts));
+                state.starts = starts;
+            }
+            let is_busy = report.report.lag_records > 0 && report.condition == Condition::Following;
+            if report.is_due_after(&state.report, if is_busy { busy_repeat } else { REPEAT }) {
                 reports.insert(keys.report(), report.to_json());
                 state.report = report;
             }
-            self.0.insert(topic.copy, state);
         }
         // A promotion that waits for a fresh report relies on the offsets being stored before it.
         clusters.store.write_all(offsets).await?;

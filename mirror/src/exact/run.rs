@@ -1,6 +1,6 @@
 //! Connects to both clusters, however long that takes, and mirrors until shutdown.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
 use tidemark_client::{Client, ClientConfig, ClientError};
 
@@ -14,6 +14,9 @@ use crate::{
 
 /// How long a client retries a request before the mirror's own backoff takes over.
 const CLIENT_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a shutdown waits until the target has stored that this process exits.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why nothing can be mirrored between two clusters.
 #[derive(Debug, thiserror::Error)]
@@ -37,29 +40,32 @@ pub async fn run(
     config: MirrorConfig,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), MirrorError> {
-    let (source, target, limit) = (with_short_retries(source), with_short_retries(target), config.bandwidth.get());
-    let mirroring = async {
-        loop {
-            let clusters = Arc::new(connect(&source, &target).await?);
-            tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
-            let mut mirror = Mirror::new(clusters.clone(), config.clone());
-            tokio::select! {
-                () = follow_limit(&clusters.target, &clusters.source_id, &config.bandwidth) => {}
-                () = mirror.run() => tracing::warn!("a cluster has a new id; the mirror starts over"),
+    // The source's topics are listed before they are used, so one that is unknown has been deleted.
+    let source = ClientConfig { unknown_topic_wait: Duration::ZERO, ..for_mirroring(source) };
+    let (target, limit, mut shutdown) = (for_mirroring(target), config.bandwidth.get(), pin!(shutdown));
+    loop {
+        let clusters = tokio::select! {
+            () = &mut shutdown => return Ok(()),
+            connected = connect(&source, &target) => Arc::new(connected?),
+        };
+        tracing::info!(source = clusters.source_id, target = clusters.target_id, "the mirror has begun");
+        let mut mirror = Mirror::new(clusters.clone(), config.clone());
+        tokio::select! {
+            () = &mut shutdown => {
+                _ = tokio::time::timeout(EXIT_TIMEOUT, mirror.record_exit()).await;
+                return Ok(());
             }
-            config.bandwidth.set(limit);
+            () = follow_limit(&clusters.target, &clusters.source_id, &config.bandwidth) => {}
+            () = mirror.run() => tracing::warn!("a cluster has a new id; the mirror starts over"),
         }
-    };
-    tokio::select! {
-        () = shutdown => Ok(()),
-        ended = mirroring => ended,
+        config.bandwidth.set(limit);
     }
 }
 
-fn with_short_retries(mut config: ClientConfig) -> ClientConfig {
+fn for_mirroring(mut config: ClientConfig) -> ClientConfig {
     config.retry.timeout = config.retry.timeout.min(CLIENT_RETRY_TIMEOUT);
     config.connect_timeout = config.connect_timeout.min(config.request_timeout);
-    config
+    config.for_slow_link()
 }
 
 async fn connect(source: &ClientConfig, target: &ClientConfig) -> Result<Clusters, MirrorError> {

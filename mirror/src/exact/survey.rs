@@ -1,99 +1,134 @@
-//! Periodically reads end offsets, settings and group offsets from the source. This continues while the target is
+//! Periodically reads end offsets, group offsets and settings from the source. This continues while the target is
 //! unreachable, so the lag metric stays current during an outage. `reporting` stores the results at the target.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemark_client::{Client, ClientError, admin::OffsetSpec};
+use tidemark_client::{
+    Client, ClientError,
+    admin::{OffsetSpec, PartitionOutcomes},
+};
 use tokio::time::Instant;
 
 use super::{
     error::CopyError,
-    mirror::{Event, Key, Mirror},
+    mirror::{Event, Mirror},
     reporting::Update,
     topic::Topic,
 };
 use crate::{
     group_offsets::{self, GroupOffsets},
+    pace::{POLL_PAUSE_MAX, poll_pause},
     permission::Side,
-    report::Report,
+    report::{Condition, Report, StoredReport},
     selection::Selection,
     settings::TopicSettings,
     system,
 };
 
-/// What was read from the source.
+/// The settings of a topic take 1.5 kB, so those of many topics are read less often than the offsets.
+const SETTINGS_PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// The offsets that were read from the source.
 #[derive(Debug)]
 pub(super) struct Survey {
     started_ms: i64,
-    topics: Vec<(Topic, Result<TopicSurvey, CopyError>)>,
+    took: Duration,
+    topics: Vec<Topic>,
+    ends: PartitionOutcomes<i64>,
     groups: Result<BTreeMap<String, GroupOffsets>, ClientError>,
 }
 
+/// The settings that were read from the source.
 #[derive(Debug)]
-struct TopicSurvey {
-    ends: Vec<(Key, i64)>,
-    settings: TopicSettings,
+pub(super) struct SettingsSurvey {
+    took: Duration,
+    topics: Vec<(Topic, Result<TopicSettings, CopyError>)>,
 }
 
 async fn survey(source: &Client, topics: Vec<Topic>, groups: Option<&Selection>) -> Survey {
-    let started_ms = system::wall_ms();
-    let mut results: Vec<(Topic, Result<TopicSurvey, CopyError>)> = Vec::with_capacity(topics.len());
-    for topic in topics {
-        let result = match results.last() {
-            Some((_, Err(error @ CopyError::Unreachable(_)))) => Err(error.clone()),
-            _ => survey_topic(source, &topic).await,
-        };
-        results.push((topic, result));
+    let (begun, started_ms, mut wanted) = (Instant::now(), system::wall_ms(), Vec::new());
+    for Topic { source, .. } in &topics {
+        wanted.extend(source.partitions.iter().map(|one| (source.name.as_str(), one.partition, OffsetSpec::Latest)));
     }
-    let groups = if results.is_empty() { Ok(BTreeMap::new()) } else { group_offsets::fetch(source, groups).await };
-    Survey { started_ms, topics: results, groups }
+    let listed = source.admin().list_offsets(&wanted).await.into_iter();
+    let ends = listed.map(|(name, index, listed)| (name, index, listed.map(|one| one.offset.unwrap_or(0)))).collect();
+    let groups = if topics.is_empty() { Ok(BTreeMap::new()) } else { group_offsets::fetch(source, groups).await };
+    Survey { started_ms, took: begun.elapsed(), topics, ends, groups }
 }
 
-async fn survey_topic(source: &Client, topic: &Topic) -> Result<TopicSurvey, CopyError> {
-    let (name, partitions) = (topic.source.name.as_str(), topic.source.partitions.len() as i32);
-    let settings = TopicSettings::read(source, Side::Source, name).await?;
-    let wanted: Vec<_> = (0..partitions).map(|partition| (name, partition, OffsetSpec::Latest)).collect();
-    let mut ends = Vec::with_capacity(wanted.len());
-    for (name, partition, listed) in source.admin().list_offsets(&wanted).await {
-        ends.push(((name, partition), listed?.offset.unwrap_or(0)));
+async fn survey_settings(source: &Client, topics: Vec<Topic>) -> SettingsSurvey {
+    let (begun, mut results) = (Instant::now(), Vec::with_capacity(topics.len()));
+    for topic in topics {
+        match TopicSettings::read(source, Side::Source, &topic.source.name).await.map_err(CopyError::from) {
+            Err(CopyError::Unreachable(_)) => return SettingsSurvey { took: Duration::ZERO, topics: results },
+            result => results.push((topic, result)),
+        }
     }
-    Ok(TopicSurvey { ends, settings })
+    SettingsSurvey { took: begun.elapsed(), topics: results }
 }
 
 impl Mirror {
-    pub fn start_survey(&mut self) {
-        self.survey_due = None;
-        let (source, groups) = (self.clusters.source.clone(), self.config.groups.clone());
-        let topics = self.topics.values().cloned().collect();
-        self.start(async move { Event::Surveyed(survey(&source, topics, groups.as_ref()).await) });
+    pub fn start_surveys(&mut self, now: Instant) {
+        if self.settings_due.take_if(|due| *due <= now).is_some() {
+            let (source, topics) = (self.clusters.source.clone(), self.topics.values().cloned().collect());
+            self.start(async move { Event::SettingsSurveyed(survey_settings(&source, topics).await) });
+        }
+        if self.survey_due.take_if(|due| *due <= now).is_some() {
+            let (source, topics) = (self.clusters.source.clone(), self.topics.values().cloned().collect());
+            let groups = self.config.groups.clone();
+            self.start(async move { Event::Surveyed(survey(&source, topics, groups.as_ref()).await) });
+        }
     }
 
-    pub fn on_surveyed(&mut self, Survey { started_ms, topics, mut groups }: Survey) {
-        self.survey_due = Some(Instant::now() + self.config.report);
-        let mut updates = Vec::with_capacity(topics.len());
+    pub fn on_settings_surveyed(&mut self, SettingsSurvey { took, topics }: SettingsSurvey) {
+        let pause = poll_pause(self.config.report, took, self.config.bandwidth.is_idle(), SETTINGS_PAUSE_MAX);
+        self.settings_due = Some(Instant::now() + pause);
         for (surveyed, result) in topics {
-            let name = &surveyed.source.name;
-            let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.copy == surveyed.copy) else { continue };
-            let result = result.map(|TopicSurvey { ends, settings }| {
-                topic.settings = Arc::new(settings);
-                for (key, end) in ends {
-                    self.partitions.entry(key).and_modify(|partition| partition.observe_source_end(end, started_ms));
+            if let Some(topic) = self.topics.get_mut(&surveyed.source.name).filter(|topic| topic.copy == surveyed.copy)
+            {
+                let result = result.map(|settings| topic.settings = Arc::new(settings));
+                topic.settings_error = result.err().map(|error| error.to_string());
+            }
+        }
+    }
+
+    pub fn on_surveyed(&mut self, Survey { started_ms, took, topics, ends, mut groups }: Survey) {
+        // A survey that fails has waited for a timeout, which says nothing about the link.
+        let took = if groups.is_ok() && ends.iter().all(|(.., end)| end.is_ok()) { took } else { Duration::ZERO };
+        let pause = poll_pause(self.config.report, took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX);
+        self.survey_due = Some(Instant::now() + pause);
+        let mut errors = BTreeMap::new();
+        for (name, index, end) in ends {
+            match end {
+                Ok(end) => {
+                    drop(self.partitions.entry((name, index)).and_modify(|one| one.observe_source_end(end, started_ms)))
                 }
-            });
-            let topic = topic.clone();
+                Err(error) => drop(errors.entry(name).or_insert_with(|| error.to_string())),
+            }
+        }
+        let mut updates = Vec::with_capacity(topics.len());
+        for surveyed in topics {
+            let name = &surveyed.source.name;
+            let Some(topic) = self.topics.get(name).filter(|topic| topic.copy == surveyed.copy).cloned() else {
+                continue;
+            };
             let mut report = self.report_of(name, started_ms);
+            report.trouble = report.trouble.or_else(|| errors.remove(name));
+            let condition = if report.trouble.is_some() { Condition::Stalled } else { Condition::Following };
             report.trouble = (report.trouble.take())
-                .or_else(|| result.err().map(|error| error.to_string()))
+                .or_else(|| topic.settings_error.clone())
                 .or_else(|| groups.as_ref().err().map(|error| format!("cannot read group offsets: {error}")))
                 .or_else(|| self.holds.error_of(name));
+            let report = StoredReport::new(report, condition, self.retention_warnings.of(&topic.copy.name));
             let groups = groups.as_mut().ok().map(|groups| groups.remove(name).unwrap_or_default());
+            let starts = self.partitions_of(name).map(|(_, partition)| partition.log_start).collect();
             self.queue_release(name);
-            updates.push(Update { topic, groups, report });
+            updates.push(Update { topic, groups, starts, report });
         }
         self.start_reporting(updates);
     }
 
-    fn report_of(&self, name: &str, at_ms: i64) -> Report {
+    pub fn report_of(&self, name: &str, at_ms: i64) -> Report {
         let mut report = Report { at_ms, ..Report::default() };
         for (index, partition) in self.partitions_of(name) {
             report.lag_records += partition.lag();

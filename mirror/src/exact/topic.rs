@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{Client, cluster::TopicMetadata};
+use tidemark_client::{Client, admin::TopicListing, cluster::TopicMetadata};
 
 use super::links::{CopyHandle, Links};
 use crate::{settings::TopicSettings, store::Store};
@@ -24,5 +24,16 @@ pub(super) struct Topic {
     pub source: Arc<TopicMetadata>,
     /// The source's settings as of the last survey.
     pub settings: Arc<TopicSettings>,
+    /// Why the last survey could not read them.
+    pub settings_error: Option<String>,
+    /// The settings that the copy got with the claim.
+    pub claimed_settings: Option<Arc<TopicSettings>>,
     pub copy: CopyHandle,
+}
+
+impl Topic {
+    /// Whether the source still has this topic, and no more partitions in it.
+    pub fn is_current(&self, listed: &TopicListing) -> bool {
+        self.source.id == listed.id && self.source.partitions.len() as i32 >= listed.partitions
+    }
 }

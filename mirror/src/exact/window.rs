@@ -1,14 +1,16 @@
-//! Adapts the number of unacknowledged bytes to the speed of the link. With a fixed window, requests on a slow link
-//! would wait behind each other until they time out, and the mirror would send the same batches forever.
+//! Adapts the number of unacknowledged bytes to the speed of the link. A lost connection repeats what is in flight, so a
+//! fixed window that fills a fast link would waste many minutes of a slow one.
 
 use std::time::Duration;
+
+use crate::pace::STEP_TIME;
 
 const INITIAL_BYTES: usize = 128 << 10;
 const FETCH_BYTES_MAX: usize = 2 << 20;
 /// Well below a connection's limit on requests in flight.
 const REQUESTS_MAX: usize = 32;
-/// A slower acknowledgement halves the window. This is well below the default request timeout.
-const LATENCY_MAX: Duration = Duration::from_secs(5);
+/// A slower acknowledgement halves the window.
+const LATENCY_MAX: Duration = STEP_TIME;
 
 /// The appends in flight, and their current limit.
 #[derive(Debug)]
@@ -49,6 +51,11 @@ impl Window {
             Some(_) => self.size.saturating_add(bytes),
         };
         self.size = size.max(INITIAL_BYTES).min(self.size_max);
+        self.cancel(bytes);
+    }
+
+    /// Removes a request that was not sent.
+    pub fn cancel(&mut self, bytes: usize) {
         self.bytes -= bytes;
         self.requests -= 1;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemark_client::{Client, ClientError, ReadError, admin::MirroredTopic};
 use tokio::time::{Instant, sleep};
 
-use crate::{exact::CopyError, store::StoreError};
+use crate::{exact::CopyError, lookup::exact_copies, store::StoreError};
 
 /// Long enough for a change of leader.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,7 +52,8 @@ pub enum FailoverError {
 }
 
 pub(super) async fn describe_copy(client: &Client, topic: &str) -> Result<MirroredTopic, FailoverError> {
-    client.admin().describe_mirrors(&[topic]).await?.pop().ok_or_else(|| FailoverError::NoCopy(topic.to_owned()))
+    let found = exact_copies(&client.admin(), &[topic]).await?.and_then(|mut copies| copies.pop());
+    found.ok_or_else(|| FailoverError::NoCopy(topic.to_owned()))
 }
 
 /// Runs an idempotent step for each partition of a copy, with retries.

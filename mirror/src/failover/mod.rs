@@ -1,12 +1,16 @@
 //! An operator's decisions about a copy: `promote` (failover), `reverse` (failback), and `resume` after a stop.
 
+mod completeness;
 mod error;
+mod groups;
 mod promote;
 mod rebuild;
 mod resume;
 mod reverse;
 
 pub use error::FailoverError;
-pub use promote::{GroupOutcome, Promotion, promote};
+pub use groups::GroupOutcome;
+pub(crate) use promote::ForkPoint;
+pub use promote::{Promotion, PromotionReport, PromotionRules, promote, promote_with};
 pub use resume::{Resumption, resume};
 pub use reverse::{Reversal, reverse};

@@ -6,29 +6,31 @@
 //! abort marker with epoch -1. The marker ends an open transaction and clears the producer's sequence numbers. It is
 //! part of the log, so it has the same effect on every replica and after every restart.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidemark_client::{
-    Client, ClientError, Isolation, KafkaError,
+    Client,
     admin::{MirrorState, MirroredTopic, ProducerState},
 };
-use tokio::time::{Instant, sleep};
 
-use super::error::{FailoverError, describe_copy, for_each_partition};
+use super::{
+    completeness::{Candidate, does_not_follow},
+    error::{FailoverError, describe_copy, for_each_partition},
+    groups::{self, GroupOutcome},
+};
 use crate::{
     Progress,
     exact::{CopyError, CopyHandle, Links, abort_marker},
     group_offsets::{self, GroupOffsets},
-    lookup::{describe_topic, has_code, readable_offsets},
-    permission::{PermissionContext, Side, denied, is_denied},
-    report::Report,
+    permission::{PermissionContext, Side},
     store::{Keys, Store, Values},
-    system,
 };
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The producer epoch that makes a log forget a producer.
 const FORGOTTEN: i16 = -1;
 
@@ -43,24 +45,38 @@ pub struct Promotion {
     pub timeout: Duration,
 }
 
-/// What a promotion did with the offsets of one consumer group of the source.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupOutcome {
-    /// The group id.
-    pub group: String,
-    /// Pairs of partition and offset.
-    pub offsets: Vec<(i32, i64)>,
-    /// False if the group has active members at the target, because only they can commit offsets then.
-    pub is_committed: bool,
+/// What a promotion may do that it does not do by default.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PromotionRules {
+    /// Whether to promote a copy of which the target has deleted records that the source still has.
+    pub allows_shorter_history: bool,
+    /// Whether to move groups that have offsets of their own at the target. For a topic that is promoted already, this
+    /// moves the groups that its promotion has left alone.
+    pub overwrites_group_offsets: bool,
+}
+
+/// What a promotion did.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct PromotionReport {
+    /// The consumer groups of the source.
+    pub groups: Vec<GroupOutcome>,
+    /// The groups that were left alone because they have offsets of their own, with these pairs of partition and offset.
+    pub own_offsets: BTreeMap<String, Vec<(i32, i64)>>,
+    /// Sentences that name the records of the source that the topic lacks.
+    pub warnings: Vec<String>,
 }
 
 /// The point from which a failback continues. It is stored until the failback is prepared.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ForkPoint {
+pub(crate) struct ForkPoint {
     /// The offset after the last record that both clusters have, by partition.
     pub ends: Vec<i64>,
     /// Whether `reverse` has compared the records before these offsets with the former source.
     pub is_verified: bool,
+    /// The groups that continue at the source's offsets. An earlier release has moved all groups, and stored none.
+    #[serde(default)]
+    pub groups: Option<BTreeSet<String>>,
 }
 
 impl ForkPoint {
@@ -73,7 +89,7 @@ impl ForkPoint {
     }
 }
 
-/// Makes a copy writable, and returns the consumer groups that it took over.
+/// Makes a copy writable by the default [`PromotionRules`], and returns the consumer groups of its source.
 ///
 /// # Errors
 /// See [`FailoverError`].
@@ -83,91 +99,102 @@ pub async fn promote(
     options: &Promotion,
     progress: Progress<'_>,
 ) -> Result<Vec<GroupOutcome>, FailoverError> {
+    Ok(promote_with(target, topic, options, &PromotionRules::default(), progress).await?.groups)
+}
+
+/// Makes a copy writable.
+///
+/// # Errors
+/// See [`FailoverError`].
+pub async fn promote_with(
+    target: &Client,
+    topic: &str,
+    options: &Promotion,
+    rules: &PromotionRules,
+    progress: Progress<'_>,
+) -> Result<PromotionReport, FailoverError> {
     let copy = describe_copy(target, topic).await?;
     let (store, keys) = (Store::open(target, &copy.source.cluster_id).await?, Keys::of(&copy));
-    let mut groups = None;
-    match copy.state {
-        MirrorState::Writable => return Ok(Vec::new()),
-        _ if options.now => {}
-        MirrorState::Promoting => {}
-        MirrorState::Stopped(_) | MirrorState::Reversing => {
-            let problem = format!("topic {topic} does not follow its source; use --now to promote it as it is");
-            return Err(FailoverError::Refused(problem));
-        }
+    let candidate = Candidate { target, store: &store, copy: &copy, options };
+    let must_be_complete = match copy.state {
+        MirrorState::Writable => return overwrite_later(&candidate, rules).await,
+        _ if options.now => false,
+        MirrorState::Promoting => false,
+        MirrorState::Stopped(_) | MirrorState::Reversing => return Err(does_not_follow(&copy)),
         MirrorState::Mirroring | MirrorState::Waiting => {
-            await_last_record(target, &store, &copy, options, progress).await?;
+            candidate.await_last_record(progress).await?;
+            !rules.allows_shorter_history
         }
+    };
+    let missing = candidate.missing().await?;
+    if let Some(first) = missing.deleted.first().filter(|_| must_be_complete) {
+        return Err(FailoverError::Refused(format!(
+            "{first}; use --allow-shorter-history to promote the copy without them"
+        )));
     }
-    if let Some(source) = &options.source {
-        groups = Some(group_offsets::fetch(source, None).await?.remove(&copy.source.topic).unwrap_or_default());
-    }
+    let groups = source_groups(&candidate).await?;
     let copy = target.admin().begin_promotion(topic).await.requires(Side::Target, "Alter", topic)?;
     let (links, handle) = (Links::new(target.clone()), CopyHandle::of(&copy));
     let ends = for_each_partition(&copy, async |partition| links.log_end(&handle, partition).await).await?;
     let values = store.read().await?;
     // An interrupted promotion may have written markers already, so the ends that it stored take precedence.
-    let fork = ForkPoint::stored(&values, &keys).unwrap_or(ForkPoint { ends, is_verified: false });
+    let fork = ForkPoint::stored(&values, &keys).unwrap_or(ForkPoint { ends, is_verified: false, groups: None });
     store.write(keys.promotion(), json!(fork)).await?;
     for_each_partition(&copy, async |partition| forget_producers(&links, &handle, partition).await).await?;
     let groups = groups.unwrap_or_else(|| group_offsets::stored(&values, &keys));
-    let outcomes = commit_groups(target, &copy, groups, &fork).await?;
+    let report = move_groups((target, &store), &copy, groups, fork, rules).await?;
     target.admin().end_promotion(topic, copy.epoch).await?;
-    Ok(outcomes)
+    Ok(PromotionReport { warnings: [missing.deleted, missing.other].concat(), ..report })
 }
 
-async fn await_last_record(
-    target: &Client,
-    store: &Store,
-    copy: &MirroredTopic,
-    options: &Promotion,
-    progress: Progress<'_>,
-) -> Result<(), FailoverError> {
-    let started = Instant::now();
-    let report = async || store.read().await.map(|values| Report::from_json(values.get(&Keys::of(copy).report())?));
-    // The report that exists now is too old even if the mirror's clock is ahead of this one.
-    let after_ms = report().await?.map_or(0, |report| report.at_ms).max(system::wall_ms());
-    loop {
-        let missing = match &options.source {
-            Some(source) => missing_by_offsets(source, target, copy).await?,
-            None => match report().await?.filter(|report| report.at_ms > after_ms) {
-                None => Some("its mirror has not sent a new report".to_owned()),
-                Some(report) if report.lag_records > 0 => Some(format!("{} records remain", report.lag_records)),
-                Some(report) => report.trouble,
-            },
-        };
-        let Some(what) = missing else { return Ok(()) };
-        if started.elapsed() >= options.timeout {
-            return Err(FailoverError::Behind { topic: copy.topic.clone(), after: options.timeout, what });
-        }
-        progress(&format!("waiting for {}: {what}", copy.topic));
-        sleep(POLL_INTERVAL).await;
-    }
+async fn source_groups(Candidate { copy, options, .. }: &Candidate<'_>) -> Result<Option<GroupOffsets>, FailoverError> {
+    let Some(source) = &options.source else { return Ok(None) };
+    Ok(Some(group_offsets::fetch(source, None).await?.remove(&copy.source.topic).unwrap_or_default()))
 }
 
-async fn missing_by_offsets(
-    source: &Client,
-    target: &Client,
+/// Moves the groups that the promotion of a topic has left alone, if the rules ask for that.
+async fn overwrite_later(candidate: &Candidate<'_>, rules: &PromotionRules) -> Result<PromotionReport, FailoverError> {
+    let Candidate { target, store, copy, .. } = *candidate;
+    if !rules.overwrites_group_offsets {
+        return Ok(PromotionReport::default());
+    }
+    let (values, keys) = (store.read().await?, Keys::of(copy));
+    let Some(fork) = ForkPoint::stored(&values, &keys).filter(|fork| fork.groups.is_some()) else {
+        return Err(FailoverError::Refused(format!(
+            "topic {} is writable, and it is not known which groups its promotion has left alone; use `tidemark group reset`",
+            copy.topic
+        )));
+    };
+    let mut groups = source_groups(candidate).await?.unwrap_or_else(|| group_offsets::stored(&values, &keys));
+    groups.retain(|group, _| fork.groups.as_ref().is_some_and(|moved| !moved.contains(group)));
+    move_groups((target, store), copy, groups, fork, rules).await
+}
+
+async fn move_groups(
+    (target, store): (&Client, &Store),
     copy: &MirroredTopic,
-) -> Result<Option<String>, FailoverError> {
-    let topic = describe_topic(source, &copy.source.topic).await?;
-    if copy.source.topic_id.is_some() && topic.id != copy.source.topic_id {
-        let problem = format!("topic {} at --from is not the topic that {} was copied from", topic.name, copy.topic);
-        return Err(FailoverError::Refused(problem));
+    mut groups: GroupOffsets,
+    mut fork: ForkPoint,
+    rules: &PromotionRules,
+) -> Result<PromotionReport, FailoverError> {
+    groups::limit(&mut groups, copy, &fork);
+    let mut report = PromotionReport::default();
+    if !rules.overwrites_group_offsets {
+        report.own_offsets = groups::with_own_offsets(target, copy, &groups, &store.read().await?).await?;
+        // An interrupted promotion has given these groups their offsets.
+        report.own_offsets.retain(|group, _| fork.groups.as_ref().is_none_or(|moved| !moved.contains(group)));
     }
-    if describe_topic(target, &copy.topic).await?.partitions.len() < topic.partitions.len() {
-        return Ok(Some("the source has more partitions".to_owned()));
-    }
-    for partition in 0..topic.partitions.len() as i32 {
-        let wanted = readable_offsets(source, &topic.name, partition, Isolation::ReadUncommitted).await?;
-        let copied = readable_offsets(target, &copy.topic, partition, Isolation::ReadUncommitted).await?.end;
-        if copied.max(wanted.start) < wanted.end {
-            return Ok(Some(format!(
-                "partition {partition} ends at offset {copied}, and its source at {}",
-                wanted.end
-            )));
+    fork.groups.get_or_insert_default();
+    for (group, offsets) in groups {
+        let is_committed =
+            !report.own_offsets.contains_key(&group) && groups::commit(target, &copy.topic, &group, &offsets).await?;
+        if is_committed && fork.groups.get_or_insert_default().insert(group.clone()) {
+            store.write(Keys::of(copy).promotion(), json!(fork)).await?;
         }
+        report.groups.push(GroupOutcome { group, offsets, is_committed });
     }
-    Ok(None)
+    store.write(Keys::of(copy).promotion(), json!(fork)).await?;
+    Ok(report)
 }
 
 /// Appends markers until the partition has no state of the source's producers left.
@@ -185,36 +212,4 @@ async fn forget_producers(links: &Links, copy: &CopyHandle, partition: i32) -> R
         });
         links.append(copy, partition, end, markers.collect::<Vec<_>>().concat().into()).await?;
     }
-}
-
-/// Commits the offsets, limited to the copied ends: a group that was further ahead must not skip new records.
-async fn commit_groups(
-    target: &Client,
-    copy: &MirroredTopic,
-    groups: GroupOffsets,
-    fork: &ForkPoint,
-) -> Result<Vec<GroupOutcome>, FailoverError> {
-    let mut outcomes = Vec::new();
-    for (group, mut offsets) in groups {
-        offsets.retain(|(partition, _)| (0..copy.partitions).contains(partition));
-        offsets.iter_mut().for_each(|(partition, offset)| *offset = fork.end_of(*partition).min(*offset));
-        let wanted: Vec<_> = offsets.iter().map(|(index, offset)| (copy.topic.as_str(), *index, *offset)).collect();
-        let committed = target.admin().set_group_offsets(&group, &wanted).await;
-        let is_committed = match committed.and_then(|all| all.into_iter().try_for_each(|(.., result)| result)) {
-            Ok(()) => true,
-            Err(error) if is_active_group(&error) => false,
-            Err(error) if error.kafka_error().is_some_and(is_denied) => {
-                let problem = denied(Side::Target, "Read", format_args!("consumer group {group:?}"));
-                return Err(FailoverError::Refused(format!("{problem}, and run the command again")));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        outcomes.push(GroupOutcome { group, offsets, is_committed });
-    }
-    Ok(outcomes)
-}
-
-fn is_active_group(error: &ClientError) -> bool {
-    let codes = [KafkaError::UNKNOWN_MEMBER_ID, KafkaError::REBALANCE_IN_PROGRESS, KafkaError::ILLEGAL_GENERATION];
-    codes.into_iter().any(|code| has_code(error, code))
 }

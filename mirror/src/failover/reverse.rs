@@ -13,6 +13,7 @@ use tidemark_client::{
 
 use super::{
     error::{FailoverError, describe_copy, for_each_partition},
+    groups::store_inherited,
     promote::ForkPoint,
     rebuild::Rebuild,
 };
@@ -89,7 +90,7 @@ pub async fn reverse(
         }
         let fork = ForkPoint::stored(&store.read().await?, &keys);
         // Without a fork point nothing is common, unless the failback is done and the original has the newer records.
-        let unknown = || (!was_reversed).then(|| ForkPoint { ends: Vec::new(), is_verified: true });
+        let unknown = || (!was_reversed).then(|| ForkPoint { ends: Vec::new(), is_verified: true, groups: None });
         let Some(mut fork) = fork.or_else(unknown) else {
             return refused(format!(
                 "the failback of topic {topic} is already done; to mirror in the original direction again, reverse \
@@ -106,10 +107,12 @@ pub async fn reverse(
             store.write(keys.promotion(), json!(fork)).await?;
         }
         // The topic may have been a copy before. The leader epochs and offsets from that time no longer apply.
-        Store::open(target, &new_source.cluster_id).await?.clear(original.topic_id).await?;
+        let (target_store, moved) = (Store::open(target, &new_source.cluster_id).await?, fork.groups.clone());
+        target_store.clear(original.topic_id).await?;
         let rebuild = Rebuild { target, links, promoted: &promoted, fork, is_compacted, progress };
         let (original, unmirrored) = rebuild.run_if_needed(original, &ends).await?;
         reversal.unmirrored = unmirrored;
+        store_inherited((target, &target_store), &original, moved.as_ref()).await?;
         target.admin().end_reversal(name, original.epoch).await?;
     }
     store.write(keys.promotion(), Value::Null).await?;
@@ -140,5 +143,5 @@ async fn verified(
             Some(_) => 0,
         });
     }
-    Ok(ForkPoint { ends, is_verified: true })
+    Ok(ForkPoint { ends, is_verified: true, groups: fork.groups.clone() })
 }

@@ -103,7 +103,10 @@ impl<'a> Translator<'a> {
                 continue;
             };
             let earlier = self.history.get(&key).and_then(|history| history.translate(upstream));
-            let Some(downstream) = partition.offsets.translate(upstream).max(earlier) else { continue };
+            let translated = partition.offsets.translate(upstream).max(earlier);
+            let Some(downstream) = translated.or_else(|| partition.position.translate_early(upstream)) else {
+                continue;
+            };
             // A checkpoint moves backwards only if the group itself has.
             if latest.get(&key).is_none_or(|last| upstream < last.upstream || downstream > last.downstream) {
                 let (group, metadata) = (group.to_owned(), committed.metadata);

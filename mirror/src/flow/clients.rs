@@ -6,12 +6,13 @@ use tidemark_client::{
     Admin, Client, ClientConfig, ClientError, KafkaError, ProduceError, Producer, ProducerConfig, ProducerRecord,
     admin::NewTopic, cluster::TopicMetadata,
 };
+use tokio::time::Instant;
 
 use super::{
     config::{Endpoint, InternalTopic, Replicas},
     error::FlowError,
 };
-use crate::{Selection, lookup::has_code, relay::state::is_state_topic};
+use crate::{Selection, lookup::has_code, relay::state::is_state_topic, store::STATE_SETTINGS};
 
 /// Topics by name.
 pub(crate) type Topics = BTreeMap<String, Arc<TopicMetadata>>;
@@ -25,6 +26,8 @@ const INTERNAL_SEGMENT_BYTES: &str = "16777216";
 #[derive(Debug, Clone)]
 pub(crate) struct Clients {
     pub cluster_id: String,
+    /// How long one small request took.
+    pub round_trip: Duration,
     pub admin: Admin,
     pub consumer: Client,
     pub producer: Client,
@@ -70,11 +73,18 @@ pub(crate) async fn send_all(producer: &Producer, records: Vec<ProducerRecord>) 
 
 impl Clients {
     pub async fn connect(endpoint: &Endpoint) -> Result<Self, FlowError> {
+        // A login that fails is tried only once.
         let admin = connect(&endpoint.alias, &endpoint.admin).await?.admin();
-        let consumer = connect(&endpoint.alias, &endpoint.consumer).await?;
-        let producer = connect(&endpoint.alias, &endpoint.producer).await?;
-        let cluster_id = admin.describe_cluster().await?.cluster_id;
-        Ok(Self { cluster_id, admin, consumer, producer })
+        let described = async {
+            let begun = Instant::now();
+            Ok((admin.describe_cluster().await?.cluster_id, begun.elapsed()))
+        };
+        let (consumer, producer, (cluster_id, round_trip)) = tokio::try_join!(
+            connect(&endpoint.alias, &endpoint.consumer),
+            connect(&endpoint.alias, &endpoint.producer),
+            described,
+        )?;
+        Ok(Self { cluster_id, round_trip, admin, consumer, producer })
     }
 
     /// Describes the selected topics. The request also tells the consumer's client about new brokers.
@@ -122,6 +132,8 @@ impl Clients {
         }
         let new = NewTopic::new(&topic.name).partitions(1).config("cleanup.policy", "compact");
         let tuned = new.clone().config("segment.bytes", INTERNAL_SEGMENT_BYTES);
+        let of_state = STATE_SETTINGS.iter().filter(|_| is_state_topic(&topic.name));
+        let tuned = of_state.fold(tuned, |tuned, (name, value)| tuned.config(*name, *value));
         match self.create(tuned, topic.replicas, false).await {
             // Some hosted clusters restrict the segment size.
             Err(error) if !error.retryable() => self.create(new, topic.replicas, false).await,
@@ -131,8 +143,12 @@ impl Clients {
 
     /// Returns a producer for internal topics.
     pub fn record_producer(&self) -> Producer {
-        let config =
-            ProducerConfig { buffer_bytes: 1 << 20, delivery_timeout: RETRY_TIMEOUT, ..ProducerConfig::default() };
+        let config = ProducerConfig {
+            buffer_bytes: 1 << 20,
+            delivery_timeout: RETRY_TIMEOUT,
+            waits_while_acknowledged: true,
+            ..ProducerConfig::default()
+        };
         Producer::new(self.producer.clone(), config)
     }
 }

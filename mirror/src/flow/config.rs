@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use tidemark_client::{ClientConfig, FetchLimits, admin::OffsetSpec};
 
-use crate::{Bandwidth, Metrics, Selection, mm2::pattern::Patterns, relay::state};
+use crate::{
+    Bandwidth, Metrics, Selection,
+    mm2::pattern::Patterns,
+    relay::{pacing::FAR_REQUESTS, state},
+};
 
 /// A cluster with the client settings of each role. The roles may log in as different users.
 #[derive(Debug, Clone)]
@@ -17,7 +21,16 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     pub fn new(alias: &str, config: &ClientConfig) -> Self {
-        Self { alias: alias.to_owned(), admin: config.clone(), consumer: config.clone(), producer: config.clone() }
+        Self::with_roles(alias, [config; 3].map(ClientConfig::clone))
+    }
+
+    /// Takes the settings for administration, for consuming and for producing.
+    pub fn with_roles(alias: &str, roles: [ClientConfig; 3]) -> Self {
+        let [mut admin, consumer, mut producer] = roles.map(ClientConfig::for_slow_link);
+        // Topics are listed before they are used, so one that is unknown has been deleted.
+        admin.unknown_topic_wait = Duration::ZERO;
+        producer.in_flight_max = producer.in_flight_max.max(FAR_REQUESTS);
+        Self { alias: alias.to_owned(), admin, consumer, producer }
     }
 }
 
@@ -98,6 +111,8 @@ pub struct FlowConfig {
     /// The topic settings that are not copied. `None` stands for those that exact mode leaves to the target.
     pub(crate) excluded_settings: Option<Patterns>,
     pub(crate) defaults: Defaults,
+    /// Whether a distant cluster is polled less often than the intervals say. Those of a properties file are kept.
+    pub(crate) is_paced: bool,
     /// The intervals of the periodic jobs. `None` disables a job.
     pub(crate) topics_interval: Option<Duration>,
     pub(crate) settings_interval: Option<Duration>,
@@ -117,7 +132,7 @@ impl FlowConfig {
             source,
             target,
             selection,
-            fetch: FetchConfig { limits, partition_bytes_max: 1 << 20, start: OffsetSpec::Earliest },
+            fetch: FetchConfig { limits, partition_bytes_max: 4 << 20, start: OffsetSpec::Earliest },
             is_exactly_once: true,
             transaction_timeout: Duration::from_secs(60),
             commit_interval: Duration::from_millis(100),
@@ -126,6 +141,7 @@ impl FlowConfig {
             state_replicas: Replicas::Preferably(3),
             excluded_settings: None,
             defaults: Defaults::Unchanged,
+            is_paced: true,
             topics_interval: Some(Duration::from_secs(5)),
             settings_interval: Some(Duration::from_secs(60)),
             acls_interval: None,

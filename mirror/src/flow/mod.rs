@@ -1,8 +1,9 @@
 //! A flow copies topics from one cluster to another in relay mode, with their settings, ACLs and group offsets.
 //!
 //! `run` reconnects after failures, and `session` is one connected period. A session runs the data path of `relay`
-//! beside the periodic jobs `topics`, `settings`, `acls`, `hold`, `offset_syncs` and `checkpoints`. `mode` chooses
-//! between exact and relay mode when there is no properties file, and `plan` shows what a flow would change.
+//! beside the periodic jobs `topics`, `settings`, `acls`, `hold`, `lag`, `offset_syncs` and `checkpoints`. `mode`
+//! chooses between exact and relay mode when there is no properties file, and `plan` shows what a flow would
+//! change.
 
 mod acls;
 mod checkpoints;
@@ -11,6 +12,7 @@ pub(crate) mod config;
 pub(crate) mod error;
 pub(crate) mod heartbeats;
 mod hold;
+mod lag;
 pub(crate) mod mode;
 mod offset_syncs;
 pub(crate) mod plan;

@@ -1,16 +1,19 @@
 //! Mirrors between two clusters without a properties file, and chooses the mode of each topic.
 //!
-//! Exact mode takes a topic if the target is a Tidemark and the topic is new there or was created by that mode. Relay
-//! mode takes the others, and it starts only when there is such a topic.
+//! Exact mode takes a topic if the target is a Tidemark and the topic is new there, has never had a record, or was
+//! created by that mode. Relay mode takes the others, and it starts only when there is such a topic.
 
-use std::{collections::HashSet, convert::Infallible, sync::Arc};
+use std::{collections::HashSet, convert::Infallible, sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt, TryFutureExt,
     future::{BoxFuture, try_join},
 };
-use tidemark_client::{Admin, Client, ClientConfig, ClientError, admin::MirroredTopic};
-use tokio::{sync::watch, time::sleep};
+use tidemark_client::{Admin, Client, ClientConfig, ClientError, admin::MirrorState};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use super::{
     clients::{connect, describe, is_same_cluster, selected_names},
@@ -18,7 +21,13 @@ use super::{
     error::FlowError,
     run::{self, Stop, follow_stored_limit, stopped, until_shutdown},
 };
-use crate::{MirrorConfig, MirrorError, Selection, TopicRule, relay::state::State, system};
+use crate::{
+    MirrorConfig, MirrorError, Selection, TopicRule,
+    lookup::{exact_copies, was_written},
+    pace::{POLL_PAUSE_MAX, poll_pause},
+    relay::state::State,
+    system,
+};
 
 /// How topics are copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -110,7 +119,7 @@ impl Router {
             // Exact mode warns about topics that it cannot take, so the first routing gets a moment to finish.
             let mut routing = self.routing.subscribe();
             let routed = async { _ = routing.wait_for(|routing| routing.clusters.is_some()).await };
-            _ = tokio::time::timeout(std::time::Duration::from_millis(500), routed).await;
+            _ = tokio::time::timeout(Duration::from_millis(500), routed).await;
             let config = MirrorConfig { selection: self.share(false), ..self.config.clone() };
             match crate::run(self.source.clone(), self.target.clone(), config, stopped(stop)).await {
                 Err(MirrorError::TargetUnsupported(_)) => {
@@ -179,11 +188,21 @@ impl Router {
         }
         // The topics that are never relayed: exact copies, and topics that came from the target.
         let mut settled: HashSet<String> = HashSet::new();
+        // The topics that had no mode when the target was last asked, and when it is asked about the same ones again.
+        let (mut undecided, mut pause, mut due) = (Vec::new(), Duration::ZERO, Instant::now());
         loop {
+            let begun = Instant::now();
             let mut topics = selected_names(&source.admin(), &self.config.selection).await?;
+            let took = begun.elapsed();
             settled.retain(|topic| topics.binary_search(topic).is_ok());
-            topics.retain(|topic| !settled.contains(topic));
-            let mut relayed = self.needing_relay(&target, topics, &mut settled).await?;
+            let mut relayed = self.routing.borrow().relayed.clone();
+            relayed.retain(|topic| topics.binary_search(topic).is_ok());
+            topics.retain(|topic| !settled.contains(topic) && !relayed.contains(topic));
+            if topics != undecided || due <= begun {
+                pause = if topics == undecided { (pause * 2).min(POLL_PAUSE_MAX) } else { self.config.refresh / 2 };
+                (undecided, due) = (topics.clone(), begun + pause);
+                relayed.extend(self.needing_relay(&target, topics, &mut settled).await?);
+            }
             if !relayed.is_subset(&self.routing.borrow().relayed) {
                 for topic in copied_from(&source, &clusters.1).await? {
                     if relayed.remove(&topic) {
@@ -194,7 +213,7 @@ impl Router {
             }
             self.routing.send_replace(Routing { relayed, clusters: Some(clusters.clone()) });
             *failures = 0;
-            sleep(self.config.refresh).await;
+            sleep(poll_pause(self.config.refresh, took, self.config.bandwidth.is_idle(), POLL_PAUSE_MAX)).await;
         }
     }
 
@@ -212,24 +231,27 @@ impl Router {
         let existing = describe(target, &copies).await?;
         let names: Vec<&str> = copies.iter().map(String::as_str).collect();
         let Some(exact) = exact_copies(target, &names).await? else { return Ok(topics.into_iter().collect()) };
-        let exact: HashSet<String> = exact.into_iter().map(|copy| copy.topic).collect();
         let mut relayed = HashSet::new();
         for (topic, copy) in topics.into_iter().zip(&copies) {
-            if exact.contains(copy) {
-                settled.insert(topic);
-            } else if existing.contains_key(copy) || self.routing.borrow().relayed.contains(&topic) {
-                relayed.insert(topic);
+            match (exact.iter().find(|exact| exact.topic == *copy), existing.get(copy)) {
+                // Exact mode may still have to give back a topic that it is taking.
+                (Some(exact), _) if exact.state == MirrorState::Reversing => {}
+                (Some(_), _) => drop(settled.insert(topic)),
+                (None, Some(existing)) if was_written(target, existing).await? => {
+                    // The records may be the first ones that exact mode has copied into an empty topic meanwhile.
+                    if exact_copies(target, &[copy]).await?.is_none_or(|exact| exact.is_empty()) {
+                        tracing::warn!(
+                            topic,
+                            copy,
+                            "the target has an ordinary topic with records under the copy's name, so the topic is copied in relay mode: its offsets change, and it cannot be promoted"
+                        );
+                        relayed.insert(topic);
+                    }
+                }
+                (None, _) => {}
             }
         }
         Ok(relayed)
-    }
-}
-
-/// Returns `None` if the cluster does not support exact mode.
-async fn exact_copies(cluster: &Admin, names: &[&str]) -> Result<Option<Vec<MirroredTopic>>, ClientError> {
-    match cluster.describe_mirrors(names).await {
-        Err(ClientError::UnsupportedVersion { .. }) => Ok(None),
-        copies => copies.map(Some),
     }
 }
 

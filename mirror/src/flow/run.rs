@@ -1,7 +1,7 @@
 //! Runs flows until shutdown. A flow reconnects after every failure, and waits on standby while another process runs
 //! it.
 
-use std::{pin::pin, time::Duration};
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::future::{join, join_all, try_join_all};
 use tidemark_client::{BatchProducer, ClientConfig, ProducerConfig, admin::OffsetSpec};
@@ -15,9 +15,9 @@ use super::{
     clients::{Clients, connect, is_same_cluster},
     config::{FlowConfig, InternalTopic},
     error::{FlowError, is_fenced},
-    heartbeats,
+    heartbeats, lag,
     schedule::Schedule,
-    session::Session,
+    session::{Memory, Session, lock},
 };
 use crate::{Bandwidth, Metrics, MirrorMakerFile, limit::follow_limit, system};
 
@@ -97,11 +97,24 @@ pub(super) async fn follow_stored_limit(source: &ClientConfig, target: &ClientCo
 /// Runs one flow until `stop`. With `may_fail`, a permanent error before the first session ends the flow.
 pub(super) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) -> Result<(), FlowError> {
     let new_schedule = || Schedule::new("copy records", Duration::ZERO);
-    let (mut previous, mut schedule) = (None, new_schedule());
+    let (mut previous, mut schedule, memory) = (None, new_schedule(), Arc::new(Memory::new(config)));
+    let (mut failed, mut pause): (Option<Session<'_>>, _) = (None, Duration::ZERO);
     loop {
+        let reopen = async {
+            sleep(pause).await;
+            open(config, &memory, &mut previous, failed.as_ref()).await
+        };
+        // The lag metric stays current during an outage.
+        let follow_lag = async {
+            match &failed {
+                Some(session) => lag::run(session).await,
+                None => pending().await,
+            }
+        };
         let opened = tokio::select! {
             () = stopped(stop) => return Ok(()),
-            opened = open(config, &mut previous) => opened,
+            opened = reopen => opened,
+            never = follow_lag => match never {},
         };
         let error = match opened {
             Ok((session, producer)) => {
@@ -110,32 +123,38 @@ pub(super) async fn run(config: &FlowConfig, stop: &Stop, mut may_fail: bool) ->
                     target = config.target.alias,
                     "the flow is running in relay mode"
                 );
-                let began = Instant::now();
+                let (began, session) = (Instant::now(), failed.insert(session));
                 let Err(error) = session.run(producer, stop).await else { return Ok(()) };
                 if began.elapsed() > HEALTHY_AFTER {
                     schedule = new_schedule();
                 }
+                session.table.lock().values_mut().for_each(|partition| partition.queue = Vec::new());
                 may_fail = false;
                 error
             }
             Err(error) if may_fail && !error.is_retryable() => return Err(error),
             Err(error) => error,
         };
-        _ = timeout(schedule.pause_after(Err(error)), stopped(stop)).await;
+        pause = schedule.pause_after(Err(error));
     }
 }
 
 /// Connects and becomes the only writer of the flow. The positions are read after that, so they are final.
 async fn open<'a, 'p>(
     config: &'a FlowConfig,
+    memory: &Arc<Memory>,
     previous: &'p mut Option<BatchProducer>,
+    failed: Option<&Session<'_>>,
 ) -> Result<(Session<'a>, &'p mut BatchProducer), FlowError> {
     let target = Clients::connect(&config.target).await?;
     if let Some(producer) = previous {
         match producer.restart().await {
             Err(error) if is_fenced(&error) => {
+                // The positions of the failed session say nothing about the lag of another process.
+                failed.inspect(|session| session.table.lock().clear());
                 stand_by(config, &target).await?;
                 *previous = None;
+                lock(&memory.pacing).reset_timeout();
             }
             restarted => restarted?,
         }
@@ -149,7 +168,7 @@ async fn open<'a, 'p>(
         Some(producer) => producer,
         None => previous.insert(take_over(config, &target).await?),
     };
-    Ok((Session::open(config, source, target).await?, producer))
+    Ok((Session::open(config, memory.clone(), source, target).await?, producer))
 }
 
 /// Creates the state topic and fences the process that ran the flow before.

@@ -1,40 +1,88 @@
 //! One connected period of a flow. It begins at the committed positions and ends at the first failed write.
 
-use tidemark_client::{BatchProducer, Isolation};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+};
+
+use tidemark_client::{BatchProducer, Isolation, Producer};
 
 use super::{
-    acls, checkpoints, clients::Clients, config::FlowConfig, error::FlowError, hold, offset_syncs::OffsetSyncWriter,
-    run::Stop, settings, topics::Discovery,
+    acls, checkpoints, clients::Clients, config::FlowConfig, error::FlowError, hold, lag,
+    offset_syncs::OffsetSyncWriter, run::Stop, settings, topics::Discovery,
 };
 use crate::{
     FlowMetrics,
-    relay::{fetcher, state::State, table::Table, writer},
+    relay::{fetcher, pacing::Pacing, state::State, table::Table, writer},
+    retention::RetentionWarnings,
 };
+
+/// What the sessions of a flow pass on to each other.
+pub(crate) struct Memory {
+    pub pacing: Mutex<Pacing>,
+    /// The committed state as far as this process has read or written it. The next session reads only the rest.
+    pub committed: Mutex<State>,
+    /// The topics that were selected when the process began.
+    pub first_topics: OnceLock<BTreeSet<String>>,
+    warnings: Mutex<RetentionWarnings>,
+}
+
+impl Memory {
+    pub fn new(config: &FlowConfig) -> Self {
+        let (pacing, first_topics) = (Mutex::new(Pacing::new(config.transaction_timeout)), OnceLock::new());
+        Self { pacing, committed: Mutex::default(), first_topics, warnings: Mutex::default() }
+    }
+}
+
+/// Locks a part of the memory. No lock is held across an await.
+pub(crate) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
+    part.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// What the jobs of a flow share.
 pub(crate) struct Session<'a> {
     pub config: &'a FlowConfig,
+    pub memory: Arc<Memory>,
     pub source: Clients,
     pub target: Clients,
     /// The state at the beginning of the session.
     pub stored: State,
     pub table: Table,
     pub metrics: FlowMetrics,
+    lease_producer: OnceLock<Producer>,
 }
 
 impl<'a> Session<'a> {
-    pub async fn open(config: &'a FlowConfig, source: Clients, target: Clients) -> Result<Self, FlowError> {
-        let topic = config.state_topic();
-        if let Ok(settings) = settings::describe(&target.admin, &topic).await
-            && settings::value(&settings, "cleanup.policy").is_some_and(|policy| policy != "compact")
-        {
+    pub async fn open(
+        config: &'a FlowConfig,
+        memory: Arc<Memory>,
+        source: Clients,
+        target: Clients,
+    ) -> Result<Self, FlowError> {
+        let (topic, mut stored) = (config.state_topic(), lock(&memory.committed).clone());
+        let (settings, read) = tokio::join!(
+            target.admin.describe_topic_configs(&topic, &["cleanup.policy"]),
+            stored.catch_up(&target.consumer, &topic, Isolation::ReadUncommitted),
+        );
+        // What was read before a failure is kept, so that a long topic is also read over a link that often drops.
+        lock(&memory.committed).clone_from(&stored);
+        if settings::value(&settings.unwrap_or_default(), "cleanup.policy").is_some_and(|policy| policy != "compact") {
             let problem =
                 format!("topic {topic} would lose positions through retention; set its cleanup.policy to compact");
             return Err(FlowError::Conflict(problem));
         }
-        let stored = State::read(&target.consumer, &topic, Isolation::ReadUncommitted).await?;
+        read?;
         let metrics = config.metrics.flow(&config.source.alias, &config.target.alias);
-        Ok(Self { config, source, target, stored, table: Table::default(), metrics })
+        Ok(Self {
+            config,
+            memory,
+            source,
+            target,
+            stored,
+            table: Table::default(),
+            metrics,
+            lease_producer: OnceLock::new(),
+        })
     }
 
     /// Returns `Ok` after `stop`, once the last transaction is committed.
@@ -50,6 +98,7 @@ impl<'a> Session<'a> {
                 never = acls::run(self) => match never {},
                 never = checkpoints::run(self) => match never {},
                 never = hold::run(self) => match never {},
+                never = lag::run(self) => match never {},
                 never = syncs.run() => match never {},
             }
         };
@@ -67,5 +116,18 @@ impl<'a> Session<'a> {
         let partitions = self.table.lock();
         let firsts = partitions.iter().filter(|(key, partition)| key.1 == 0 && partition.position.stopped.is_none());
         firsts.map(|(key, partition)| (partition.source.name.clone(), key.0.clone())).collect()
+    }
+
+    pub fn pacing(&self) -> MutexGuard<'_, Pacing> {
+        lock(&self.memory.pacing)
+    }
+
+    pub fn warnings(&self) -> MutexGuard<'_, RetentionWarnings> {
+        lock(&self.memory.warnings)
+    }
+
+    /// Returns the producer that renews the lease during a long write. Most sessions never need it.
+    pub fn lease_producer(&self) -> &Producer {
+        self.lease_producer.get_or_init(|| self.target.record_producer())
     }
 }

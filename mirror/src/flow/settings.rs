@@ -1,12 +1,12 @@
 //! Keeps the settings of the copies equal to those of their source topics.
 
-use std::{convert::Infallible, future::pending};
+use std::{convert::Infallible, future::pending, time::Duration};
 
 use tidemark_client::{
     Admin, ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, NewTopic},
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     clients::Clients,
@@ -14,10 +14,12 @@ use super::{
     schedule::Schedule,
     session::Session,
 };
-use crate::{lookup::has_code, settings::is_target_setting};
+use crate::{lookup::has_code, pace::poll_pause, retention::Retention, settings::is_target_setting};
 
 /// Kafka's default for `max.message.bytes`.
 const BATCH_BYTES_DEFAULT: usize = 1_048_588;
+/// The longest pause for a distant cluster.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// INVALID_CONFIG and POLICY_VIOLATION.
 const REJECTED: [i16; 2] = [40, 44];
 
@@ -37,6 +39,13 @@ pub(crate) fn keeps_timestamps(settings: &[ConfigEntry]) -> bool {
 
 pub(super) fn batch_bytes_max(settings: &[ConfigEntry]) -> usize {
     value(settings, "max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(BATCH_BYTES_DEFAULT)
+}
+
+/// Returns the limits at which a copy deletes records. With `LogAppendTime`, their age does not count.
+pub(super) fn retention(settings: &[ConfigEntry]) -> Retention {
+    let mut retention = Retention::of(settings);
+    retention.ms.take_if(|_| !keeps_timestamps(settings));
+    retention
 }
 
 /// Returns what the flow does to the copy for one setting of the source, by MirrorMaker 2's rules.
@@ -112,21 +121,21 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let Some(interval) = session.config.settings_interval else { return pending().await };
     let mut schedule = Schedule::new("copy topic settings", interval);
     loop {
-        let mut result = Ok(());
+        let (begun, mut result) = (Instant::now(), Ok(()));
         for (topic, copy) in session.topics() {
             let synced = sync(session, &topic, &copy).await;
             result = result.and(synced);
         }
+        let took = if session.config.is_paced && result.is_ok() { begun.elapsed() } else { Duration::ZERO };
         // One topic that fails permanently must not change the interval of the others.
         schedule.pause_after(result);
-        sleep(interval).await;
+        sleep(poll_pause(interval, took, session.config.bandwidth.is_idle(), PAUSE_MAX)).await;
     }
 }
 
 async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), ClientError> {
     let target = &session.target.admin;
-    let (wanted, current) = (describe(&session.source.admin, topic).await?, describe(target, copy).await?);
-    let mut bytes_max = batch_bytes_max(&current);
+    let (wanted, mut current) = (describe(&session.source.admin, topic).await?, describe(target, copy).await?);
     let (resource, mut result) = (ConfigResource::Topic(copy.to_owned()), Ok(()));
     let changes = changes(session.config, &wanted, &current);
     if !changes.is_empty() {
@@ -137,9 +146,10 @@ async fn sync(session: &Session<'_>, topic: &str, copy: &str) -> Result<(), Clie
                 _ = target.alter_configs(&resource, change, false).await;
             }
         }
-        bytes_max = batch_bytes_max(&describe(target, copy).await?);
+        current = describe(target, copy).await?;
     }
     let range = (copy.to_owned(), 0)..=(copy.to_owned(), i32::MAX);
-    session.table.lock().range_mut(range).for_each(|(_, partition)| partition.batch_bytes_max = bytes_max);
+    let limits = (batch_bytes_max(&current), retention(&current));
+    session.table.lock().range_mut(range).for_each(|(_, one)| (one.batch_bytes_max, one.retention) = limits);
     result
 }

@@ -6,8 +6,12 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::{Isolation, KafkaError, admin::NewTopic, cluster::TopicMetadata};
-use tokio::time::{sleep, timeout};
+use tidemark_client::{
+    Isolation, KafkaError,
+    admin::{NewTopic, OffsetSpec},
+    cluster::TopicMetadata,
+};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     clients::{Topics, describe},
@@ -17,9 +21,11 @@ use super::{
     settings,
 };
 use crate::{
-    lookup::has_code,
+    lookup::{has_code, offsets_of},
     mm2::offsets::{ConnectOffsets, read_connect_offsets},
+    pace::{POLL_PAUSE_MAX, poll_pause},
     relay::{position::Position, table::Partition},
+    report::SOURCE_MISSING,
 };
 
 /// The shortest time between two refreshes.
@@ -28,7 +34,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(250);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// A partition whose source topic is missing is fetched this seldom.
 const MISSING_PAUSE: Duration = Duration::from_secs(600);
-const MISSING: &str = "the source topic does not exist, or the mirror may not describe it";
 
 pub(super) struct Discovery<'a> {
     session: &'a Session<'a>,
@@ -55,16 +60,23 @@ impl<'a> Discovery<'a> {
             }
             sleep(PAUSE_MIN).await;
             _ = timeout(pause.saturating_sub(PAUSE_MIN), self.session.table.stale.notified()).await;
+            let (config, begun) = (self.session.config, Instant::now());
             match self.refresh().await {
                 Err(error @ FlowError::Conflict(_)) => return error,
+                // An idle flow keeps the same pace, because records must not go to a copy that was created again.
+                Ok(()) if config.is_paced => {
+                    let interval = schedule.pause_after(Ok::<_, FlowError>(()));
+                    pause = poll_pause(interval, begun.elapsed(), false, POLL_PAUSE_MAX);
+                }
                 result => pause = schedule.pause_after(result),
             }
         }
     }
 
     pub async fn refresh(&mut self) -> Result<(), FlowError> {
-        let Session { config, source, target, table, .. } = self.session;
+        let Session { config, memory, source, target, table, .. } = self.session;
         let mut topics = source.selected(&config.selection).await?;
+        memory.first_topics.get_or_init(|| topics.keys().cloned().collect());
         if config.topics_interval.is_none() {
             let fixed = self.fixed.get_or_insert_with(|| topics.keys().cloned().collect());
             topics.retain(|name, _| fixed.contains(name));
@@ -95,10 +107,10 @@ impl<'a> Discovery<'a> {
         let mut suspects = BTreeSet::new();
         for (key, partition) in self.session.table.lock().iter_mut() {
             let Some(topic) = topics.get(&partition.source.name) else {
-                partition.pause(key, MISSING.to_owned(), MISSING_PAUSE);
+                partition.pause(key, SOURCE_MISSING.to_owned(), MISSING_PAUSE);
                 continue;
             };
-            if partition.problem.take_if(|problem| problem == MISSING).is_some() {
+            if partition.problem.take_if(|problem| problem == SOURCE_MISSING).is_some() {
                 partition.paused_until = None;
             }
             match partition.position.source_mismatch(&self.session.source.cluster_id, topic) {
@@ -127,7 +139,7 @@ impl<'a> Discovery<'a> {
         name: &str,
         existing: Option<&Arc<TopicMetadata>>,
     ) -> Result<(), FlowError> {
-        let Session { config, source, target, stored, table, metrics } = self.session;
+        let Session { source, target, stored, table, metrics, .. } = self.session;
         if existing.is_some()
             && stored.positions_of(name).is_empty()
             && !table.lock().contains_key(&(name.to_owned(), 0))
@@ -135,22 +147,18 @@ impl<'a> Discovery<'a> {
             self.require_adoption(&topic.name).await?;
         }
         let copy = self.prepare_copy(topic, name, existing).await?;
-        let batch_bytes_max =
-            settings::batch_bytes_max(&settings::describe(&target.admin, name).await.unwrap_or_default());
-        let new =
-            (0..topic.partitions.len() as i32).filter(|index| !table.lock().contains_key(&(name.to_owned(), *index)));
-        let new: Vec<_> = new.map(|index| (topic.name.as_str(), index, config.fetch.start)).collect();
-        let starts = source.consumer.admin().list_offsets_for(&new, Isolation::ReadCommitted).await;
-        for (_, index, start) in starts {
+        let settings = settings::describe(&target.admin, name).await.unwrap_or_default();
+        let partitions = topic.partitions.len() as i32;
+        let ends = offsets_of(&source.admin, &topic.name, partitions, OffsetSpec::Latest).await.unwrap_or_default();
+        for (index, position, is_known) in self.positions(topic, &copy, existing.is_none()).await? {
             let key = (name.to_owned(), index);
-            let known = stored.positions.get(&key).filter(|position| position.is_for(&copy));
-            let position = match known {
-                Some(position) => position.clone(),
-                None => Position::new(&source.cluster_id, topic, &copy, start?.offset.unwrap_or(0)),
-            };
             let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
-            partition.batch_bytes_max = batch_bytes_max;
-            (partition.is_stored, partition.is_dirty) = (known.is_some(), known.is_none());
+            (partition.batch_bytes_max, partition.retention) =
+                (settings::batch_bytes_max(&settings), settings::retention(&settings));
+            partition.source_end = ends.get(index as usize).copied().unwrap_or(0);
+            partition.publish_lag();
+            (partition.is_stored, partition.is_dirty) =
+                (is_known, stored.positions.get(&key) != Some(&partition.position));
             let mismatch = partition.position.source_mismatch(&source.cluster_id, topic);
             if let Some(reason) = partition.position.stopped.take().or(mismatch) {
                 partition.stop(&key, reason);
@@ -161,6 +169,50 @@ impl<'a> Discovery<'a> {
         table.fetchable.notify_one();
         table.writable.notify_one();
         Ok(())
+    }
+
+    /// Returns the position of each partition that is not in the table yet, and whether it is a stored one.
+    async fn positions(
+        &self,
+        topic: &TopicMetadata,
+        copy: &TopicMetadata,
+        is_created: bool,
+    ) -> Result<Vec<(i32, Position, bool)>, FlowError> {
+        let Session { config, memory, source, target, stored, table, .. } = self.session;
+        let key = |index| (copy.name.clone(), index);
+        let stored = |index| stored.positions.get(&key(index)).filter(|position| position.is_for(copy));
+        let all = 0..topic.partitions.len() as i32;
+        let new: Vec<i32> = all.clone().filter(|index| !table.lock().contains_key(&key(*index))).collect();
+        // `latest` skips what was written before the flow began. A later partition or topic has no such records.
+        // Positions that are only adopted do not count: MirrorMaker 2 stores none for a partition without new records.
+        let has_begun = new.len() < all.len()
+            || all.clone().any(|index| stored(index).is_some_and(|one| one.since_ms > 0 || one.first.is_some()));
+        let is_later = has_begun || memory.first_topics.get().is_some_and(|first| !first.contains(&topic.name));
+        let start = if is_later { OffsetSpec::Earliest } else { config.fetch.start };
+        let unknown: Vec<_> = new
+            .iter()
+            .filter(|index| stored(**index).is_none())
+            .map(|index| (topic.name.as_str(), *index, start))
+            .collect();
+        let starts = source.consumer.admin().list_offsets_for(&unknown, Isolation::ReadCommitted).await;
+        let is_unused = |index: &i32| stored(*index).is_none_or(|one| one.begin.is_none() && one.last.is_none());
+        let copy_ends = match is_created || !new.iter().any(is_unused) {
+            true => Ok(vec![0; all.len()]),
+            false => offsets_of(&target.producer.admin(), &copy.name, all.end, OffsetSpec::Latest).await,
+        };
+        let copy_end = |index: i32| copy_ends.as_ref().ok()?.get(index as usize).copied();
+        let mut positions = Vec::with_capacity(new.len());
+        for (index, position) in new.iter().filter_map(|index| Some((*index, stored(*index)?))) {
+            // Nothing can precede the position of an empty copy, even if `seek` or an earlier release has stored it.
+            let begin = (is_unused(&index) && copy_end(index) == Some(0)).then_some((position.next_offset, 0));
+            positions.push((index, Position { begin: position.begin.or(begin), ..position.clone() }, true));
+        }
+        for (_, index, start) in starts {
+            let position = Position::new(&source.cluster_id, topic, copy, start?.offset.unwrap_or(0));
+            let begin = copy_end(index).map(|end| (position.next_offset, end));
+            positions.push((index, Position { begin, ..position }, false));
+        }
+        Ok(positions)
     }
 
     /// Refuses a topic that MirrorMaker 2 has copied, because starting at the beginning would duplicate its records.

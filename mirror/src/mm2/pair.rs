@@ -156,6 +156,7 @@ impl<'a> Pair<'a> {
             state_replicas: worker.replicas("offset.storage.replication.factor", 3),
             excluded_settings: Some(flow.patterns("config.properties.exclude", SETTINGS_EXCLUDE)),
             defaults: flow.choice("use.defaults.from", &defaults).unwrap_or(Defaults::Target),
+            is_paced: false,
             topics_interval: flow.interval("refresh.topics", true, 5),
             settings_interval: flow.interval("sync.topic.configs", true, 600),
             acls_interval: flow.interval("sync.topic.acls", true, 600),
@@ -268,7 +269,7 @@ impl<'a> Pair<'a> {
 
     fn endpoint(&self, alias: &str) -> Endpoint {
         let [admin, consumer, producer] = ["admin", "consumer", "producer"].map(|role| self.client(alias, role));
-        Endpoint { alias: alias.to_owned(), admin, consumer, producer }
+        Endpoint::with_roles(alias, [admin, consumer, producer])
     }
 
     fn client_scope(&self, alias: &str, role: &str) -> Scope<'a> {

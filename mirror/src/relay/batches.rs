@@ -12,6 +12,7 @@ use tidemark_record::{
 };
 
 use super::offset_map::Span;
+use crate::fingerprint::Fingerprint;
 
 /// The size of a rebuilt batch before compression.
 const REBUILT_BYTES: usize = 256 << 10;
@@ -19,7 +20,7 @@ const REBUILT_BYTES: usize = 256 << 10;
 const BACKLOG_BATCHES: usize = 16;
 const SMALL_BYTES: usize = 32 << 10;
 /// Compressed batches are merged only when they are so small that the request costs more than the codec.
-const SMALL_COMPRESSED_BYTES: usize = 1 << 10;
+const SMALL_COMPRESSED_BYTES: usize = 4 << 10;
 /// Upper bounds for the length fields and deltas of a record, and of each of its headers.
 const RECORD_OVERHEAD: usize = 36;
 const HEADER_OVERHEAD: usize = 10;
@@ -30,8 +31,20 @@ pub(crate) struct OutgoingBatch {
     pub batch: Batch,
     /// The source offsets of its records. The target offsets count from the start of the batch.
     pub spans: Vec<Span>,
-    /// The source's leader epoch of its last record.
+    pub origin: Origin,
+}
+
+/// The source's batch that has the last record of an outgoing one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Origin {
     pub epoch: i32,
+    pub fingerprint: Fingerprint,
+}
+
+impl Origin {
+    fn of(header: &BatchHeader) -> Self {
+        Self { epoch: header.partition_leader_epoch, fingerprint: Fingerprint::of(header) }
+    }
 }
 
 /// Prepares the records from the offset `from` on. No batch exceeds `bytes_max` unless a single record does.
@@ -45,7 +58,7 @@ pub(crate) fn prepare(fetched: &[Batch], from: i64, bytes_max: usize) -> Result<
         if is_producible(header) && header.base_offset >= from && batch.bytes.len() <= bytes_max && !is_merged {
             output.flush()?;
             let spans = vec![Span { source: header.base_offset, target: 0, count: header.records_count.into() }];
-            output.batches.push(OutgoingBatch { batch: batch.clone(), spans, epoch: header.partition_leader_epoch });
+            output.batches.push(OutgoingBatch { batch: batch.clone(), spans, origin: Origin::of(header) });
             continue;
         }
         let payload = builder::inflated(header, &batch.bytes, INFLATED_BYTES_MAX)?;
@@ -81,7 +94,7 @@ struct Output {
     builder: BatchBuilder,
     codec: Option<Compression>,
     spans: Vec<Span>,
-    epoch: i32,
+    origin: Option<Origin>,
 }
 
 impl Output {
@@ -93,7 +106,7 @@ impl Output {
         if self.codec != header.compression() || self.builder.size_in_bytes() + bytes > self.bytes_max {
             self.flush()?;
         }
-        (self.codec, self.epoch) = (header.compression(), header.partition_leader_epoch);
+        (self.codec, self.origin) = (header.compression(), Some(Origin::of(header)));
         let timestamp_ms = match header.attributes.timestamp_type() {
             TimestampType::LogAppend => header.max_timestamp,
             TimestampType::Create => header.base_timestamp.saturating_add(record.timestamp_delta),
@@ -104,10 +117,10 @@ impl Output {
     }
 
     fn flush(&mut self) -> Result<(), Box<dyn Error>> {
-        if self.builder.records_count() > 0 {
+        if let Some(origin) = self.origin.take() {
             let builder = std::mem::take(&mut self.builder).compression(self.codec.unwrap_or(Compression::None), None);
             let spans = std::mem::take(&mut self.spans);
-            self.batches.push(OutgoingBatch { batch: build(builder)?, spans, epoch: self.epoch });
+            self.batches.push(OutgoingBatch { batch: build(builder)?, spans, origin });
         }
         Ok(())
     }

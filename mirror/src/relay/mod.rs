@@ -7,16 +7,21 @@
 //! source ─► fetcher ─► batches ─► table (a queue per partition) ─► writer ─► target: the copies and the `state` topic
 //!                                                                    └─► offset_map (translates group offsets)
 //! ```
-//! `status`, `verify` and `seek` work from the `state` topic. `cursor` reads committed records one by one.
+//! `continuity` recognises a source that has lost records. The writer sizes each `write` by `pacing`, and stores
+//! `reports`. `status`, `verify` and `seek` work from the `state` topic. `cursor` reads committed records one by one.
 
 pub(crate) mod batches;
+mod continuity;
 pub(crate) mod cursor;
 pub(crate) mod fetcher;
 pub(crate) mod offset_map;
+pub(crate) mod pacing;
 pub(crate) mod position;
+mod reports;
 pub(crate) mod seek;
 pub(crate) mod state;
 pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod verify;
+mod write;
 pub(crate) mod writer;

@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::cluster::TopicMetadata;
 
 use super::offset_map::Span;
-use crate::{Gap, system};
+use crate::{Gap, fingerprint::Fingerprint, system};
 
 /// The number of gaps that are kept per partition. Beyond it, the two oldest are joined.
 const GAPS_MAX: usize = 32;
 
-/// The committed progress of a partition.
+/// The committed progress of a partition. An earlier release ignores the fields that it does not know, and drops them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub source_cluster: String,
@@ -30,6 +30,16 @@ pub(crate) struct Position {
     pub gaps: Vec<(i64, i64, i64)>,
     /// Why copying must not continue until an operator decides.
     pub stopped: Option<String>,
+    /// The source offset and the end of the copy when the flow first found the partition. `seek` and `adopt` leave it
+    /// out, because records before their positions may be in the copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begin: Option<(i64, i64)>,
+    /// The source offset and the target offset of the oldest record that is known to be copied and still at the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest: Option<(i64, i64)>,
+    /// The source's batch with the last record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<Fingerprint>,
 }
 
 /// Returns a topic's id as positions store it.
@@ -73,6 +83,13 @@ impl Position {
             self.gaps[0].0 = from;
         }
         self.next_offset = offset;
+    }
+
+    /// Returns the target offset for a consumer that is before all copied records. In a partition of which nothing was
+    /// copied, that is known only for offset 0, as in MirrorMaker 2.
+    pub fn translate_early(&self, offset: i64) -> Option<i64> {
+        let is_early = self.first.map_or(offset == 0, |first| offset <= first.source);
+        self.begin.filter(|_| is_early).map(|(_, target)| target)
     }
 
     pub fn gaps(&self) -> impl Iterator<Item = Gap> + '_ {

@@ -11,12 +11,19 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidemark_client::{
-    BatchProducer, Client, ClientError, Isolation, PartitionBatches, ReadError, Record, admin::TopicListing,
+    BatchProducer, Client, ClientError, Isolation, PartitionBatches, ProducerRecord, ReadError, Record,
+    admin::TopicListing,
 };
 use tidemark_record::BatchBuilder;
+use uuid::Uuid;
 
-use super::{batches::build, cursor::Cursor, position::Position};
-use crate::{Report, lookup::readable_offsets, permission::is_denied, system};
+use super::{batches::build, cursor::Cursor, position::Position, reports::Reports};
+use crate::{
+    lookup::{find_topic, readable_offsets},
+    permission::is_denied,
+    report::StoredReport,
+    system,
+};
 
 const PREFIX: &str = "mm2-positions.";
 const SUFFIX: &str = ".internal";
@@ -27,10 +34,12 @@ const BATCH_BYTES: usize = 256 << 10;
 pub(crate) type PartitionKey = (String, i32);
 
 /// The content of a state topic, or a change to it.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct State {
     pub positions: BTreeMap<PartitionKey, Position>,
-    pub reports: BTreeMap<String, Report>,
+    pub reports: Reports,
+    /// The id of the topic that was read, and the offset up to which it was.
+    pub read_until: (Option<Uuid>, i64),
 }
 
 pub(crate) fn topic_name(source_alias: &str) -> String {
@@ -45,18 +54,36 @@ impl State {
     /// Reads a state topic. With `ReadUncommitted` as `end` it waits for open transactions, as the owner of the flow
     /// must; with `ReadCommitted` it stops before them. Aborted records never count.
     pub async fn read(client: &Client, topic: &str, end: Isolation) -> Result<Self, ReadError> {
-        let mut cursor = Cursor::new(client, topic, 0, readable_offsets(client, topic, 0, end).await?);
         let mut state = Self::default();
+        state.catch_up(client, topic, end).await?;
+        Ok(state)
+    }
+
+    /// Like [`Self::read`], but reads only the records that this state lacks.
+    pub async fn catch_up(&mut self, client: &Client, topic: &str, end: Isolation) -> Result<(), ReadError> {
+        let (log, found) = tokio::try_join!(readable_offsets(client, topic, 0, end), find_topic(client, topic))?;
+        let id = found.and_then(|topic| topic.id);
+        if id.is_none() || id != self.read_until.0 || !(log.start..=log.end).contains(&self.read_until.1) {
+            *self = Self { read_until: (id, log.start), ..Self::default() };
+        }
+        let mut cursor = Cursor::new(client, topic, 0, self.read_until.1..log.end);
         while let Some(record) = cursor.next().await? {
             // Ignoring an unreadable position would copy records twice.
-            state.apply(&record).map_err(|error| {
+            self.apply(&record).map_err(|error| {
                 ClientError::Invalid(format!(
                     "topic {topic} has an invalid position at offset {}: {error}",
                     record.offset
                 ))
             })?;
+            self.read_until.1 = record.offset + 1;
         }
-        Ok(state)
+        Ok(())
+    }
+
+    /// Adds positions that the owner of the flow has committed, whose records end before `next_offset`.
+    pub fn apply_own(&mut self, positions: BTreeMap<PartitionKey, Position>, next_offset: i64) {
+        self.positions.extend(positions);
+        self.read_until.1 = next_offset;
     }
 
     /// Reads the state of every flow into a cluster, by state topic. Positions of deleted copies are left out.
@@ -87,7 +114,9 @@ impl State {
         let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
         let Some((copy, partition)) = key.split_once('/') else {
             let value = record.value.as_ref().and_then(|value| serde_json::from_slice::<Value>(value).ok());
-            self.reports.extend(value.as_ref().and_then(Report::from_json).map(|report| (key.to_string(), report)));
+            if let Some(report) = value.as_ref().and_then(StoredReport::from_json) {
+                self.reports.insert(key.to_string(), StoredReport { stored_ms: record.timestamp_ms, ..report });
+            }
             return Ok(());
         };
         if let Ok(partition) = partition.parse() {
@@ -100,27 +129,43 @@ impl State {
         Ok(())
     }
 
-    /// Writes these entries in the producer's transaction and commits it. Without entries, it renews the lease.
-    pub async fn commit(&self, producer: &mut BatchProducer, topic: &str) -> Result<(), ClientError> {
-        let batches = self.encode(topic)?;
+    /// Writes these entries in the producer's transaction and commits it. Without entries, it renews the lease. Returns
+    /// the offset after the entries.
+    pub async fn commit(&self, producer: &mut BatchProducer, topic: &str) -> Result<i64, ClientError> {
+        let (batches, mut next_offset) = (self.encode(topic)?, 0);
+        let records = batches.batches.last().map_or(0, |batch| i64::from(batch.header.records_count));
         for outcome in producer.write(vec![batches]).await? {
             outcome.rejection.map_or(Ok(()), Err)?;
+            next_offset = outcome.base_offsets.last().map_or(0, |base_offset| base_offset + records);
         }
-        producer.commit().await
+        producer.commit().await?;
+        Ok(next_offset)
+    }
+
+    /// Returns the entries as records for a producer outside the transaction.
+    pub fn to_records(&self, topic: &str) -> Vec<ProducerRecord> {
+        let record = |(key, value): (String, Option<String>)| {
+            let record = ProducerRecord::new(topic).partition(0).key(key);
+            value.into_iter().fold(record, ProducerRecord::value)
+        };
+        self.entries().map(record).collect()
+    }
+
+    /// Returns the keys and values, or the lease if there are none.
+    fn entries(&self) -> impl Iterator<Item = (String, Option<String>)> {
+        let positions = self.positions.iter().map(|((copy, index), at)| (format!("{copy}/{index}"), json!(at)));
+        let reports = self.reports.iter().map(|(copy, report)| (copy.clone(), report.to_json()));
+        let lease = (self.positions.is_empty() && self.reports.is_empty()).then(|| (LEASE_KEY.to_owned(), None));
+        positions.chain(reports).map(|(key, value)| (key, Some(value.to_string()))).chain(lease)
     }
 
     fn encode(&self, topic: &str) -> Result<PartitionBatches, ClientError> {
-        let positions = self.positions.iter().map(|((copy, index), at)| (format!("{copy}/{index}"), json!(at)));
-        let reports = self.reports.iter().map(|(copy, report)| (copy.clone(), report.to_json()));
         let (mut full, mut builder, now_ms) = (Vec::new(), BatchBuilder::new(), system::wall_ms());
-        for (key, value) in positions.chain(reports) {
+        for (key, value) in self.entries() {
             if builder.size_in_bytes() > BATCH_BYTES {
                 full.push(std::mem::take(&mut builder));
             }
-            builder.append_plain(now_ms, Some(key.as_bytes()), Some(value.to_string().as_bytes()));
-        }
-        if builder.records_count() == 0 {
-            builder.append_plain(now_ms, Some(LEASE_KEY.as_bytes()), None);
+            builder.append_plain(now_ms, Some(key.as_bytes()), value.as_ref().map(String::as_bytes));
         }
         let batches: Result<_, _> = full.into_iter().chain([builder]).map(build).collect();
         let batches = batches.map_err(|error| ClientError::Invalid(error.to_string()))?;

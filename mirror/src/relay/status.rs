@@ -9,10 +9,10 @@ use tidemark_client::{
 use uuid::Uuid;
 
 use super::state::State;
-use crate::{CopyStatus, Mode};
+use crate::{Condition, CopyDetails, CopyStatus, Mode};
 
 /// Returns the status of the named copies, or of all if `topics` is empty. A copy has one entry per flow.
-pub(crate) async fn statuses(target: &Client, topics: &[&str]) -> Result<Vec<CopyStatus>, ReadError> {
+pub(crate) async fn statuses(target: &Client, topics: &[&str]) -> Result<Vec<CopyDetails>, ReadError> {
     let mut statuses = Vec::new();
     for (_, state) in State::read_all(target).await? {
         let copies: BTreeSet<&str> = state.positions.keys().map(|(copy, _)| copy.as_str()).collect();
@@ -22,7 +22,7 @@ pub(crate) async fn statuses(target: &Client, topics: &[&str]) -> Result<Vec<Cop
     Ok(statuses)
 }
 
-fn status_of(state: &State, name: &str) -> Option<CopyStatus> {
+fn status_of(state: &State, name: &str) -> Option<CopyDetails> {
     let positions = state.positions_of(name);
     let (_, first) = positions.first()?;
     let id = |id: &Option<String>| id.as_ref().and_then(|id| id.parse::<Uuid>().ok());
@@ -41,5 +41,9 @@ fn status_of(state: &State, name: &str) -> Option<CopyStatus> {
         configs_left_out: Vec::new(),
     };
     let gaps = positions.iter().flat_map(|(index, position)| position.gaps().map(|gap| (*index, gap))).collect();
-    Some(CopyStatus { copy, mode: Mode::Relay, report: state.reports.get(name).cloned(), gaps })
+    let status = CopyStatus { copy, mode: Mode::Relay, report: None, gaps };
+    let details = CopyDetails::new(status, state.reports.get(name).cloned(), false);
+    let source_starts = positions.iter().filter_map(|(index, position)| Some((*index, position.oldest?.1)));
+    let source_starts = source_starts.filter(|_| details.condition != Condition::SourceMissing).collect();
+    Some(CopyDetails { source_starts, ..details })
 }

@@ -9,8 +9,10 @@ use std::{
 use tidemark_client::cluster::TopicMetadata;
 use tokio::{sync::Notify, time::Instant};
 
-use super::{batches::OutgoingBatch, offset_map::OffsetMap, position::Position, state::PartitionKey};
-use crate::{Report, metrics::PartitionMetrics, system};
+use super::{
+    batches::OutgoingBatch, continuity::Predecessor, offset_map::OffsetMap, position::Position, state::PartitionKey,
+};
+use crate::{metrics::PartitionMetrics, report::SOURCE_MISSING, retention::Retention};
 
 /// The partition table with the signals between its users. The lock is never held across an await.
 #[derive(Default)]
@@ -28,27 +30,6 @@ impl Table {
     pub fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionKey, Partition>> {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// Updates the lag metrics and returns a report for each copy.
-    pub fn reports(&self) -> BTreeMap<String, Report> {
-        let at_ms = system::wall_ms();
-        let mut reports = BTreeMap::new();
-        for ((copy, index), partition) in self.lock().iter() {
-            let report = reports.entry(copy.clone()).or_insert_with(|| Report { at_ms, ..Report::default() });
-            let lag = partition.lag();
-            partition.metrics.set_lag(lag);
-            report.lag_records += lag;
-            report.lag_bytes = report.lag_bytes.saturating_add(lag.saturating_mul(partition.record_bytes));
-            if lag > 0 && partition.timestamp_ms >= 0 {
-                report.lag_ms = report.lag_ms.max(at_ms - partition.timestamp_ms);
-            }
-            report.gap_offsets += partition.position.gaps().map(|gap| gap.to - gap.from).sum::<i64>();
-            if let Some(problem) = &partition.problem {
-                report.trouble.get_or_insert_with(|| format!("partition {index}: {problem}"));
-            }
-        }
-        reports
-    }
 }
 
 /// One partition that is being copied.
@@ -56,6 +37,7 @@ pub(crate) struct Partition {
     pub source: Arc<TopicMetadata>,
     /// The copy's `max.message.bytes`.
     pub batch_bytes_max: usize,
+    pub retention: Retention,
     /// The progress including the open transaction.
     pub position: Position,
     /// Whether `position` has to be written with the next commit.
@@ -66,13 +48,17 @@ pub(crate) struct Partition {
     pub committed_offset: i64,
     /// The source offset after the records in `queue`.
     pub fetch_offset: i64,
-    /// The leader epoch and the end offset of the last batch that was fetched.
-    pub fetch_epoch: Option<(i32, i64)>,
+    /// The last batch that was fetched.
+    pub predecessor: Predecessor,
     pub queue: Vec<OutgoingBatch>,
     /// The committed offset pairs.
     pub offsets: OffsetMap,
-    /// The last stable offset of the source.
+    /// The log start offset and the high watermark of the source, and when a fetch last brought them.
+    pub source_start: i64,
     pub source_end: i64,
+    pub source_end_at: Instant,
+    /// The offset of an open transaction that the fetcher waits for, and since when it does.
+    pub blocked: Option<(i64, Instant)>,
     /// The timestamp and the mean record size of the last batch that was written.
     pub timestamp_ms: i64,
     pub record_bytes: i64,
@@ -93,7 +79,11 @@ impl Partition {
             is_stored: false,
             committed_offset: position.next_offset,
             fetch_offset: 0,
-            fetch_epoch: None,
+            predecessor: Predecessor::default(),
+            retention: Retention::default(),
+            source_start: 0,
+            source_end_at: Instant::now(),
+            blocked: None,
             queue: Vec::new(),
             offsets,
             source_end: position.next_offset,
@@ -112,15 +102,41 @@ impl Partition {
         self.source_end.saturating_sub(self.position.next_offset).max(0)
     }
 
+    /// Sets the metric to the offsets that are not committed at the target yet.
+    pub fn publish_lag(&self) {
+        self.metrics.set_lag(self.source_end.saturating_sub(self.committed_offset));
+    }
+
     /// Discards the records that were fetched but not written.
     pub fn rewind(&mut self) {
         self.queue.clear();
         self.fetch_offset = self.position.next_offset;
-        self.fetch_epoch = self.position.epoch.zip(self.position.last.map(|span| span.source_end()));
+        let epoch = self.position.epoch.zip(self.position.last.map(|span| span.source_end()));
+        self.predecessor = Predecessor { epoch, fingerprint: self.position.fingerprint, ..self.predecessor };
+    }
+
+    /// Finds the position's oldest record anew if it has none or the source has deleted it.
+    pub fn update_oldest(&mut self) {
+        let (start, position) = (self.source_start, &mut self.position);
+        if position.oldest.is_none_or(|(source, _)| source < start) {
+            let known = self.offsets.spans().iter().chain(&position.first).chain(&position.last);
+            let kept = known.filter(|span| span.source_end() > start);
+            position.oldest =
+                kept.map(|span| (span.source.max(start), span.target + (start - span.source).max(0))).min();
+        }
+    }
+
+    /// Forgets the last error after the partition has advanced. Only a discovery knows whether the topic is back.
+    pub fn clear_problem(&mut self) {
+        self.problem.take_if(|problem| problem != SOURCE_MISSING);
     }
 
     /// Suspends fetching. The same problem is logged only once.
     pub fn pause(&mut self, (copy, partition): &PartitionKey, problem: String, pause: Duration) {
+        if self.problem.as_deref() == Some(SOURCE_MISSING) && problem != SOURCE_MISSING {
+            // The error of a request that was in flight must not hide the cause.
+            return;
+        }
         if self.problem.as_ref() != Some(&problem) {
             tracing::warn!(copy, partition, problem, "the partition cannot be copied; retrying");
         }

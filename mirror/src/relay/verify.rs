@@ -1,5 +1,5 @@
 //! Compares a relayed copy with its source. Offsets differ, so the committed records are read in full and compared in
-//! order, up to the committed position. Differences are reported with source offsets.
+//! order, from where the flow began. Differences are reported with source offsets.
 
 use std::{
     collections::HashMap,
@@ -11,16 +11,25 @@ use tidemark_client::{Client, Isolation, ReadError, admin::ConfigEntry};
 
 use super::{
     cursor::{Cursor, digest},
+    offset_map::Span,
     position::Position,
     state::State,
 };
-use crate::{Difference, Progress, VerifyReport, flow::settings, lookup::readable_offsets};
+use crate::{
+    Cause, Gap, Progress, Verification,
+    flow::settings,
+    lookup::{first_record_in, readable_offsets},
+    system,
+};
 
 /// Retention may delete what is being read. The comparison then begins again.
 const ATTEMPTS_MAX: u32 = 5;
 
 /// A source offset, and what differs there.
 type Mismatch = Option<(i64, String)>;
+
+/// Offsets that only one side has.
+type Excess = Vec<(Range<i64>, Cause)>;
 
 /// The state of all flows from one source into one target.
 pub(crate) struct RelayedCopies<'a> {
@@ -38,7 +47,7 @@ impl<'a> RelayedCopies<'a> {
     }
 
     /// Compares a topic and adds the result to `verified`. Returns false if the copy is not relayed.
-    pub async fn compare(&self, topic: &str, copy: &str, verified: &mut VerifyReport) -> Result<bool, ReadError> {
+    pub async fn compare(&self, topic: &str, copy: &str, verified: &mut Verification) -> Result<bool, ReadError> {
         let flows = self.states.iter().map(|(_, state)| state.positions_of(copy)).filter(|found| !found.is_empty());
         let Some(positions) = flows.max_by_key(|found| found[0].1.source_cluster == self.source_cluster) else {
             return Ok(false);
@@ -49,15 +58,13 @@ impl<'a> RelayedCopies<'a> {
         let is_compacted = is_compacted(&source_settings) || is_compacted(&copy_settings);
         let with_timestamps = settings::keeps_timestamps(&copy_settings);
         for partition in 0..metadata.partitions.len() as i32 {
-            let difference =
-                |offset, what| Difference { topic: copy.to_owned(), partition: Some(partition), offset, what };
             let Some(&(_, position)) = positions.iter().find(|(index, _)| *index == partition) else {
-                verified.differences.push(difference(None, "the partition has not been copied".to_owned()));
+                verified.add_difference(copy, Some(partition), None, "the partition has not been copied");
                 continue;
             };
             if let Some(reason) = position.source_mismatch(&self.source_cluster, &metadata).or(position.stopped.clone())
             {
-                verified.differences.push(difference(None, reason));
+                verified.add_difference(copy, Some(partition), None, &reason);
                 continue;
             }
             let comparison = Comparison { clusters: self, topic, copy, partition, position, with_timestamps };
@@ -69,7 +76,9 @@ impl<'a> RelayedCopies<'a> {
                     result => break result?,
                 }
             };
-            verified.differences.extend(mismatch.map(|(offset, what)| difference(Some(offset), what)));
+            if let Some((offset, what)) = mismatch {
+                verified.add_difference(copy, Some(partition), Some(offset), &what);
+            }
         }
         Ok(true)
     }
@@ -77,6 +86,12 @@ impl<'a> RelayedCopies<'a> {
 
 fn is_compacted(settings: &[ConfigEntry]) -> bool {
     settings::value(settings, "cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
+
+/// Widens a range to an offset.
+fn include(range: &mut Option<Range<i64>>, offset: i64) {
+    let known = range.take().unwrap_or(offset..offset);
+    *range = Some(known.start.min(offset)..known.end.max(offset + 1));
 }
 
 struct Comparison<'a> {
@@ -93,7 +108,7 @@ struct Side<'a> {
     client: &'a Client,
     topic: &'a str,
     range: Range<i64>,
-    log_end: i64,
+    log: Range<i64>,
     /// Whether retention has deleted some of the copied records.
     is_trimmed: bool,
 }
@@ -102,36 +117,91 @@ impl Comparison<'_> {
     async fn side<'a>(&self, client: &'a Client, topic: &'a str, copied: Range<i64>) -> Result<Side<'a>, ReadError> {
         let log = readable_offsets(client, topic, self.partition, Isolation::ReadUncommitted).await?;
         let range = log.start.max(copied.start)..log.end.min(copied.end);
-        Ok(Side { client, topic, range, log_end: log.end, is_trimmed: log.start > copied.start })
+        Ok(Side { client, topic, range, is_trimmed: log.start > copied.start, log })
     }
 
     fn cursor<'a>(&self, side: &Side<'a>) -> Cursor<'a> {
         Cursor::new(side.client, side.topic, self.partition, side.range.clone())
     }
 
-    async fn run(&self, is_compacted: bool, verified: &mut VerifyReport) -> Result<Mismatch, ReadError> {
-        let Position { first, last, next_offset, .. } = *self.position;
-        let copied = first.zip(last).map_or(0..0, |(first, last)| first.target..last.target_end());
-        let copy = self.side(self.clusters.target, self.copy, copied).await?;
-        let copied = first.map_or(next_offset, |first| first.source)..next_offset;
-        let source = self.side(self.clusters.source, self.topic, copied).await?;
-        let mismatch =
-            if is_compacted { self.by_key(&source, &copy).await? } else { self.in_order(&source, &copy).await? };
-        verified.partitions += 1;
-        verified.offsets += (source.range.end - source.range.start).max(0);
-        verified.to_come += (source.log_end - next_offset).max(0);
+    async fn run(&self, is_compacted: bool, verified: &mut Verification) -> Result<Mismatch, ReadError> {
+        let Position { begin, first, last, next_offset, .. } = *self.position;
+        let origin = begin.or(first.map(|first| (first.source, first.target)));
+        let copy_end = last.map(Span::target_end).or(origin.map(|(_, target)| target));
+        let copy_start = origin.map(|(_, target)| target).or(copy_end).unwrap_or(i64::MAX);
+        let source_start = origin.map_or(next_offset, |(source, _)| source);
+        let copy = self.side(self.clusters.target, self.copy, copy_start..copy_end.unwrap_or(copy_start)).await?;
+        let source = self.side(self.clusters.source, self.topic, source_start..next_offset).await?;
+        let mut excess = vec![(next_offset.max(source.log.start)..source.log.end, Cause::NotCopiedYet)];
+        for (side, start, cause) in
+            [(&source, source_start, Cause::BeforeStartAtSource), (&copy, copy_start, Cause::BeforeStartInCopy)]
+        {
+            let end = start.min(side.log.end);
+            let earlier = first_record_in(side.client, side.topic, self.partition, side.log.start..end).await?;
+            excess.extend(earlier.map(|offset| (offset..end, cause)));
+        }
+        let mismatch = match (is_compacted, copy_end) {
+            (_, None) => None,
+            (true, _) if origin.is_some() => self.by_key(&source, &copy, &mut excess).await?,
+            (true, _) => None,
+            (false, Some(end)) => match self.in_order(&source, &copy, &mut excess).await? {
+                None => self.beyond_position(&source, end.max(copy.log.start)).await?,
+                mismatch => mismatch,
+            },
+        };
+        verified.report.partitions += 1;
+        verified.report.offsets += (source.range.end - source.range.start).max(0);
+        excess
+            .into_iter()
+            .for_each(|(offsets, cause)| verified.add_one_sided(self.copy, self.partition, offsets, cause));
+        if source.log.start > next_offset {
+            let gap = Gap { from: next_offset, to: source.log.start, found_ms: system::wall_ms() };
+            verified.add_gap(self.copy, self.partition, gap);
+        }
         Ok(mismatch)
     }
 
-    async fn in_order(&self, source: &Side<'_>, copy: &Side<'_>) -> Result<Mismatch, ReadError> {
+    /// Checks the copy's records from `offset` on, which the position does not cover. The mirror may have written them
+    /// since the position was read, so they must be the source's next records.
+    async fn beyond_position(&self, source: &Side<'_>, offset: i64) -> Result<Mismatch, ReadError> {
+        let (target, next_offset) = (self.clusters.target, self.position.next_offset);
+        let end = readable_offsets(target, self.copy, self.partition, Isolation::ReadCommitted).await?.end;
+        let log = readable_offsets(source.client, source.topic, self.partition, Isolation::ReadCommitted).await?;
+        let mut copies = Cursor::new(target, self.copy, self.partition, offset..end);
+        let mut originals =
+            Cursor::new(source.client, source.topic, self.partition, next_offset.max(log.start)..log.end);
+        while let Some(copied) = copies.next().await? {
+            let original = originals.next().await?.map(|one| digest(&one, self.with_timestamps));
+            if original == Some(digest(&copied, self.with_timestamps)) {
+                continue;
+            }
+            // A `seek`, or retention at the source, leaves no way to match records that the mirror has written since.
+            let is_own = |now: &Position| {
+                now.last.is_some_and(|last| last.target_end() > copied.offset)
+                    && (log.start > next_offset || now.since_ms != self.position.since_ms)
+            };
+            let (states, key) = (State::read_all(target).await?, (self.copy.to_owned(), self.partition));
+            let is_foreign = !states.iter().filter_map(|(_, state)| state.positions.get(&key)).any(is_own);
+            let what = format!("the copy has an extra record at its offset {}", copied.offset);
+            return Ok(is_foreign.then_some((next_offset, what)));
+        }
+        Ok(None)
+    }
+
+    async fn in_order(&self, source: &Side<'_>, copy: &Side<'_>, excess: &mut Excess) -> Result<Mismatch, ReadError> {
         let (mut originals, mut copies) = (self.cursor(source), self.cursor(copy));
         if source.is_trimmed || copy.is_trimmed {
             // Only the ends are known to correspond, so the longer side skips what the shorter one has deleted.
             let counts = (self.cursor(source).count().await?, self.cursor(copy).count().await?);
-            let (longer, shorter) = if counts.0 > counts.1 { (&mut originals, copy) } else { (&mut copies, source) };
+            let (longer, shorter, cause) = match counts.0 > counts.1 {
+                true => (&mut originals, copy, Cause::DeletedAtTarget),
+                false => (&mut copies, source, Cause::DeletedAtSource),
+            };
+            let mut skipped = None;
             for _ in 0..if shorter.is_trimmed { counts.0.abs_diff(counts.1) } else { 0 } {
-                longer.next().await?;
+                longer.next().await?.inspect(|record| include(&mut skipped, record.offset));
             }
+            excess.extend(skipped.map(|offsets| (offsets, cause)));
         }
         loop {
             return Ok(match (originals.next().await?, copies.next().await?) {
@@ -153,20 +223,28 @@ impl Comparison<'_> {
     }
 
     /// Compares the latest record of each key, because each side compacts on its own.
-    async fn by_key(&self, source: &Side<'_>, copy: &Side<'_>) -> Result<Mismatch, ReadError> {
+    async fn by_key(&self, source: &Side<'_>, copy: &Side<'_>, excess: &mut Excess) -> Result<Mismatch, ReadError> {
         // The position is older than the logs, so a later record may have replaced a key on either side.
         let (mut copies, originals) = (self.latest(copy).await?, self.latest(source).await?);
-        let mut mismatches = Vec::new();
+        let (mut mismatches, mut only_at_source, mut only_in_copy) = (Vec::new(), None, None);
         for (key, (offset, original)) in originals {
             match copies.remove(&key) {
                 _ if offset >= source.range.end => {}
                 Some((_, copied)) if copied == original => {}
-                None if original.is_none() || copy.is_trimmed => {}
+                None if original.is_none() => {}
+                None if copy.is_trimmed => include(&mut only_at_source, offset),
                 _ => mismatches.push((offset, "the copy lacks this latest record of a key".to_owned())),
             }
         }
-        let extra = copies.into_values().filter(|(_, copied)| copied.is_some() && !source.is_trimmed).min();
-        let extra = extra.map(|(offset, _)| format!("the copy has a key at its offset {offset} that the source lacks"));
+        copies
+            .into_values()
+            .filter(|(_, copied)| copied.is_some())
+            .for_each(|(offset, _)| include(&mut only_in_copy, offset));
+        excess.extend(only_at_source.map(|offsets| (offsets, Cause::DeletedAtTarget)));
+        excess.extend(only_in_copy.take_if(|_| source.is_trimmed).map(|offsets| (offsets, Cause::DeletedAtSource)));
+        let extra = only_in_copy.map(|Range { start: offset, .. }| {
+            format!("the copy has a key at its offset {offset} that the source lacks")
+        });
         Ok(mismatches.into_iter().min().or(extra.map(|what| (source.range.end, what))))
     }
 
@@ -174,9 +252,6 @@ impl Comparison<'_> {
     /// digest.
     async fn latest(&self, side: &Side<'_>) -> Result<HashMap<u64, (i64, Option<u64>)>, ReadError> {
         let mut latest = HashMap::new();
-        if self.position.first.is_none() {
-            return Ok(latest);
-        }
         let end = readable_offsets(side.client, side.topic, self.partition, Isolation::ReadCommitted).await?.end;
         let mut cursor =
             Cursor::new(side.client, side.topic, self.partition, side.range.start..end.max(side.range.end));

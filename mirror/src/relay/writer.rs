@@ -1,175 +1,157 @@
-//! Writes queued batches to the target and commits them together with their source positions.
+//! Writes queued batches to the target and commits them together with their source positions. `pacing` decides how
+//! much a write takes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
-use tidemark_client::{BatchOutcome, BatchProducer, ClientError, KafkaError, PartitionBatches};
-use tidemark_record::BatchHeader;
+use tidemark_client::{BatchProducer, ClientError};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    offset_map::Span,
-    state::{PartitionKey, State},
-    table::Partition,
+    reports::{self, Reporter, Reports},
+    state::State,
+    write::{self, Uncommitted},
 };
 use crate::{
-    Report,
-    flow::{run::Stop, session::Session},
-    lookup::has_code,
+    flow::{
+        run::Stop,
+        session::{Session, lock},
+    },
+    report::Condition,
 };
 
-/// The pause of a partition whose batch the target rejected.
-const REJECTION_PAUSE: Duration = Duration::from_secs(5);
-/// Batches that the target finds too large are split in halves down to this size.
-const SPLIT_BYTES_MIN: usize = 4096;
-/// The shortest and the longest time between two reports of a topic.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-const REPORT_AGE_MAX_MS: i64 = 60_000;
-
-/// What is remembered of a batch until its transaction is committed.
-struct BatchSummary {
-    header: BatchHeader,
-    spans: Vec<Span>,
-    epoch: i32,
-}
+/// The longest time that a record waits for a commit because commits are slow.
+const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The longest time that a transaction stays open for further writes while there is a backlog.
+const BACKLOG_TIME_MAX: Duration = Duration::from_secs(10);
 
 struct Writer<'a> {
     session: &'a Session<'a>,
     producer: &'a mut BatchProducer,
-    /// The batches of the open transaction.
-    uncommitted: Vec<(PartitionKey, Vec<BatchSummary>)>,
-    reported: BTreeMap<String, Report>,
-    report_due: Instant,
-    lease_due: Instant,
+    reporter: Reporter,
+    uncommitted: Uncommitted,
+    /// When the open transaction began, and its largest batch.
+    begun: Option<Instant>,
+    batch_bytes: usize,
+    /// The number of writes so far, which rotates the partitions.
+    round: usize,
 }
 
 /// Runs until the first commit after `stop`. After an error, the caller must restart the producer and read the
 /// positions again.
 pub(crate) async fn run(session: &Session<'_>, producer: &mut BatchProducer, stop: &Stop) -> Result<(), ClientError> {
-    let now = Instant::now();
-    let (uncommitted, reported) = (Vec::new(), BTreeMap::new());
-    let mut writer = Writer { session, producer, uncommitted, reported, report_due: now, lease_due: now };
-    let mut commit_due = now;
-    while !*stop.borrow() {
-        // After a quiet period the commit is overdue, so a single record does not wait for the interval.
-        _ = timeout_at(writer.report_due.min(writer.lease_due), session.table.writable.notified()).await;
-        writer.write().await?;
-        while Instant::now() < commit_due && timeout_at(commit_due, session.table.writable.notified()).await.is_ok() {
-            writer.write().await?;
-        }
-        let began = Instant::now();
-        if writer.commit().await? {
-            // On a slow link, transactions grow so that commits take at most a fifth of the time.
-            let stretched = (began.elapsed() * 4).min(Duration::from_secs(1));
-            commit_due = Instant::now() + session.config.commit_interval.max(stretched);
-        }
+    producer.add_to_every_transaction(&session.config.state_topic(), 0);
+    let (reporter, uncommitted) = (Reporter::new(), Uncommitted::default());
+    let mut writer = Writer { session, producer, reporter, uncommitted, begun: None, batch_bytes: 0, round: 0 };
+    let result = writer.run(stop).await;
+    if let (Err(_), Some(begun)) = (&result, writer.begun) {
+        session.pacing().on_failure(writer.batch_bytes, begun.elapsed());
     }
-    Ok(())
+    result
 }
 
 impl Writer<'_> {
-    /// Writes everything that is queued, and advances the positions.
-    async fn write(&mut self) -> Result<(), ClientError> {
-        let (mut writes, mut pending) = (Vec::new(), Vec::new());
-        for (key, partition) in self.session.table.lock().iter_mut() {
-            // The position also advances over transaction markers and aborted records, which leave the queue empty.
-            if partition.fetch_offset != partition.position.next_offset {
-                let (summaries, batches): (Vec<_>, Vec<_>) = (partition.queue.drain(..))
-                    .map(|one| {
-                        (BatchSummary { header: one.batch.header, spans: one.spans, epoch: one.epoch }, one.batch)
-                    })
-                    .unzip();
-                writes.push(PartitionBatches { topic: key.0.clone(), partition: key.1, batches });
-                pending.push((key.clone(), partition.fetch_offset, summaries));
+    async fn run(&mut self, stop: &Stop) -> Result<(), ClientError> {
+        let (table, config) = (&self.session.table, self.session.config);
+        // The first write of a session is committed at once, so that even a session that soon fails makes progress.
+        let (mut commit_due, mut backlog_time) = (Instant::now(), Duration::ZERO);
+        while !*stop.borrow() {
+            if !write::has_work(table) {
+                // After a quiet period the commit is overdue, so a single record does not wait for the interval.
+                _ = timeout_at(self.reporter.report_due.min(self.reporter.lease_due), table.writable.notified()).await;
             }
-        }
-        if writes.is_empty() {
-            return Ok(());
-        }
-        self.session.table.fetchable.notify_one();
-        let outcomes = self.producer.write(writes).await?;
-        let mut partitions = self.session.table.lock();
-        for ((key, next_offset, mut batches), outcome) in pending.into_iter().zip(outcomes) {
-            let Some(partition) = partitions.get_mut(&key) else { continue };
-            let rejected_bytes =
-                batches.get(outcome.base_offsets.len()).map_or(0, |batch| batch.header.size_in_bytes());
-            advance(partition, &mut batches, &outcome);
-            match outcome.rejection {
-                None => (partition.position.next_offset, partition.problem) = (next_offset, None),
-                Some(error) => {
-                    if has_code(&error, KafkaError::MESSAGE_TOO_LARGE) {
-                        // The limit is lower than assumed, for example because the target recompresses batches.
-                        partition.batch_bytes_max =
-                            (rejected_bytes / 2).max(SPLIT_BYTES_MIN).min(partition.batch_bytes_max);
+            let backlog_until = Instant::now() + backlog_time;
+            while self.write().await? && !*stop.borrow() {
+                let is_open = match write::has_work(table) {
+                    true => Instant::now() < commit_due.max(backlog_until),
+                    false => {
+                        Instant::now() < commit_due && timeout_at(commit_due, table.writable.notified()).await.is_ok()
                     }
-                    partition.rewind();
-                    partition.pause(&key, format!("target: {error}"), REJECTION_PAUSE);
+                };
+                if !is_open {
+                    break;
                 }
             }
-            self.uncommitted.push((key, batches));
+            let (has_records, reports) = (!self.uncommitted.is_empty(), self.due_reports());
+            if let Some(took) = self.commit(reports).await? {
+                // On a slow link, transactions grow so that commits take a small part of the time.
+                commit_due = Instant::now() + config.commit_interval.max((took * 4).min(COMMIT_DELAY_MAX));
+                if has_records {
+                    backlog_time = (took * 8).min(BACKLOG_TIME_MAX);
+                }
+            }
         }
+        let mut reports = reports::all(self.session, |partition| partition.position.next_offset);
+        reports.retain(|_, report| report.condition != Condition::SourceMissing);
+        reports.values_mut().for_each(|report| report.condition = Condition::Exited);
+        self.commit(reports).await.map(drop)
+    }
+
+    fn due_reports(&mut self) -> Reports {
+        self.reporter.due(self.session, |partition| partition.position.next_offset)
+    }
+
+    /// Begins a transaction whose timeout suffices for `bytes`.
+    async fn begin(&mut self, bytes: usize) -> Result<(), ClientError> {
+        let mut pacing = self.session.pacing().clone();
+        if self.session.config.is_exactly_once {
+            pacing.fit_timeout(self.producer, bytes).await?;
+        }
+        self.producer.set_in_flight_max(pacing.requests_in_flight());
+        *self.session.pacing() = pacing;
+        (self.begun, self.batch_bytes) = (Some(Instant::now()), 0);
         Ok(())
     }
 
-    /// Commits the changed positions and the reports that are due. Returns false if there was nothing to commit.
-    async fn commit(&mut self) -> Result<bool, ClientError> {
-        let mut change = State { reports: self.due_reports(), ..State::default() };
-        for (key, partition) in self.session.table.lock().iter_mut() {
-            if std::mem::take(&mut partition.is_dirty) {
-                change.positions.insert(key.clone(), partition.position.clone());
-            }
+    /// Writes one step of what is queued, and advances the positions. Returns false if the step has to wait for the
+    /// next transaction.
+    async fn write(&mut self) -> Result<bool, ClientError> {
+        let (session, table) = (self.session, &self.session.table);
+        let step_bytes = session.pacing().write_bytes();
+        let Some(plan) = write::plan(table, step_bytes, self.round) else { return Ok(true) };
+        let bytes = plan.bytes + write::dirty_bytes(table);
+        match self.begun {
+            Some(begun) if !session.pacing().has_time_for(bytes, begun.elapsed()) => return Ok(false),
+            Some(_) => {}
+            None => self.begin(bytes).await?,
         }
-        if change.positions.is_empty() && change.reports.is_empty() && Instant::now() < self.lease_due {
-            return Ok(false);
+        (self.round, self.batch_bytes) = (plan.next_round, self.batch_bytes.max(plan.batch_bytes));
+        let (begun, (writes, pending)) = (Instant::now(), plan.take(table));
+        table.fetchable.notify_one();
+        let outcomes = tokio::select! {
+            outcomes = self.producer.write(writes) => outcomes?,
+            never = self.reporter.keep_alive(session) => match never {},
+        };
+        if outcomes.iter().all(|outcome| outcome.rejection.is_none()) {
+            session.pacing().on_written(plan.bytes, begun.elapsed());
         }
-        change.commit(self.producer, &self.session.config.state_topic()).await?;
-        self.lease_due = Instant::now() + self.session.config.takeover / 4;
-        self.reported.extend(change.reports);
-        let mut partitions = self.session.table.lock();
-        for (key, position) in change.positions {
-            let Some(partition) = partitions.get_mut(&key) else { continue };
-            partition.committed_offset = position.next_offset;
-            if !std::mem::replace(&mut partition.is_stored, true) {
-                self.session.table.fetchable.notify_one();
-            }
-        }
-        for (key, batches) in self.uncommitted.drain(..) {
-            let Some(partition) = partitions.get_mut(&key) else { continue };
-            for BatchSummary { header, spans, .. } in batches {
-                spans.into_iter().for_each(|span| partition.offsets.push(span));
-                let records = header.records_count.unsigned_abs().into();
-                partition.metrics.copied(records, header.size_in_bytes() as u64, header.max_timestamp);
-            }
-        }
+        self.uncommitted.add(table, pending, outcomes);
         Ok(true)
     }
 
-    fn due_reports(&mut self) -> BTreeMap<String, Report> {
-        if Instant::now() < self.report_due {
-            return BTreeMap::new();
+    /// Commits the changed positions and the reports. Returns how long that took, or `None` if nothing was due.
+    async fn commit(&mut self, reports: Reports) -> Result<Option<Duration>, ClientError> {
+        let (session, table) = (self.session, &self.session.table);
+        let mut change = State { reports, ..State::default() };
+        for (key, partition) in table.lock().iter_mut().filter(|(_, partition)| partition.is_dirty) {
+            partition.is_dirty = false;
+            partition.update_oldest();
+            change.positions.insert(key.clone(), partition.position.clone());
         }
-        self.report_due = Instant::now() + REPORT_INTERVAL;
-        let mut reports = self.session.table.reports();
-        reports.retain(|copy, report| {
-            let last = self.reported.get(copy);
-            last.is_none_or(|last| !report.is_like(last) || (report.at_ms - last.at_ms).abs() >= REPORT_AGE_MAX_MS)
-        });
-        reports
-    }
-}
-
-/// Keeps the batches that were written, gives their spans the real target offsets, and moves the position past them.
-fn advance(partition: &mut Partition, batches: &mut Vec<BatchSummary>, outcome: &BatchOutcome) {
-    batches.truncate(outcome.base_offsets.len());
-    partition.is_dirty = true;
-    let position = &mut partition.position;
-    for (batch, base_offset) in batches.iter_mut().zip(&outcome.base_offsets) {
-        for span in &mut batch.spans {
-            span.target = span.target.saturating_add(*base_offset);
-            position.first.get_or_insert(*span);
-            (position.last, position.next_offset) = (Some(*span), span.source_end());
+        if self.begun.is_none() {
+            let entries = change.positions.len() + change.reports.len();
+            if entries == 0 && Instant::now() < self.reporter.lease_due {
+                return Ok(None);
+            }
+            self.begin(entries * write::POSITION_BYTES).await?;
         }
-        position.epoch = Some(batch.epoch);
-        partition.timestamp_ms = batch.header.max_timestamp;
-        partition.record_bytes = i64::from(batch.header.batch_length / batch.header.records_count.max(1));
+        let begun = Instant::now();
+        let next_offset = change.commit(self.producer, &session.config.state_topic()).await?;
+        session.pacing().on_committed(begun.elapsed());
+        self.begun = None;
+        self.reporter.renew_lease(session);
+        self.reporter.reported.extend(change.reports);
+        self.uncommitted.on_committed(table, &change.positions);
+        lock(&session.memory.committed).apply_own(change.positions, next_offset);
+        Ok(Some(begun.elapsed()))
     }
 }

@@ -1,8 +1,12 @@
-//! Compares copies with their sources. `digests` compares batches, and `latest` the ranges that were compacted.
+//! Compares copies with their sources. `topics` selects them, and `exact` accounts for all offsets of a copy that keeps
+//! them: `digests` compares batches, and `latest` the ranges that were compacted.
 
 mod digests;
+mod exact;
 mod latest;
+mod result;
 mod topics;
 
 pub(crate) use digests::PartitionPair;
-pub use topics::{Difference, VerifyError, VerifyReport, verify};
+pub use result::{Cause, Difference, OneSided, Verification, VerifyOptions, VerifyReport};
+pub use topics::{VerifyError, verify, verify_with};

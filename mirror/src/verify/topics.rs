@@ -1,54 +1,17 @@
-//! Compares all selected topics with their copies, up to the copied end of each partition.
+//! Compares all selected topics with their copies.
 
-use tidemark_client::{Client, ClientError, Isolation, KafkaError, ReadError, admin::MirrorState};
+use tidemark_client::{Client, ClientError, Isolation, ReadError, admin::TopicListing};
 
-use super::digests::PartitionPair;
+use super::result::{Cause, Verification, VerifyOptions, VerifyReport};
 use crate::{
-    Progress,
+    CopyStatus, Mode, Progress,
     copy_names::CopyNames,
-    history::Gap,
-    lookup::{describe_topic, find_topic, readable_offsets},
-    permission::{PermissionContext, Side},
+    lookup::{find_topic, first_record_in, readable_offsets},
     relay::verify::RelayedCopies,
     selection::Selection,
-    settings::TopicSettings,
-    status::status,
+    status::reported,
     store::StoreError,
-    system,
 };
-
-/// Retention may delete the range that is being compared. The partition is then compared again, this often at most.
-const ATTEMPTS_MAX: u32 = 5;
-
-/// The first place where a copy differs from its source.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Difference {
-    /// The copy.
-    pub topic: String,
-    /// The partition, or `None` if the difference concerns the whole topic.
-    pub partition: Option<i32>,
-    /// The offset, or `None` if the difference concerns the whole partition.
-    pub offset: Option<i64>,
-    /// What is different.
-    pub what: String,
-}
-
-/// The result of a comparison.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct VerifyReport {
-    /// The number of topics that were compared.
-    pub topics: usize,
-    /// The number of partitions that were compared.
-    pub partitions: usize,
-    /// The number of offsets that both sides have.
-    pub offsets: i64,
-    /// The number of offsets that are not copied yet.
-    pub to_come: i64,
-    /// The first difference of each partition that has one.
-    pub differences: Vec<Difference>,
-    /// The offsets that the source deleted before they were copied, by copy and partition. These are not differences.
-    pub gaps: Vec<(String, i32, Gap)>,
-}
 
 /// Why the two sides could not be compared.
 #[derive(Debug, thiserror::Error)]
@@ -75,7 +38,7 @@ pub enum VerifyError {
     Store(#[from] StoreError),
 }
 
-/// Compares all topics of a selection with their copies.
+/// Compares all topics of a selection with their copies, with the default [`VerifyOptions`].
 ///
 /// # Errors
 /// The sides cannot be compared.
@@ -85,115 +48,93 @@ pub async fn verify(
     selection: &Selection,
     progress: Progress<'_>,
 ) -> Result<VerifyReport, VerifyError> {
+    Ok(verify_with(source, target, selection, &VerifyOptions::default(), progress).await?.report)
+}
+
+/// Like [`verify`], and also names the records that only one side has.
+///
+/// # Errors
+/// The sides cannot be compared.
+pub async fn verify_with(
+    source: &Client,
+    target: &Client,
+    selection: &Selection,
+    options: &VerifyOptions,
+    progress: Progress<'_>,
+) -> Result<Verification, VerifyError> {
     let mut topics = source.admin().list_topics().await?;
     topics.retain(|topic| !topic.internal && selection.contains(&topic.name));
     if topics.is_empty() {
         return Err(VerifyError::NoTopic);
     }
     let names = CopyNames::read(target).await?;
-    let copies: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
-    let mut verified = VerifyReport { topics: topics.len(), ..VerifyReport::default() };
+    let (mut verified, copies) = (Verification::default(), reported(target, &[]).await?);
+    verified.report.topics = topics.len();
     let relayed = RelayedCopies::read(source, target, progress).await?;
-    for (topic, name) in topics.iter().zip(&copies) {
-        if relayed.compare(&topic.name, name, &mut verified).await? {
-            continue;
+    let compared: Vec<String> = topics.iter().map(|topic| names.copy_of(selection, &topic.name)).collect();
+    for (topic, name) in topics.iter().zip(&compared) {
+        let exact = copies.iter().find(|one| one.status.copy.topic == *name && one.status.mode == Mode::Exact);
+        if exact.is_some() || !relayed.compare(&topic.name, name, &mut verified).await? {
+            let mut before = verified.clone();
+            verified.compare_exact((source, &topic.name), (target, name), exact, progress).await?;
+            // Relay mode may have started on the topic meanwhile. Its batches differ although the records are equal.
+            if exact.is_none()
+                && verified.report.differences.len() > before.report.differences.len()
+                && RelayedCopies::read(source, target, progress).await?.compare(&topic.name, name, &mut before).await?
+            {
+                verified = before;
+            }
         }
-        let mut before = verified.clone();
-        verified.compare_topic((source, &topic.name), (target, name), progress).await?;
-        // Relay mode may have started on the topic meanwhile. Its batches differ although the records are equal.
-        if verified.differences.len() > before.differences.len()
-            && RelayedCopies::read(source, target, progress).await?.compare(&topic.name, name, &mut before).await?
+        verified.check_extra_partitions(source, target, topic, name).await?;
+    }
+    // The mirror may have declared a gap during the comparison.
+    let copies = reported(target, &[]).await?;
+    let cluster = source.admin().describe_cluster().await?.cluster_id;
+    for CopyStatus { copy, gaps, .. } in copies.into_iter().map(|details| details.status) {
+        let (name, original) = (&copy.topic, &copy.source.topic);
+        if compared.contains(name) {
+            gaps.into_iter().for_each(|(partition, gap)| verified.add_gap(name, partition, gap));
+        } else if copy.source.cluster_id == cluster
+            && selection.contains(original)
+            && names.copy_of(selection, original) == *name
         {
-            verified = before;
+            // The source has deleted the whole topic.
+            for partition in 0..copy.partitions {
+                let log = readable_offsets(target, name, partition, Isolation::ReadUncommitted).await?;
+                verified.add_one_sided(name, partition, log, Cause::DeletedAtSource);
+            }
         }
     }
-    let statuses = status(target, &copies.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    for status in statuses {
-        status.gaps.into_iter().for_each(|(partition, gap)| verified.add_gap(&status.copy.topic, partition, gap));
+    verified.report.gaps.sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
+    if !options.allows_shorter_history {
+        verified.refuse_shorter_history();
     }
-    verified.gaps.sort_by_key(|(topic, partition, gap)| (topic.clone(), *partition, gap.from));
     Ok(verified)
 }
 
-impl VerifyReport {
-    async fn compare_topic(
+impl Verification {
+    /// Finds records in the partitions that only the copy has.
+    async fn check_extra_partitions(
         &mut self,
-        (source, name): (&Client, &str),
-        (target, copy_name): (&Client, &str),
-        progress: Progress<'_>,
+        source: &Client,
+        target: &Client,
+        topic: &TopicListing,
+        name: &str,
     ) -> Result<(), VerifyError> {
-        let topic = describe_topic(source, name).await?;
-        let Some(copy) = find_topic(target, copy_name).await.requires(Side::Target, "Read", copy_name)? else {
-            self.add_difference(copy_name, None, None, "the target has no such topic");
+        let partitions = async |client, name| {
+            Ok::<_, ClientError>(find_topic(client, name).await?.map_or(0, |topic| topic.partitions.len() as i32))
+        };
+        let in_copy = partitions(target, name).await?;
+        if in_copy <= topic.partitions {
             return Ok(());
-        };
-        let is_compacted = TopicSettings::read(source, Side::Source, name).await?.is_compacted
-            || TopicSettings::read(target, Side::Target, copy_name).await?.is_compacted;
-        let is_promoted = match target.admin().describe_mirrors(&[copy_name]).await {
-            Err(ClientError::UnsupportedVersion { .. }) => false,
-            copies => copies?.iter().any(|copy| matches!(copy.state, MirrorState::Promoting | MirrorState::Writable)),
-        };
-        for partition in 0..topic.partitions.len() as i32 {
-            if copy.partition(partition).is_none() {
-                self.add_difference(copy_name, Some(partition), None, "the copy has no such partition");
-                continue;
+        }
+        // The source may have got more partitions since it was listed.
+        for partition in partitions(source, &topic.name).await?..in_copy {
+            let log = readable_offsets(target, name, partition, Isolation::ReadUncommitted).await?;
+            if let Some(offset) = first_record_in(target, name, partition, log).await? {
+                self.add_difference(name, Some(partition), Some(offset), "the source has no such partition");
             }
-            let (source, copy) = ((source, &topic), (target, &copy));
-            self.compare_partition(PartitionPair { source, copy, partition, is_compacted, progress }, is_promoted)
-                .await?;
         }
         Ok(())
-    }
-
-    async fn compare_partition(&mut self, pair: PartitionPair<'_>, is_promoted: bool) -> Result<(), VerifyError> {
-        let (name, copy_name, partition) = (&pair.source.1.name, &pair.copy.1.name, pair.partition);
-        let of_source = || readable_offsets(pair.source.0, name, partition, Isolation::ReadUncommitted);
-        let of_copy = |isolation| readable_offsets(pair.copy.0, copy_name, partition, isolation);
-        for _ in 0..ATTEMPTS_MAX {
-            // In this order, records that arrive or expire meanwhile look neither like a gap nor like a longer copy.
-            let earlier_start = of_source().await?.start;
-            let (copy, source) = (of_copy(Isolation::ReadUncommitted).await?, of_source().await?);
-            let mut common = source.start.max(copy.start)..source.end.min(copy.end);
-            if pair.is_compacted {
-                // The latest record of a key is decided only once its transaction has ended.
-                common.end = common.end.min(of_copy(Isolation::ReadCommitted).await?.end);
-            }
-            let finding = match pair.compare(common.clone()).await {
-                Err(error) if error.kafka_error().is_some_and(|one| one.code == KafkaError::OFFSET_OUT_OF_RANGE) => {
-                    continue;
-                }
-                finding => finding?,
-            };
-            self.partitions += 1;
-            self.offsets += (common.end - common.start).max(0);
-            self.to_come += (source.end - copy.end.max(source.start)).max(0);
-            if earlier_start > copy.end {
-                self.add_gap(
-                    copy_name,
-                    partition,
-                    Gap { from: copy.end, to: earlier_start, found_ms: system::wall_ms() },
-                );
-            }
-            let is_longer = copy.end > source.end && !is_promoted;
-            let longer = is_longer.then(|| (source.end, "the source ends here, but the copy continues".to_owned()));
-            if let Some((offset, what)) = finding.or(longer) {
-                self.add_difference(copy_name, Some(partition), Some(offset), &what);
-            }
-            return Ok(());
-        }
-        Err(VerifyError::Moving { topic: name.clone(), partition })
-    }
-
-    fn add_difference(&mut self, topic: &str, partition: Option<i32>, offset: Option<i64>, what: &str) {
-        self.differences.push(Difference { topic: topic.to_owned(), partition, offset, what: what.to_owned() });
-    }
-
-    /// Adds a gap. One that both the comparison and the mirror have found is listed once.
-    fn add_gap(&mut self, topic: &str, partition: i32, gap: Gap) {
-        let mut of_partition = self.gaps.iter_mut().filter(|known| known.0 == topic && known.1 == partition);
-        match of_partition.find(|(.., known)| known.from < gap.to && gap.from < known.to) {
-            Some((.., known)) => (known.from, known.to) = (known.from.min(gap.from), known.to.max(gap.to)),
-            None => self.gaps.push((topic.to_owned(), partition, gap)),
-        }
     }
 }

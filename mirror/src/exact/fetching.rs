@@ -1,0 +1,140 @@
+//! Fetches batches from the source, and prepares them for the target. `outcome` handles the other requests.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemark_client::{ClientError, ReadError, Stored, StoredLimits, StoredPlace};
+use tidemark_record::BatchHeader;
+use tokio::time::Instant;
+
+use super::{
+    error::CopyError,
+    lost_markers::restore_markers,
+    mirror::{Event, Key, Mirror},
+    partition::{Batches, Generation, Stage},
+};
+use crate::pace::fetch_wait;
+
+/// Concurrent fetches per source broker: one that waits on idle partitions, and one for the busy ones.
+const FETCHES_MAX: usize = 2;
+/// How long a fetch waits for records. Partitions that become ready in the meantime may wait as long.
+pub(super) const FETCH_WAIT: Duration = Duration::from_secs(1);
+const PARTITION_FETCH_BYTES_MIN: i32 = 64 << 10;
+
+/// The result of a fetch from one broker.
+pub(super) struct Fetch {
+    leader: i32,
+    partitions: Vec<(Key, Generation)>,
+    response: Result<Vec<Result<Stored, ReadError>>, ClientError>,
+    took: Duration,
+    wait: Duration,
+}
+
+impl Mirror {
+    pub fn start_fetches(&mut self) {
+        let mut by_leader: BTreeMap<i32, Vec<_>> = BTreeMap::new();
+        let mut lagging = 0;
+        for (key, partition) in self.partitions.iter_mut().filter(|(_, partition)| partition.stage == Stage::Ready) {
+            let (leader, offset) = (partition.source_leader, partition.fetch_offset());
+            let Some(topic) = partition.source.clone() else { continue };
+            if self.fetches.get(&leader).copied().unwrap_or(0) < FETCHES_MAX {
+                partition.stage = Stage::Busy;
+                lagging += i32::from(partition.source_end > offset);
+                let position = StoredPlace { topic, partition: key.1, offset };
+                by_leader.entry(leader).or_default().push(((key.clone(), partition.generation), position));
+            }
+        }
+        let bytes_max = self.window.fetch_bytes(self.config.bandwidth.get());
+        let share = (bytes_max / lagging.max(1)).max(PARTITION_FETCH_BYTES_MIN);
+        let wait = fetch_wait(FETCH_WAIT, self.source_round_trip, self.config.bandwidth.is_idle());
+        for (leader, mut wanted) in by_leader {
+            let (bytes_max, partition_bytes_max) = self.fetch_size.limits(bytes_max, share, wanted.len());
+            let limits = StoredLimits { bytes_max, partition_bytes_max, wait_max: wait };
+            self.rotation = self.rotation.wrapping_add(1);
+            let first = self.rotation % wanted.len();
+            wanted.rotate_left(first);
+            let (partitions, positions): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
+            *self.fetches.entry(leader).or_default() += 1;
+            let (source, begun) = (self.clusters.source.clone(), Instant::now());
+            self.start(async move {
+                let response = source.fetch_stored(leader, &positions, &limits).await;
+                Event::Fetched(Fetch { leader, partitions, response, took: begun.elapsed(), wait })
+            });
+        }
+    }
+
+    /// Aligns all partitions again after a connection to the source was lost. A broker that was restored from a backup
+    /// can have the same leader epoch as before, so a fetch would not notice it.
+    pub fn check_source_connections(&mut self) {
+        let lost = self.clusters.source.fetch_connections_lost();
+        if std::mem::replace(&mut self.source_connections_lost, lost) != lost {
+            self.partitions.values_mut().for_each(|partition| partition.realign());
+        }
+    }
+
+    pub fn on_fetched(&mut self, Fetch { leader, partitions, response, took, wait }: Fetch) {
+        self.fetches.entry(leader).and_modify(|fetches| *fetches -= 1);
+        match &response {
+            Ok(results) => {
+                let headers = results.iter().flatten().flat_map(|stored| &stored.headers);
+                self.fetch_size.observe(headers.map(BatchHeader::size_in_bytes), took, wait);
+                self.check_source_connections();
+            }
+            Err(_) => self.fetch_size.distrust(),
+        }
+        let results = response.unwrap_or_else(|error| vec![Err(error.into()); partitions.len()]);
+        let mut by_leader: BTreeMap<i32, Vec<(Key, Batches)>> = BTreeMap::new();
+        for ((key, generation), result) in partitions.into_iter().zip(results) {
+            let Some(partition) = self.current(&key, generation) else { continue };
+            let stored = result.map_err(|error| CopyError::of_fetch(error, &key.0));
+            match stored.and_then(|stored| partition.take(&stored).map_err(|error| CopyError::Diverged(error.0))) {
+                Ok(None) => partition.stage = Stage::Ready,
+                Ok(Some(batches)) if partition.is_unsaved || batches.may_lack_markers => {
+                    self.check_retention(&key, &batches);
+                    self.prepare(key, generation, batches);
+                }
+                Ok(Some(batches)) => {
+                    partition.stage = Stage::Ready;
+                    let leader = partition.target_leader;
+                    self.check_retention(&key, &batches);
+                    by_leader.entry(leader).or_default().push((key, batches));
+                }
+                Err(error) => self.fail(&key, &error),
+            }
+        }
+        by_leader.into_iter().for_each(|(leader, batches)| self.send(leader, batches));
+    }
+
+    /// Warns at most once per alignment, because the retention is read only then.
+    fn check_retention(&mut self, key: &Key, batches: &Batches) {
+        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get_mut(key)) else { return };
+        let (copy, timestamp_ms) = (&topic.copy.name, batches.first_timestamp_ms);
+        if self.retention_warnings.check(copy, partition.retention, timestamp_ms, partition.lag_bytes()) {
+            partition.retention = Default::default();
+        }
+    }
+
+    /// Stores a new leader epoch of the source before the first batch of that epoch is sent, and restores lost markers.
+    /// The batches count towards the window meanwhile, which limits their memory.
+    fn prepare(&mut self, key: Key, generation: Generation, mut batches: Batches) {
+        let (Some(topic), Some(partition)) = (self.topics.get(&key.0), self.partitions.get(&key)) else { return };
+        let (clusters, copy, bytes) = (self.clusters.clone(), topic.copy.clone(), batches.progress.bytes);
+        let history = partition.is_unsaved.then(|| partition.history.to_json());
+        let (source, start) = (partition.source.clone().filter(|_| batches.may_lack_markers), partition.log_start);
+        self.window.add(bytes);
+        self.start(async move {
+            let prepared = async {
+                if let Some(history) = history {
+                    clusters.store.write(clusters.store.keys(copy.id).history(key.1), history).await?;
+                }
+                match &source {
+                    Some(source) => {
+                        restore_markers(&clusters, (source, start.unwrap_or(0)), &copy, key.1, &mut batches).await
+                    }
+                    None => Ok(false),
+                }
+            };
+            let had_open_transactions = prepared.await;
+            Event::Prepared { key, generation, batches, had_open_transactions }
+        });
+    }
+}

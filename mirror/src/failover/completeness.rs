@@ -1,0 +1,172 @@
+//! Finds out before a promotion whether a copy has all records of its source: it waits for the last one, and names those
+//! that will stay missing.
+
+use std::time::Duration;
+
+use tidemark_client::{
+    Client, Isolation,
+    admin::{MirrorState, MirroredTopic, OffsetSpec},
+};
+use tokio::time::{Instant, sleep};
+
+use super::{error::FailoverError, promote::Promotion};
+use crate::{
+    Condition, Progress,
+    exact::find_fork,
+    lookup::{describe_topic, first_record_in, offsets_of, readable_offsets},
+    report::Report,
+    status::{deleted, exact_details},
+    store::{Keys, Store},
+    system,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A copy that is about to be promoted.
+pub(super) struct Candidate<'a> {
+    pub target: &'a Client,
+    pub store: &'a Store,
+    pub copy: &'a MirroredTopic,
+    pub options: &'a Promotion,
+}
+
+/// The records of the source that a copy lacks, in sentences.
+#[derive(Debug, Default)]
+pub(super) struct Missing {
+    /// Those that the target has deleted and the source still has.
+    pub deleted: Vec<String>,
+    /// Those that neither side has, and those that are not known to be copied.
+    pub other: Vec<String>,
+}
+
+impl Candidate<'_> {
+    /// Waits until the copy has the last record of its source.
+    pub async fn await_last_record(&self, progress: Progress<'_>) -> Result<(), FailoverError> {
+        let Self { store, copy, options, .. } = *self;
+        let (started, mut after_ms) = (Instant::now(), None);
+        loop {
+            let values = store.read().await?;
+            let details = exact_details(copy.clone(), &values);
+            let report = values.get(&Keys::of(copy).report()).and_then(Report::from_json);
+            // The report that exists at first is too old even if the mirror's clock is ahead of this one.
+            let after_ms =
+                *after_ms.get_or_insert_with(|| report.as_ref().map_or(0, |one| one.at_ms).max(system::wall_ms()));
+            let missing = match (&options.source, report.filter(|report| report.at_ms > after_ms)) {
+                (Some(source), _) => self.missing_by_offsets(source).await?,
+                _ if details.condition == Condition::SourceMissing => return Err(does_not_follow(copy)),
+                (None, None) => Some("its mirror has not sent a new report".to_owned()),
+                (None, Some(report)) if report.lag_records > 0 => {
+                    Some(format!("{} records remain", report.lag_records))
+                }
+                (None, Some(report)) => report.trouble,
+            };
+            let Some(what) = missing else { return Ok(()) };
+            if started.elapsed() >= options.timeout {
+                return Err(FailoverError::Behind { topic: copy.topic.clone(), after: options.timeout, what });
+            }
+            progress(&format!("waiting for {}: {what}", copy.topic));
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn missing_by_offsets(&self, source: &Client) -> Result<Option<String>, FailoverError> {
+        let Self { target, copy, .. } = *self;
+        let (topic, copied) =
+            (describe_topic(source, &copy.source.topic).await?, describe_topic(target, &copy.topic).await?);
+        if copy.source.topic_id.is_some() && topic.id != copy.source.topic_id {
+            let problem =
+                format!("topic {} at --from is not the topic that {} was copied from", topic.name, copy.topic);
+            return Err(FailoverError::Refused(problem));
+        }
+        if copied.partitions.len() < topic.partitions.len() {
+            return Ok(Some("the source has more partitions".to_owned()));
+        }
+        let mut logs = Vec::new();
+        for partition in 0..topic.partitions.len() as i32 {
+            let end = readable_offsets(target, &copy.topic, partition, Isolation::ReadUncommitted).await?.end;
+            let wanted = readable_offsets(source, &topic.name, partition, Isolation::ReadUncommitted).await?;
+            if end.max(wanted.start) < wanted.end {
+                return Ok(Some(format!(
+                    "partition {partition} ends at offset {end}, and its source at {}",
+                    wanted.end
+                )));
+            }
+            logs.push((partition, wanted, end));
+        }
+        for (partition, wanted, end) in logs {
+            let fork = match end > wanted.end {
+                true => Some(wanted.end),
+                false => find_fork((source, &topic), (target, &copied), partition, wanted.start..end).await?,
+            };
+            if let Some(offset) = fork {
+                return Err(FailoverError::Refused(format!(
+                    "partition {}-{partition} has records at offset {offset} that its source does not have; compare \
+                     them with `tidemark mirror verify`, or use --now to promote the copy as it is",
+                    copy.topic
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Names the records that the copy lacks, from the source if it is given and otherwise from the mirror's reports.
+    pub async fn missing(&self) -> Result<Missing, FailoverError> {
+        let Self { target, store, copy, options } = *self;
+        let (name, mut missing) = (&copy.topic, Missing::default());
+        let details = exact_details(copy.clone(), &store.read().await?);
+        let mut gaps: Vec<_> = details.status.gaps.iter().map(|(index, gap)| (*index, gap.from..gap.to)).collect();
+        let mut starts = details.source_starts;
+        let copied = |spec| async move { offsets_of(&target.admin(), name, copy.partitions, spec).await };
+        if let Some(source) = &options.source {
+            let partitions = describe_topic(source, &copy.source.topic).await?.partitions.len() as i32;
+            starts = (0..)
+                .zip(offsets_of(&source.admin(), &copy.source.topic, partitions, OffsetSpec::Earliest).await?)
+                .collect();
+            // The mirror declares a gap only when it runs.
+            let undeclared =
+                starts.iter().zip(copied(OffsetSpec::Latest).await?).map(|((index, start), end)| (*index, end..*start));
+            let undeclared: Vec<_> = undeclared
+                .filter(|(index, gap)| {
+                    !gap.is_empty() && !gaps.iter().any(|known| known.0 == *index && known.1.end >= gap.end)
+                })
+                .collect();
+            gaps.extend(undeclared);
+        } else if starts.is_empty() && copied(OffsetSpec::Earliest).await?.iter().any(|start| *start > 0) {
+            missing.other.push(format!(
+                "the target has deleted the oldest records of {name}, and its mirror has not reported whether the source has them"
+            ));
+        }
+        for (index, offsets) in deleted(target, name, &starts).await {
+            let from = match &options.source {
+                Some(source) => first_record_in(source, &copy.source.topic, index, offsets.clone()).await?,
+                None => Some(offsets.start),
+            };
+            missing.deleted.extend(from.map(|from| {
+                format!(
+                    "{name}-{index} lacks offsets {from} to {}: the target has deleted them, and the source has not",
+                    offsets.end - 1
+                )
+            }));
+        }
+        missing.other.extend(gaps.into_iter().map(|(index, gap)| {
+            format!(
+                "{name}-{index} lacks offsets {} to {}: the source deleted them before they were copied",
+                gap.start,
+                gap.end - 1
+            )
+        }));
+        if let MirrorState::Stopped(reason) = &details.status.copy.state {
+            missing.other.push(format!("{name} had stopped: {reason}"));
+        }
+        if let Some(report) = details.status.report.filter(|report| options.now && report.lag_records > 0) {
+            missing
+                .other
+                .push(format!("{name} was {} records behind its source at the last report", report.lag_records));
+        }
+        Ok(missing)
+    }
+}
+
+pub(super) fn does_not_follow(copy: &MirroredTopic) -> FailoverError {
+    FailoverError::Refused(format!("topic {} does not follow its source; use --now to promote it as it is", copy.topic))
+}

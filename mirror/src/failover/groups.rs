@@ -1,0 +1,97 @@
+//! Commits the offsets of the source's consumer groups at a promotion.
+//!
+//! A group at the target may only share its name with one at the source, so offsets that it has of its own are left
+//! alone. After a failback, the offsets that a group had before the failover are not its own: it has continued in the
+//! other cluster. `reverse` stores them as inherited.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde_json::json;
+use tidemark_client::{Client, ClientError, KafkaError, admin::MirroredTopic};
+
+use super::{error::FailoverError, promote::ForkPoint};
+use crate::{
+    group_offsets::{self, GroupOffsets},
+    lookup::has_code,
+    permission::{Side, denied, is_denied},
+    store::{Keys, Store, Values},
+};
+
+/// What a promotion did with the offsets of one consumer group of the source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupOutcome {
+    /// The group id.
+    pub group: String,
+    /// Pairs of partition and offset.
+    pub offsets: Vec<(i32, i64)>,
+    /// False if the group has offsets of its own at the target, or active members, because only they can commit
+    /// offsets then.
+    pub is_committed: bool,
+}
+
+/// Limits the offsets to the copied ends: a group that was further ahead must not skip new records.
+pub(super) fn limit(groups: &mut GroupOffsets, copy: &MirroredTopic, fork: &ForkPoint) {
+    for offsets in groups.values_mut() {
+        offsets.retain(|(partition, _)| (0..copy.partitions).contains(partition));
+        offsets.iter_mut().for_each(|(partition, offset)| *offset = fork.end_of(*partition).min(*offset));
+    }
+}
+
+/// Returns the offsets at the target of those `groups` that have their own.
+pub(super) async fn with_own_offsets(
+    target: &Client,
+    copy: &MirroredTopic,
+    groups: &GroupOffsets,
+    values: &Values,
+) -> Result<GroupOffsets, FailoverError> {
+    let inherited = values.get(&Keys::of(copy).inherited()).and_then(|stored| GroupOffsets::deserialize(stored).ok());
+    let mut own = GroupOffsets::new();
+    for (group, wanted) in groups {
+        let committed = target.admin().group_offsets(group).await.map_err(|error| explain(error, group))?;
+        let committed = committed.into_iter().filter(|one| one.topic == copy.topic);
+        let offsets: Vec<_> = committed.map(|one| (one.partition, one.offset)).collect();
+        let earlier = inherited.as_ref().and_then(|inherited| inherited.get(group));
+        if !offsets.iter().all(|one| wanted.contains(one) || earlier.is_some_and(|earlier| earlier.contains(one))) {
+            own.insert(group.clone(), offsets);
+        }
+    }
+    Ok(own)
+}
+
+/// Commits the offsets of a group. Returns false if it has active members.
+pub(super) async fn commit(
+    target: &Client,
+    topic: &str,
+    group: &str,
+    offsets: &[(i32, i64)],
+) -> Result<bool, FailoverError> {
+    let wanted: Vec<_> = offsets.iter().map(|(index, offset)| (topic, *index, *offset)).collect();
+    let committed = target.admin().set_group_offsets(group, &wanted).await;
+    let active = [KafkaError::UNKNOWN_MEMBER_ID, KafkaError::REBALANCE_IN_PROGRESS, KafkaError::ILLEGAL_GENERATION];
+    match committed.and_then(|all| all.into_iter().try_for_each(|(.., result)| result)) {
+        Ok(()) => Ok(true),
+        Err(error) if active.into_iter().any(|code| has_code(&error, code)) => Ok(false),
+        Err(error) => Err(explain(error, group)),
+    }
+}
+
+/// Stores the offsets that the groups which `moved` to the promoted topic have left in the original one. `None` stands
+/// for all groups.
+pub(super) async fn store_inherited(
+    (cluster, store): (&Client, &Store),
+    original: &MirroredTopic,
+    moved: Option<&BTreeSet<String>>,
+) -> Result<(), FailoverError> {
+    let mut groups = group_offsets::fetch(cluster, None).await?.remove(&original.topic).unwrap_or_default();
+    groups.retain(|group, _| moved.is_none_or(|moved| moved.contains(group)));
+    Ok(store.write(store.keys(original.topic_id).inherited(), json!(groups)).await?)
+}
+
+fn explain(error: ClientError, group: &str) -> FailoverError {
+    if !error.kafka_error().is_some_and(is_denied) {
+        return error.into();
+    }
+    let problem = denied(Side::Target, "Read", format_args!("consumer group {group:?}"));
+    FailoverError::Refused(format!("{problem}, and run the command again"))
+}

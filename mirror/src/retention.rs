@@ -1,0 +1,70 @@
+//! Warns before the mirror copies records that the retention of their copy deletes at once.
+
+use std::{collections::HashMap, time::Duration};
+
+use tidemark_client::{Admin, admin::ConfigEntry};
+use tokio::time::Instant;
+
+use crate::{flow::settings::value, system};
+
+const SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+/// How long a warning appears in the reports, and is not logged again.
+const WARNING_AGE_MAX: Duration = Duration::from_secs(3600);
+
+/// The limits at which a copy deletes records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Retention {
+    pub ms: Option<i64>,
+    bytes: Option<i64>,
+}
+
+impl Retention {
+    pub fn of(settings: &[ConfigEntry]) -> Self {
+        let deletes = value(settings, "cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+        let limit = |name| value(settings, name)?.parse().ok().filter(|limit| deletes && *limit >= 0);
+        Self { ms: limit("retention.ms"), bytes: limit("retention.bytes") }
+    }
+
+    /// Reads the limits of a copy. Without a response there are none, because a warning must not hold up records.
+    pub async fn read(target: &Admin, copy: &str) -> Self {
+        Self::of(&target.describe_topic_configs(copy, &SETTINGS).await.unwrap_or_default())
+    }
+
+    /// Explains why the copy will not keep a batch with this timestamp that has `backlog_bytes` after it.
+    fn objection(&self, timestamp_ms: i64, backlog_bytes: i64) -> Option<(String, &'static str)> {
+        let age_ms = if timestamp_ms >= 0 { system::wall_ms() - timestamp_ms } else { 0 };
+        match (self.ms.filter(|ms| age_ms > *ms), self.bytes.filter(|bytes| backlog_bytes > *bytes)) {
+            (Some(ms), _) => Some((format!("they are {age_ms} ms old, and its retention.ms is {ms}"), "retention.ms")),
+            (_, Some(bytes)) => Some((
+                format!("about {backlog_bytes} bytes of a partition wait, and its retention.bytes is {bytes}"),
+                "retention.bytes",
+            )),
+            _ => None,
+        }
+    }
+}
+
+/// The recent warnings, by copy.
+#[derive(Debug, Default)]
+pub(crate) struct RetentionWarnings(HashMap<String, (Instant, String)>);
+
+impl RetentionWarnings {
+    /// Warns if the copy will not keep a batch, and returns whether that is so.
+    pub fn check(&mut self, copy: &str, retention: Retention, timestamp_ms: i64, backlog_bytes: i64) -> bool {
+        let Some((cause, setting)) = retention.objection(timestamp_ms, backlog_bytes) else { return false };
+        if self.of(copy).is_none() {
+            let warning = format!(
+                "the target will delete records of the copy as soon as they arrive: {cause}; to keep them, run \
+                 `tidemark topic config set {copy} {setting}=-1` at the target"
+            );
+            tracing::warn!(copy, "{warning}");
+            self.0.retain(|_, (at, _)| at.elapsed() < WARNING_AGE_MAX);
+            self.0.insert(copy.to_owned(), (Instant::now(), warning));
+        }
+        true
+    }
+
+    pub fn of(&self, copy: &str) -> Option<&str> {
+        self.0.get(copy).filter(|(at, _)| at.elapsed() < WARNING_AGE_MAX).map(|(_, warning)| warning.as_str())
+    }
+}

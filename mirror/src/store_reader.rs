@@ -1,0 +1,83 @@
+//! Reads one partition of the mirror's state topic. A second read transfers only what was written since the first.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use tidemark_client::{Client, Isolation, Reader, ReaderConfig, Start};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::{
+    lookup::{describe_topic, readable_offsets},
+    report::STORED_MS,
+    store::{StoreError, TOPIC, Values},
+};
+
+/// Older values are read again in full, because compaction may have removed the tombstones that they lack.
+const AGE_MAX: Duration = Duration::from_secs(3600);
+
+/// The values of a partition up to an offset.
+#[derive(Debug, Default)]
+pub(crate) struct StoreReader {
+    values: Values,
+    next_offset: i64,
+    topic_id: Option<Uuid>,
+    read_at: Option<Instant>,
+}
+
+impl StoreReader {
+    /// Reads up to the end of the partition. With `source_cluster`, the keys of other clusters are left out.
+    pub async fn read(
+        &mut self,
+        target: &Client,
+        partition: i32,
+        source_cluster: Option<&str>,
+    ) -> Result<Values, StoreError> {
+        let topic_id = describe_topic(target, TOPIC).await?.id;
+        let log = readable_offsets(target, TOPIC, partition, Isolation::ReadUncommitted).await?;
+        let is_recent = self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX);
+        if !is_recent || topic_id != self.topic_id || !(log.start..=log.end).contains(&self.next_offset) {
+            *self = Self { values: Values::new(), next_offset: log.start, topic_id, read_at: Some(Instant::now()) };
+        }
+        if self.next_offset < log.end {
+            self.read_until(target, partition, log.end, source_cluster).await?;
+        }
+        self.read_at = Some(Instant::now());
+        Ok(self.values.clone())
+    }
+
+    async fn read_until(
+        &mut self,
+        target: &Client,
+        partition: i32,
+        end: i64,
+        source_cluster: Option<&str>,
+    ) -> Result<(), StoreError> {
+        let start = Start::Offset(self.next_offset);
+        let mut reader = Reader::open(target.clone(), TOPIC, partition, start, ReaderConfig::default()).await?;
+        while self.next_offset < end {
+            let fetched = reader.fetch(Duration::from_secs(1)).await?;
+            if fetched.is_empty() {
+                // Compaction has removed all remaining records.
+                break;
+            }
+            for record in fetched.records() {
+                let record = record?;
+                let Some(key) = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok()) else { continue };
+                if source_cluster.is_some() && key.split('/').nth(1) != source_cluster {
+                    continue;
+                }
+                match record.value.and_then(|value| serde_json::from_slice(&value).ok()) {
+                    Some(Value::Object(mut report)) if key.ends_with("/report") => {
+                        report.insert(STORED_MS.to_owned(), record.timestamp_ms.into());
+                        self.values.insert(key, report.into())
+                    }
+                    Some(value) => self.values.insert(key, value),
+                    None => self.values.remove(&key),
+                };
+            }
+            self.next_offset = reader.position();
+        }
+        Ok(())
+    }
+}
