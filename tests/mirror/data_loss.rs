@@ -3,37 +3,28 @@
 use std::{collections::BTreeSet, sync::Mutex};
 
 use harness::{
-    Broker, BrokerOptions, Process, eventually,
+    Broker, BrokerOptions, eventually,
     transactions::{UNVERIFIED, end, fetch, latest, produce},
     wait::TIMEOUT,
 };
-use tidemark_client::{Client, ClientConfig};
 use tidemark_mirror::{Promotion, promote, reverse};
 use tidemark_record::BatchBuilder;
 use tokio::{runtime::Runtime, sync::Notify};
 
 use crate::{
-    brokers::{BINARY, command},
-    pair::{Pair, cli, json, numbers, values, write},
+    brokers::BINARY,
+    pair::{Pair, cli, connect, json, numbers, start, values, write},
     transactions::committed,
 };
 
-const COMPACTED: &str = "--config cleanup.policy=compact --config segment.bytes=1048576 \
+pub const COMPACTED: &str = "--config cleanup.policy=compact --config segment.bytes=1048576 \
                          --config delete.retention.ms=0 --config min.cleanable.dirty.ratio=0";
 
 /// Starts a pair in which only the edge compacts, and does so at once.
-fn start_pair() -> Pair {
+pub fn start_pair() -> Pair {
     let options = || BrokerOptions::new(BINARY).set("log.retention.ms", "-1");
     let edge = options().set(UNVERIFIED.0, UNVERIFIED.1).set("log.cleaner.backoff.ms", "50").start();
     Pair { edge, core: options().set("log.cleaner.enable", "false").start() }
-}
-
-fn start(line: &str) -> Process {
-    Process::start(command(&line.split(' ').collect::<Vec<_>>()))
-}
-
-async fn connect(broker: &Broker) -> Client {
-    Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
 }
 
 fn append(broker: &Broker, topic: &str, mut batch: BatchBuilder, key: &str, value: Option<&str>) {
@@ -41,20 +32,20 @@ fn append(broker: &Broker, topic: &str, mut batch: BatchBuilder, key: &str, valu
     assert_eq!(produce(&mut broker.connect(), topic, batch.build().unwrap()).0, 0);
 }
 
-fn put(broker: &Broker, topic: &str, key: &str, value: &str) {
+pub fn put(broker: &Broker, topic: &str, key: &str, value: &str) {
     append(broker, topic, BatchBuilder::new(), key, Some(value));
 }
 
-fn put_in_transaction(broker: &Broker, topic: &str, producer: i64, sequence: i32, value: &str) {
+pub fn put_in_transaction(broker: &Broker, topic: &str, producer: i64, sequence: i32, value: &str) {
     append(broker, topic, BatchBuilder::new().producer(producer, 0, sequence).transactional(), value, Some(value));
 }
 
 /// Writes padding, which closes the active segment so that it can be compacted.
-fn roll(broker: &Broker, topic: &str) {
+pub fn roll(broker: &Broker, topic: &str) {
     (0..2).for_each(|_| put(broker, topic, "padding", &"x".repeat(600_000)));
 }
 
-fn await_compaction_of(broker: &Broker, topic: &str, text: &str) {
+pub fn await_compaction_of(broker: &Broker, topic: &str, text: &str) {
     eventually("compaction has removed the record", TIMEOUT, || {
         let batches = fetch(&mut broker.connect(), topic, 0, false, (0, 0)).records?;
         (!batches.is_empty() && !String::from_utf8_lossy(&batches).contains(text)).then_some(())
@@ -62,14 +53,14 @@ fn await_compaction_of(broker: &Broker, topic: &str, text: &str) {
 }
 
 /// Returns the committed values up to `last` without the padding, and checks that no transaction is open.
-fn read(broker: &Broker, topic: &str, last: &str) -> Vec<String> {
+pub fn read(broker: &Broker, topic: &str, last: &str) -> Vec<String> {
     let records = committed(broker, topic, last);
     assert_eq!(latest(&mut broker.connect(), topic, true), latest(&mut broker.connect(), topic, false));
     records.into_iter().map(|(_, value)| value).filter(|value| !value.starts_with('x')).collect()
 }
 
 /// Copies topic `a` up to its end, and stops the mirror.
-fn mirror_once(pair: &Pair) {
+pub fn mirror_once(pair: &Pair) {
     let _mirror = pair.mirror("a");
     pair.await_equal("a");
 }

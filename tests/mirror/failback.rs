@@ -1,11 +1,11 @@
 //! Failover with consumer groups, and the way back with `mirror reverse`.
 
-use harness::{Broker, BrokerOptions, Process, eventually, wait::TIMEOUT};
+use harness::{Broker, BrokerOptions, eventually, wait::TIMEOUT};
 use serde_json::json;
 
 use crate::{
-    brokers::{BINARY, ThreeBrokers, command},
-    pair::{Pair, await_equal, cli, json, mirror, numbers, values, write},
+    brokers::{BINARY, ThreeBrokers},
+    pair::{Pair, await_equal, cli, json, mirror, numbers, start, values, write},
 };
 
 fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
@@ -14,10 +14,6 @@ fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
 
 fn committed(broker: &Broker, group: &str) -> i64 {
     json(broker, &format!("group describe {group}"))["partitions"][0]["offset"].as_i64().unwrap()
-}
-
-fn start(line: &str) -> Process {
-    Process::start(command(&line.split(' ').collect::<Vec<_>>()))
 }
 
 /// Mirrors `copy.a` back until the edge has everything, and promotes the edge's topic. Returns the command's output.
@@ -50,7 +46,13 @@ fn group_offsets_are_committed_at_promotion_and_never_beyond_the_copied_end() {
     let promoted = json(&pair.core, &format!("mirror promote copy.a --now --to {}", pair.core.kafka()));
     let ahead = json!({ "group": "ahead", "committed": true, "offsets": [{ "partition": 0, "offset": 101 }] });
     assert_eq!(promoted["groups"][0], ahead);
-    assert_eq!((committed(&pair.core, "behind"), committed(&pair.core, "ahead")), (40, 101));
+    assert_eq!(promoted["groups"][1]["own_offsets"], json!([{ "partition": 0, "offset": 7 }]));
+    assert_eq!((committed(&pair.core, "behind"), committed(&pair.core, "ahead")), (7, 101));
+    assert!(promoted["warnings"][0].as_str().unwrap().contains("99 records behind"), "{promoted}");
+    // The flag moves only the groups that were left alone.
+    commit(&pair.core, "ahead", "copy.a", 3);
+    cli(&pair.core, &format!("mirror promote copy.a --overwrite-group-offsets --to {}", pair.core.kafka())).success();
+    assert_eq!((committed(&pair.core, "behind"), committed(&pair.core, "ahead")), (40, 3));
 }
 
 #[test]
@@ -75,13 +77,18 @@ fn a_planned_switchover_goes_to_the_core_and_back_and_the_mirror_then_continues(
     pair.await_equal("a");
     let reverse = || cli(&pair.edge, &format!("mirror reverse copy.a {} --prepare-only", pair.backward()));
     assert!(reverse().failed().contains("is not promoted"));
-    cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).success();
+    commit(&pair.edge, "g", "a", 50);
+    commit(&pair.edge, "namesake", "a", 10);
+    commit(&pair.core, "namesake", "copy.a", 90);
+    let promoted = cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).success();
+    assert!(promoted.contains("\"namesake\" has offsets of its own at the target and stays at partition:offset 0:90"));
     write(&pair.core, &["copy.a"], numbers(100..200)).success();
     commit(&pair.core, "g", "copy.a", 150);
     reverse().success();
     assert!(!fail_back(&pair).contains("never mirrored"));
     assert_eq!(json(&pair.edge, "topic describe a")["id"], id, "the edge's log continues in place");
     assert_eq!(committed(&pair.edge, "g"), 150);
+    assert_eq!((committed(&pair.edge, "namesake"), committed(&pair.core, "namesake")), (10, 90));
     write(&pair.edge, &["a"], numbers(200..300)).success();
     assert!(reverse().failed().contains("already done"));
     let prepared = json(&pair.edge, &format!("mirror reverse a {} --prepare-only", pair.forward()));

@@ -11,6 +11,7 @@
 #[path = "../replication/brokers.rs"]
 mod brokers;
 mod clocks;
+mod compacted;
 mod copying;
 mod data_loss;
 mod differences;
@@ -21,5 +22,7 @@ mod ledger;
 mod outages;
 mod pair;
 mod promotion;
+mod reports;
+mod slow_links;
 mod sources;
 mod transactions;

@@ -8,6 +8,7 @@ use std::{
 
 use harness::{Broker, BrokerOptions, Process, eventually, free_ports, wait::TIMEOUT};
 use serde_json::Value;
+use tidemark_client::{Client, ClientConfig};
 
 use crate::brokers::{BINARY, CommandOutput, command};
 
@@ -55,6 +56,15 @@ impl Pair {
         let output = CommandOutput::of(command(&["mirror", "status", topic, "--to", &to, "--json"]).output().unwrap());
         serde_json::from_str(&output.success()).unwrap()
     }
+}
+
+/// Starts a command whose line is split at spaces.
+pub fn start(line: &str) -> Process {
+    Process::start(command(&line.split(' ').collect::<Vec<_>>()))
+}
+
+pub async fn connect(broker: &Broker) -> Client {
+    Client::connect(ClientConfig::new([broker.kafka().to_string()])).await.unwrap()
 }
 
 pub fn mirror(from: &str, to: &str, topics: &str) -> Process {

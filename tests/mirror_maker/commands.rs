@@ -57,7 +57,7 @@ fn plan_lists_the_changes_and_writes_nothing() {
 }
 
 #[test]
-fn verify_accepts_retention_on_either_side_and_finds_a_foreign_record() {
+fn verify_accepts_retention_at_the_source_and_finds_a_foreign_record() {
     let setup = Setup::start();
     let Setup { source, target, copy, .. } = &setup;
     source.create("t", 2, &[]);
@@ -65,7 +65,8 @@ fn verify_accepts_retention_on_either_side_and_finds_a_foreign_record() {
     let _mirror = setup.mirror("");
     assert_eq!(setup.await_equal()["offsets"], 40);
     target.delete_records(copy, 3);
-    setup.verify().succeeded();
+    assert_eq!(setup.verify().code, 1);
+    setup.on_both(&["verify", "--topics", "t", "--prefix", "a-t.", "--allow-shorter-history"]).succeeded();
     source.delete_records("t", 8);
     setup.verify().succeeded();
 

@@ -21,6 +21,7 @@ mod failures;
 #[path = "../security/fixture.rs"]
 mod fixture;
 mod formats;
+mod reports;
 mod scenarios;
 mod secured;
 mod setup;

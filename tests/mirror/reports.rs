@@ -1,0 +1,196 @@
+//! `status`, `verify` and `promote` while records are missing on one side, or no mirror feeds the copy.
+
+use std::time::Duration;
+
+use harness::{
+    BrokerOptions, eventually,
+    rig::SlowLink,
+    transactions::{batch, produce},
+    wait::TIMEOUT,
+};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tidemark_client::ClientConfig;
+use tidemark_mirror::{MirrorConfig, Mode, Promotion, Selection, run_with_mode};
+use tokio::runtime::Runtime;
+
+use crate::{
+    brokers::BINARY,
+    pair::{Pair, cli, connect, json, numbers, values, verify, write},
+};
+
+/// Runs a mirror in this process, with a twenty-fifth of the usual intervals. It ends with the runtime.
+fn quick_mirror(from: &str, to: &str) -> Runtime {
+    let (runtime, interval) = (Runtime::new().unwrap(), Duration::from_millis(200));
+    let config = MirrorConfig {
+        refresh: interval,
+        report: interval,
+        ..MirrorConfig::new(Selection::new(&[".*"], "copy.").unwrap())
+    };
+    let (source, target) = (ClientConfig::new([from]), ClientConfig::new([to]));
+    runtime.spawn(run_with_mode(source, target, config, Mode::Auto, None, std::future::pending()));
+    runtime
+}
+
+impl Pair {
+    fn quick_mirror(&self) -> Runtime {
+        quick_mirror(&self.edge.kafka().to_string(), &self.core.kafka().to_string())
+    }
+
+    fn await_status(&self, what: &str, is_reached: impl Fn(&Value) -> bool) -> Value {
+        let status = || serde_json::from_str(&cli(&self.core, "mirror status copy.a --json").out).ok();
+        eventually(what, TIMEOUT, || status().filter(&is_reached))
+    }
+
+    /// Returns the exit code and the result of `verify`.
+    fn verified(&self, topics: &str) -> (Option<i32>, Value) {
+        let output = verify(&self.edge.kafka().to_string(), &self.core.kafka().to_string(), topics);
+        (output.code, serde_json::from_str(&output.out).expect(&output.err))
+    }
+}
+
+#[test]
+fn records_that_the_target_has_deleted_are_named_by_every_command() {
+    let core = BrokerOptions::new(BINARY).set("log.retention.check.interval.ms", "50").start();
+    let pair = Pair { edge: BrokerOptions::new(BINARY).set("log.retention.ms", "-1").start(), core };
+    cli(&pair.edge, "topic create a -p 1").success();
+    (0..10).for_each(|_| {
+        assert_eq!(produce(&mut pair.edge.connect(), "a", batch(-1, -1, -1, "old").build().unwrap()).0, 0)
+    });
+    let mirror = pair.mirror("a");
+    mirror.await_line(TIMEOUT, |line| line.contains("will delete records of the copy").then_some(())).unwrap();
+    let status = pair
+        .await_status("the loss is shown", |now| now["deleted"] == json!([{ "partition": 0, "from": 0, "to": 10 }]));
+    assert!(status["warning"].as_str().unwrap().contains("retention.ms=-1"), "{status}");
+    assert!(
+        cli(&pair.core, "mirror status").success().contains("copy.a-0 lacks offsets 0 to 9: the target has deleted")
+    );
+    let (code, found) = pair.verified("a");
+    let lost = json!([{ "topic": "copy.a", "partition": 0, "side": "source", "from": 0, "to": 10, "cause": "deleted_at_target" }]);
+    assert_eq!((code, &found["equal"], &found["one_sided"]), (Some(1), &json!(false), &lost));
+    let accepted = format!("mirror verify {} --topics a --prefix copy. --allow-shorter-history", pair.forward());
+    assert!(cli(&pair.core, &accepted).success().contains("offsets 0 to 9 of the source are not compared"));
+    let promote = format!("mirror promote copy.a {}", pair.forward());
+    assert!(cli(&pair.core, &promote).failed().contains("use --allow-shorter-history"));
+    // Without the source, the command waits for a new report, which a new process sends at once.
+    let newer = std::sync::OnceLock::new();
+    let progress = |_: &str| _ = newer.get_or_init(|| pair.mirror("a"));
+    let options = Promotion { source: None, now: false, timeout: TIMEOUT };
+    let by_report = async { tidemark_mirror::promote(&connect(&pair.core).await, "copy.a", &options, &progress).await };
+    assert!(Runtime::new().unwrap().block_on(by_report).unwrap_err().to_string().contains("lacks offsets 0 to 9"));
+    assert!(cli(&pair.core, &format!("{promote} --allow-shorter-history")).success().contains("lacks offsets 0 to 9"));
+}
+
+#[test]
+fn verify_finds_records_that_the_source_never_had_and_those_that_will_never_be_copied() {
+    let pair = Pair::start();
+    let topics = ["deleted", "left", "own", "same", "wider"];
+    for topic in topics {
+        cli(&pair.edge, &format!("topic create {topic} -p 1")).success();
+        write(&pair.edge, &[topic], numbers(0..10)).success();
+    }
+    let mirror = pair.mirror(".*");
+    pair.await_equal(".*");
+    drop(mirror);
+    let promote = format!("mirror promote copy.left copy.own copy.same copy.wider --now --to {}", pair.core.kafka());
+    cli(&pair.core, &promote).success();
+    cli(&pair.edge, "topic delete deleted").success();
+    write(&pair.edge, &["left"], numbers(10..20)).success();
+    write(&pair.core, &["copy.own"], numbers(10..20)).success();
+    cli(&pair.core, "topic alter copy.wider -p 2").success();
+    write(&pair.core, &["copy.wider", "--partition", "1"], numbers(10..20)).success();
+    let (code, found) = pair.verified(".*");
+    let differences = found["differences"].as_array().unwrap().iter();
+    let places: Value = differences.map(|one| json!([one["topic"], one["partition"], one["offset"]])).collect();
+    assert_eq!((code, places), (Some(1), json!([["copy.left", 0, 10], ["copy.own", 0, 11], ["copy.wider", 1, 0]])));
+    let whole = json!({ "topic": "copy.deleted", "partition": 0, "side": "copy", "from": 0, "to": 10, "cause": "deleted_at_source" });
+    assert_eq!((&found["one_sided"], &found["to_come"]), (&json!([whole]), &json!(0)));
+}
+
+#[test]
+fn a_fenced_mirror_continues_when_the_newer_process_exits_or_dies() {
+    let pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(0..10)).success();
+    let mut only = pair.mirror("a");
+    pair.await_status("the mirror reports", |now| now["state"] == "mirroring" && now["lag_records"] == 0);
+    only.signal(Signal::TERM);
+    only.wait(TIMEOUT);
+    let status = pair.status("copy.a");
+    assert_eq!((&status["state"], &status["reason"]), (&json!("waiting"), &json!("its mirror has exited")));
+    let _older = pair.quick_mirror();
+    pair.await_status("the mirror has claimed the copy", |now| now["state"] == "mirroring");
+    for (signal, end) in [(Signal::TERM, 20), (Signal::KILL, 30)] {
+        let mut newer = pair.mirror("a");
+        newer.await_line(TIMEOUT, |line| line.contains("the topic is mirrored").then_some(())).unwrap();
+        pair.await_status("the copy is fed", |now| now["state"] == "mirroring");
+        newer.signal(signal);
+        newer.wait(TIMEOUT);
+        write(&pair.edge, &["a"], numbers(end - 10..end)).success();
+        assert_eq!(pair.await_equal("a")["offsets"], end);
+    }
+    cli(&pair.edge, "topic delete a").success();
+    let status = pair.await_status("the deletion is shown", |now| now["state"] == "stopped");
+    assert!(status["reason"].as_str().unwrap().contains("the source topic was deleted"), "{status}");
+    let promote = format!("mirror promote copy.a --to {}", pair.core.kafka());
+    assert!(cli(&pair.core, &promote).failed().contains("does not follow its source"));
+}
+
+#[test]
+fn a_topic_that_has_never_had_a_record_becomes_the_copy() {
+    let pair = Pair::start();
+    cli(&pair.edge, "topic create a -p 2 --config segment.bytes=2000000").success();
+    for topic in ["a", "b"] {
+        write(&pair.edge, &[topic], numbers(0..10)).success();
+    }
+    cli(&pair.core, "topic create copy.a -p 1 --config retention.ms=90000000").success();
+    write(&pair.core, &["copy.b"], numbers(0..1)).success();
+    let mirror = pair.mirror("a|b");
+    mirror.await_line(TIMEOUT, |line| line.contains("copied in relay mode").then_some(())).unwrap();
+    assert_eq!(pair.await_equal("a")["partitions"], 2);
+    let settings = cli(&pair.core, "topic config get copy.a").success();
+    assert!(settings.contains("segment.bytes=2000000") && settings.contains("retention.ms=90000000"), "{settings}");
+    eventually("both modes are shown", TIMEOUT, || {
+        let table = cli(&pair.core, "mirror status").success();
+        table.lines().map(|line| line.split_whitespace().last().unwrap()).eq(["MODE", "exact", "relay"]).then_some(())
+    });
+    assert_eq!(json(&pair.core, &format!("mirror promote copy.a {}", pair.forward()))["warnings"], json!([]));
+}
+
+#[test]
+fn a_topic_that_got_a_record_while_it_was_being_taken_is_given_back_and_relayed() {
+    let pair = Pair::start();
+    write(&pair.edge, &["a"], numbers(1..10)).success();
+    write(&pair.core, &["copy.a"], numbers(0..1)).success();
+    Runtime::new().unwrap().block_on(async {
+        let cluster_id = connect(&pair.edge).await.admin().describe_cluster().await.unwrap().cluster_id;
+        let source = tidemark_client::admin::MirrorSource { cluster_id, topic_id: None, topic: "a".to_owned() };
+        connect(&pair.core).await.admin().begin_reversal("copy.a", &source).await.unwrap();
+    });
+    let _mirror = pair.quick_mirror();
+    pair.await_status("the topic is relayed", |now| now["mode"] == "relay" && now["lag_records"] == 0);
+    assert!(values(&pair.core, "copy.a").into_iter().eq(0..10));
+}
+
+#[test]
+fn the_target_is_asked_less_and_less_about_a_promoted_topic() {
+    let link = SlowLink::start();
+    let core = BrokerOptions::new(BINARY).argument("--advertise").argument(&link.address().to_string()).start();
+    link.set_target(core.kafka());
+    let pair = Pair { edge: BrokerOptions::new(BINARY).start(), core };
+    write(&pair.edge, &["a"], numbers(0..10)).success();
+    let first = pair.mirror("a");
+    pair.await_equal("a");
+    drop(first);
+    cli(&pair.core, &format!("mirror promote copy.a {}", pair.forward())).success();
+    let before = link.carried_bytes();
+    let _mirror = quick_mirror(&pair.edge.kafka().to_string(), &link.address().to_string());
+    eventually("the mirror has begun", TIMEOUT, || (link.carried_bytes() > before).then_some(()));
+    // A check at every refresh would never leave the link quiet for ten of them.
+    let mut quiet = (link.carried_bytes(), std::time::Instant::now());
+    eventually("the link is quiet", TIMEOUT, || {
+        if link.carried_bytes() != quiet.0 {
+            quiet = (link.carried_bytes(), std::time::Instant::now());
+        }
+        (quiet.1.elapsed() > Duration::from_secs(2)).then_some(())
+    });
+}
