@@ -358,7 +358,7 @@ impl Shared {
         permit: OwnedSemaphorePermit,
     ) -> Result<oneshot::Receiver<Bytes>, ClientError> {
         let (response, replied) = oneshot::channel();
-        let caller = Caller { response, _permit: Some(permit) };
+        let caller = Caller { response, permit: Some(permit) };
         self.requests.try_send(OutgoingRequest { frame, reply, caller }).map_err(|_| self.lost())?;
         Ok(replied)
     }

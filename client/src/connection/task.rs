@@ -109,7 +109,7 @@ pub(super) struct OutgoingRequest {
 pub(super) struct Caller {
     pub response: oneshot::Sender<Bytes>,
     /// Held until the response arrives, even if the caller has gone away. The task's own login requests have none.
-    pub _permit: Option<OwnedSemaphorePermit>,
+    pub permit: Option<OwnedSemaphorePermit>,
 }
 
 /// The correlation ids and callers of the requests that were written, in order.
@@ -177,6 +177,7 @@ impl Writer<'_> {
         self.stream.flush().await?;
         self.progress.end_request();
         if let Some(caller) = waits_for_write {
+            drop(caller.permit);
             let _ = caller.response.send(Bytes::new());
         }
         Ok(())
@@ -188,7 +189,7 @@ impl Transport for Writer<'_> {
         let address = self.address;
         let lost = |cause| ClientError::Disconnected { address: address.to_owned(), cause };
         let (response, received) = oneshot::channel();
-        let request = OutgoingRequest { frame, reply: Reply::Frame, caller: Caller { response, _permit: None } };
+        let request = OutgoingRequest { frame, reply: Reply::Frame, caller: Caller { response, permit: None } };
         self.write(request).await.map_err(|cause| lost(cause.to_string()))?;
         received.await.map_err(|_| lost(CLOSED_BY_BROKER.to_owned()))
     }
@@ -213,7 +214,8 @@ async fn read_responses(
         match (take_correlation(&mut frame), expected) {
             (Some(found), Some((expected, caller))) if found == expected => {
                 progress.answer();
-                // The caller may have gone away.
+                // The caller may start its next request at once, or may have gone away.
+                drop(caller.permit);
                 let _ = caller.response.send(frame);
             }
             (found, expected) => {

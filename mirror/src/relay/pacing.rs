@@ -98,12 +98,14 @@ impl Pacing {
 
     pub fn on_written(&mut self, bytes: usize, took: Duration) {
         self.step.observe(bytes, took);
+        tracing::trace!(bytes, ?took, next_bytes = self.write_bytes(), "the target has acknowledged a write");
         if self.step.bytes() > self.batch_bytes_max {
             self.batch_bytes_max = usize::MAX;
         }
     }
 
     pub fn on_committed(&mut self, took: Duration) {
+        tracing::trace!(?took, "the target has committed a transaction");
         self.is_far = took > NEAR_COMMIT_MAX;
     }
 
