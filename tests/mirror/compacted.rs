@@ -5,6 +5,7 @@ use harness::{
     transactions::{end, fetch, latest},
     wait::TIMEOUT,
 };
+use rustix::process::Signal;
 use tidemark_record::BatchHeader;
 
 use crate::{
@@ -25,7 +26,7 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
         meanwhile(edge.data());
         edge.restart_in_place()
     };
-    let topics = ["a", "b", "relayed"];
+    let topics = ["a", "b", "relayed", "relayed2"];
     let write = |edge: &Broker, name: &str, count| {
         (0..count).for_each(|index| topics.iter().for_each(|topic| put(edge, topic, &format!("{name}{index}"), name)));
     };
@@ -35,11 +36,16 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
     crate::pair::write(&pair.edge, &["recent"], ["now".to_owned()]).success();
     pair.edge = restart(pair.edge, &|data| copy_dir(data, &backup.path().join("data")));
     write(&pair.edge, "b", 3);
-    let relay =
-        |pair: &Pair| start(&format!("mirror run {} --topics relayed --prefix copy. --mode relay", pair.forward()));
-    let mirrors = (pair.mirror("a|b"), relay(&pair));
-    pair.await_equal("a|b|relayed");
-    drop(mirrors);
+    let run = |pair: &Pair, topic: &str| {
+        let mode = if topic.starts_with("relayed") { "relay" } else { "exact" };
+        start(&format!("mirror run {} --topics {topic} --prefix copy. --mode {mode} --name {topic}", pair.forward()))
+    };
+    // Two mirrors are started again after the restore, and two only miss it.
+    let (restarted, paused) =
+        (["a", "relayed"].map(|topic| run(&pair, topic)), ["b", "relayed2"].map(|topic| run(&pair, topic)));
+    pair.await_equal("a|b|relayed.*");
+    drop(restarted);
+    paused.iter().for_each(|mirror| mirror.signal(Signal::STOP));
     pair.edge = restart(pair.edge, &|data| {
         std::fs::remove_dir_all(data).unwrap();
         copy_dir(&backup.path().join("data"), data);
@@ -50,8 +56,9 @@ fn a_restored_source_stops_its_copy_in_both_modes_even_if_compaction_has_removed
     topics.iter().for_each(|topic| put(&pair.edge, topic, "c2", "replaces offset 5"));
     roll(&pair.edge, "a");
     eventually("compaction has removed offset 5", TIMEOUT, || (!has_batch_at(&pair.edge, 5)).then_some(()));
-    let _mirrors = (pair.mirror("a|b"), relay(&pair));
-    for (topic, reason) in topics.into_iter().zip(["at offset 4", "at offset 5", "from offset 5"]) {
+    let _restarted = ["a", "relayed"].map(|topic| run(&pair, topic));
+    paused.iter().for_each(|mirror| mirror.signal(Signal::CONT));
+    for (topic, reason) in topics.into_iter().zip(["at offset 4", "at offset 5", "from offset 5", "from offset 5"]) {
         let status = || Some(pair.status(&format!("copy.{topic}"))).filter(|status| status["state"] == "stopped");
         let status = eventually("the copy has stopped", TIMEOUT, status);
         assert!(status["reason"].as_str().unwrap().contains(reason), "{status}");

@@ -158,6 +158,7 @@ fn another_cluster_under_the_same_names_does_not_get_the_copy() {
     pair.await_equal("a");
     // A second mirror of the same source takes over, and the first one does not claim the copy again.
     let second = pair.mirror("a");
+    await_output(&second, "the topic is mirrored");
     write(&pair.edge, &["a"], numbers(200..300)).success();
     await_output(&first, "another mirror process has taken it over");
     pair.await_equal("a");

@@ -20,4 +20,5 @@ pub(crate) mod run;
 mod schedule;
 pub(crate) mod session;
 pub(crate) mod settings;
+mod start;
 mod topics;

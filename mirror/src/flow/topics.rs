@@ -7,7 +7,7 @@ use std::{
 };
 
 use tidemark_client::{
-    Isolation, KafkaError,
+    KafkaError,
     admin::{NewTopic, OffsetSpec},
     cluster::TopicMetadata,
 };
@@ -18,13 +18,13 @@ use super::{
     error::FlowError,
     schedule::Schedule,
     session::Session,
-    settings,
+    settings, start,
 };
 use crate::{
     lookup::{has_code, offsets_of},
     mm2::offsets::{ConnectOffsets, read_connect_offsets},
     pace::{POLL_PAUSE_MAX, poll_pause},
-    relay::{position::Position, table::Partition},
+    relay::table::Partition,
     report::SOURCE_MISSING,
 };
 
@@ -150,7 +150,7 @@ impl<'a> Discovery<'a> {
         let settings = settings::describe(&target.admin, name).await.unwrap_or_default();
         let partitions = topic.partitions.len() as i32;
         let ends = offsets_of(&source.admin, &topic.name, partitions, OffsetSpec::Latest).await.unwrap_or_default();
-        for (index, position, is_known) in self.positions(topic, &copy, existing.is_none()).await? {
+        for (index, position, is_known) in start::positions(self.session, topic, &copy, existing.is_none()).await? {
             let key = (name.to_owned(), index);
             let mut partition = Partition::new(topic.clone(), position, metrics.partition(name, index));
             (partition.batch_bytes_max, partition.retention) =
@@ -169,50 +169,6 @@ impl<'a> Discovery<'a> {
         table.fetchable.notify_one();
         table.writable.notify_one();
         Ok(())
-    }
-
-    /// Returns the position of each partition that is not in the table yet, and whether it is a stored one.
-    async fn positions(
-        &self,
-        topic: &TopicMetadata,
-        copy: &TopicMetadata,
-        is_created: bool,
-    ) -> Result<Vec<(i32, Position, bool)>, FlowError> {
-        let Session { config, memory, source, target, stored, table, .. } = self.session;
-        let key = |index| (copy.name.clone(), index);
-        let stored = |index| stored.positions.get(&key(index)).filter(|position| position.is_for(copy));
-        let all = 0..topic.partitions.len() as i32;
-        let new: Vec<i32> = all.clone().filter(|index| !table.lock().contains_key(&key(*index))).collect();
-        // `latest` skips what was written before the flow began. A later partition or topic has no such records.
-        // Positions that are only adopted do not count: MirrorMaker 2 stores none for a partition without new records.
-        let has_begun = new.len() < all.len()
-            || all.clone().any(|index| stored(index).is_some_and(|one| one.since_ms > 0 || one.first.is_some()));
-        let is_later = has_begun || memory.first_topics.get().is_some_and(|first| !first.contains(&topic.name));
-        let start = if is_later { OffsetSpec::Earliest } else { config.fetch.start };
-        let unknown: Vec<_> = new
-            .iter()
-            .filter(|index| stored(**index).is_none())
-            .map(|index| (topic.name.as_str(), *index, start))
-            .collect();
-        let starts = source.consumer.admin().list_offsets_for(&unknown, Isolation::ReadCommitted).await;
-        let is_unused = |index: &i32| stored(*index).is_none_or(|one| one.begin.is_none() && one.last.is_none());
-        let copy_ends = match is_created || !new.iter().any(is_unused) {
-            true => Ok(vec![0; all.len()]),
-            false => offsets_of(&target.producer.admin(), &copy.name, all.end, OffsetSpec::Latest).await,
-        };
-        let copy_end = |index: i32| copy_ends.as_ref().ok()?.get(index as usize).copied();
-        let mut positions = Vec::with_capacity(new.len());
-        for (index, position) in new.iter().filter_map(|index| Some((*index, stored(*index)?))) {
-            // Nothing can precede the position of an empty copy, even if `seek` or an earlier release has stored it.
-            let begin = (is_unused(&index) && copy_end(index) == Some(0)).then_some((position.next_offset, 0));
-            positions.push((index, Position { begin: position.begin.or(begin), ..position.clone() }, true));
-        }
-        for (_, index, start) in starts {
-            let position = Position::new(&source.cluster_id, topic, copy, start?.offset.unwrap_or(0));
-            let begin = copy_end(index).map(|end| (position.next_offset, end));
-            positions.push((index, Position { begin, ..position }, false));
-        }
-        Ok(positions)
     }
 
     /// Refuses a topic that MirrorMaker 2 has copied, because starting at the beginning would duplicate its records.

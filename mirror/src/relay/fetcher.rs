@@ -99,6 +99,7 @@ async fn fetch_sized(
         lock(size).limits(config.limits.bytes_max.min(allowed), config.partition_bytes_max, places.len());
     let wait_max =
         fetch_wait(config.limits.wait_max, session.source.round_trip, session.config.is_paced && bandwidth.is_idle());
+    let partition_bytes_max = partition_bytes_max.min(config.partition_bytes_max);
     let bytes_min = config.limits.bytes_min.min(bytes_max);
     let limits = FetchLimits { isolation: Isolation::ReadCommitted, bytes_min, bytes_max, wait_max, ..config.limits };
     let begun = Instant::now();

@@ -11,6 +11,7 @@
 //! `reports`. `status`, `verify` and `seek` work from the `state` topic. `cursor` reads committed records one by one.
 
 pub(crate) mod batches;
+mod comparison;
 mod continuity;
 pub(crate) mod cursor;
 pub(crate) mod fetcher;
