@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::pace::{STEP_TIME, StepSize};
 
-/// A fetch on a slow link takes one batch or at least this many.
-const BATCHES_MIN: usize = 8;
+/// A fetch on a slow link takes one batch or at least this many, which may take four times as long as a step.
+const BATCHES_MIN: usize = 16;
 /// Each partition adds about 70 bytes to a request and its response, which should be small beside the records.
 const BYTES_PER_PARTITION: usize = 1000;
 
@@ -38,7 +38,7 @@ impl FetchSize {
             return (whole(bytes_max) as i32, whole(partition_bytes_max) as i32);
         }
         // The broker sends the first batch whole, whatever the limit is.
-        let is_single = step < batch * BATCHES_MIN / 2;
+        let is_single = step < batch * BATCHES_MIN / 4;
         let bytes = if is_single { 1 } else { whole(step.max(batch * BATCHES_MIN).min(bytes_max)) };
         // With one limit for both, only one partition ends within a batch.
         (bytes as i32, bytes as i32)
@@ -91,7 +91,7 @@ mod tests {
             let (uneven, with_markers) =
                 (|index| size - index * 7919 % (size / 2), |index| if index % 2 == 0 { size } else { 78 });
             for (ratio, seconds) in [simulate(uneven, 6250.0), simulate(with_markers, 6250.0)] {
-                assert!(ratio < 1.1 && seconds < 11.0 + size as f64 / 6250.0, "{size}: {ratio} in {seconds} s");
+                assert!(ratio < 1.1 && seconds < 21.0 + size as f64 / 6250.0, "{size}: {ratio} in {seconds} s");
             }
             let (ratio, seconds) = simulate(|_| size, 1e7);
             assert!(ratio < 1.01 && seconds > 0.4, "{size}: {ratio} in {seconds} s");

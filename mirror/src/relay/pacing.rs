@@ -24,6 +24,9 @@ const NEAR_REQUESTS: usize = 5;
 pub(crate) const FAR_REQUESTS: usize = 1024;
 /// A write may take this many times as long as expected.
 const MARGIN: u32 = 3;
+/// A timeout that has to be raised before the link is measured is this many times as long. On a fast link that costs
+/// nothing, because the transaction ends soon.
+const UNMEASURED_MARGIN: u32 = 4;
 /// The default of `transaction.max.timeout.ms`.
 const TIMEOUT_MAX: Duration = Duration::from_secs(900);
 const INVALID_TRANSACTION_TIMEOUT: i16 = 50;
@@ -34,6 +37,7 @@ pub(crate) const SPLIT_BYTES_MIN: usize = 4096;
 #[derive(Debug, Clone)]
 pub(crate) struct Pacing {
     step: StepSize,
+    is_measured: bool,
     is_far: bool,
     /// The configured transaction timeout, the one that the producer has, and the longest that the broker may allow.
     timeout_min: Duration,
@@ -47,7 +51,15 @@ impl Pacing {
     pub fn new(timeout: Duration) -> Self {
         let step = StepSize::new(STEP_TIME.min(timeout / (2 * MARGIN)), FAR_BYTES_MAX);
         let timeout_max = TIMEOUT_MAX.max(timeout);
-        Self { step, is_far: false, timeout_min: timeout, timeout, timeout_max, batch_bytes_max: usize::MAX }
+        Self {
+            step,
+            is_measured: false,
+            is_far: false,
+            timeout_min: timeout,
+            timeout,
+            timeout_max,
+            batch_bytes_max: usize::MAX,
+        }
     }
 
     /// Records that a new producer has the configured timeout.
@@ -77,7 +89,11 @@ impl Pacing {
     /// Gives the producer a timeout that suffices for a transaction of `bytes`, and no longer one than necessary: the
     /// consumers of a copy wait for that time if the link is lost.
     pub async fn fit_timeout(&mut self, producer: &mut BatchProducer, bytes: usize) -> Result<(), ClientError> {
-        let needed = (self.step.time_for(bytes) * MARGIN + self.timeout_min / 2).max(self.timeout_min);
+        let needed = match self.step.time_for(bytes) * MARGIN + self.timeout_min / 2 {
+            needed if needed <= self.timeout_min => self.timeout_min,
+            needed if self.is_measured => needed,
+            needed => needed * UNMEASURED_MARGIN,
+        };
         loop {
             let wanted = needed.min(self.timeout_max);
             if wanted == self.timeout || (wanted < self.timeout && needed > self.timeout_min) {
@@ -97,6 +113,7 @@ impl Pacing {
     }
 
     pub fn on_written(&mut self, bytes: usize, took: Duration) {
+        self.is_measured |= bytes >= self.step.bytes() / 2;
         self.step.observe(bytes, took);
         tracing::trace!(bytes, ?took, next_bytes = self.write_bytes(), "the target has acknowledged a write");
         if self.step.bytes() > self.batch_bytes_max {
@@ -112,6 +129,7 @@ impl Pacing {
     /// Learns from a transaction that has failed at this age, and whose largest batch had `batch_bytes`.
     pub fn on_failure(&mut self, batch_bytes: usize, age: Duration) {
         self.step.distrust();
+        self.is_measured = false;
         if age > self.timeout && self.timeout == self.timeout_max {
             self.batch_bytes_max = (batch_bytes / 2).max(SPLIT_BYTES_MIN);
         }
