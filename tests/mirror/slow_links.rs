@@ -153,3 +153,16 @@ fn a_link_that_drops_everything_within_a_batch_is_noticed() {
         }
     });
 }
+
+#[test]
+fn relay_mode_copies_each_record_once_although_it_loses_more_responses_than_a_broker_recognises() {
+    let site = Site::start(Beside::Source, "900000");
+    (0..300).for_each(|_| _ = site.write(&[5000]));
+    let (mirror, mut core) = (site.mirror(true), site.core.connect());
+    // The link becomes long only after the start, which has many round trips.
+    mirror.await_line(TIMEOUT, |line| line.contains("the flow is running").then_some(())).unwrap();
+    site.link.set_shape(LinkShape { bits_per_second: 8e6, round_trip: Duration::from_millis(120) });
+    eventually("many requests are in flight", TIMEOUT, || (latest(&mut core, "copy.a", false) > 100).then_some(()));
+    site.link.strand_connections();
+    site.await_records(300);
+}
