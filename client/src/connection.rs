@@ -233,6 +233,20 @@ impl Connection {
         self.0.state.closure().is_some()
     }
 
+    /// Whether the pool should open another connection instead. A link that drops everything has lost all connections,
+    /// and each would take a timeout to show that.
+    pub(crate) fn is_unfit(&self) -> bool {
+        self.is_closed() || self.0.state.progress.is_doubtful()
+    }
+
+    /// Returns whether an idle connection can be used again. One that cannot is closed, and counts as lost.
+    pub(crate) fn check_fitness(&self) -> bool {
+        if self.is_unfit() {
+            self.0.state.close(Closure::Other("another connection has timed out".to_owned()));
+        }
+        !self.is_closed()
+    }
+
     /// Returns the end of the current throttle time, if the broker throttles this connection.
     pub(crate) fn throttled_until(&self) -> Option<Instant> {
         self.0.state.throttle.ahead()

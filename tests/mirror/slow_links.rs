@@ -151,11 +151,12 @@ fn a_link_that_drops_everything_within_a_batch_is_noticed() {
         for (is_relay, beside) in [(false, Beside::Source), (false, Beside::Target), (true, Beside::Source)] {
             scope.spawn(move || copy(is_relay, beside));
         }
+        strand_many_requests();
     });
 }
 
-#[test]
-fn relay_mode_copies_each_record_once_although_it_loses_more_responses_than_a_broker_recognises() {
+/// Relay mode copies each record once although it loses more responses than a broker recognises as repeated.
+fn strand_many_requests() {
     let site = Site::start(Beside::Source, "900000");
     (0..300).for_each(|_| _ = site.write(&[5000]));
     let (mirror, mut core) = (site.mirror(true), site.core.connect());

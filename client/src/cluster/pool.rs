@@ -61,7 +61,7 @@ impl Pool {
         let slot = {
             let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
             let slot = shared.entry(address.to_owned()).or_default();
-            if slot.get().is_some_and(Connection::is_closed) {
+            if slot.get().is_some_and(Connection::is_unfit) {
                 *slot = Slot::default();
             }
             Arc::clone(slot)
@@ -73,7 +73,7 @@ impl Pool {
     pub(super) fn open_one(&self, address: &str) -> Option<Connection> {
         let shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
         let open = shared.get(address)?.get()?;
-        (!open.is_closed()).then(|| open.clone())
+        (!open.is_unfit()).then(|| open.clone())
     }
 
     /// Returns an idle connection or opens one. A throttled connection is reused, because a new one would evade the
@@ -87,7 +87,7 @@ impl Pool {
         let idle = {
             let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
             let stack = idle.get_mut(&(address.to_owned(), purpose));
-            stack.and_then(|stack| std::iter::from_fn(|| stack.pop()).find(|connection| !connection.is_closed()))
+            stack.and_then(|stack| std::iter::from_fn(|| stack.pop()).find(Connection::check_fitness))
         };
         match idle {
             Some(connection) => Ok(connection),

@@ -6,6 +6,8 @@ use std::{
     time::Duration,
 };
 
+use tokio::time::Instant;
+
 /// Until it is measured, a link is assumed to carry this much per request timeout: 35 kbit/s by default.
 const ASSUMED_BYTES: f64 = 131_072.0;
 /// Timeouts lower the assumed speed by at most this factor.
@@ -20,12 +22,14 @@ const MARGIN: f64 = 2.0;
 pub(crate) struct HiddenBytes {
     assumed_s_per_byte: f64,
     s_per_byte: Mutex<f64>,
+    /// When the silence began that ended in the last timeout.
+    silent_since: Mutex<Option<Instant>>,
 }
 
 impl HiddenBytes {
     pub fn new(request_timeout: Duration) -> Self {
         let assumed_s_per_byte = request_timeout.as_secs_f64() / ASSUMED_BYTES;
-        Self { assumed_s_per_byte, s_per_byte: Mutex::new(assumed_s_per_byte) }
+        Self { assumed_s_per_byte, s_per_byte: Mutex::new(assumed_s_per_byte), silent_since: Mutex::default() }
     }
 
     /// Returns the time that a request of this size gets besides the request timeout.
@@ -43,11 +47,17 @@ impl HiddenBytes {
     }
 
     /// Gives the retry more time, in case the link was slow and not dead.
-    pub(super) fn on_timeout(&self, bytes: usize) {
+    pub(super) fn on_timeout(&self, bytes: usize, silent_since: Instant) {
+        *self.silent_since.lock().unwrap_or_else(PoisonError::into_inner) = Some(silent_since);
         if bytes >= SAMPLE_BYTES_MIN {
             let mut s_per_byte = self.lock();
             *s_per_byte = (*s_per_byte * 2.0).clamp(self.assumed_s_per_byte, self.assumed_s_per_byte * SLOWDOWN_MAX);
         }
+    }
+
+    /// Whether a connection has timed out that fell silent after this time.
+    pub(super) fn has_failed_after(&self, time: Instant) -> bool {
+        self.silent_since.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|since| since >= time)
     }
 
     fn lock(&self) -> MutexGuard<'_, f64> {
@@ -68,7 +78,7 @@ mod tests {
         (0..5).for_each(|_| hidden.on_response(bytes, Duration::from_millis(10)));
         assert_eq!(hidden.time(bytes).as_secs(), 0);
         let after_timeouts = [(); 8].map(|()| {
-            hidden.on_timeout(bytes);
+            hidden.on_timeout(bytes, Instant::now());
             hidden.time(bytes).as_secs()
         });
         assert_eq!(after_timeouts, [240, 480, 960, 1920, 3840, 7680, 7680, 7680]);

@@ -54,8 +54,7 @@ impl Progress {
 
     /// Relies on the broker's notices from here on. They show the progress exactly, whatever the link buffers.
     pub fn expect_notices(&self) {
-        let mut activity = self.lock();
-        (activity.has_notices, activity.hidden_bytes) = (true, None);
+        self.lock().has_notices = true;
     }
 
     pub fn has_notices(&self) -> bool {
@@ -84,10 +83,16 @@ impl Progress {
 
     /// Records that the oldest request has timed out.
     pub fn give_up(&self) {
-        let mut activity = self.lock();
+        let (silent_since, mut activity) = (self.last().0, self.lock());
         if let (Some(hidden), Some(request)) = (activity.hidden_bytes.take(), activity.unanswered.front()) {
-            hidden.on_timeout(request.bytes);
+            hidden.on_timeout(request.bytes, silent_since);
         }
+    }
+
+    /// Whether nothing was read since another connection of a slow link fell silent for good.
+    pub fn is_doubtful(&self) -> bool {
+        let activity = self.lock();
+        activity.hidden_bytes.as_ref().is_some_and(|hidden| hidden.has_failed_after(activity.read))
     }
 
     /// Waits for `reply`, or returns `None` after `wait_max` without progress. Throttle time does not count.
@@ -119,7 +124,8 @@ impl Progress {
         let activity = self.lock();
         let oldest = activity.unanswered.front();
         let written = oldest.and_then(|request| request.written).unwrap_or(activity.written);
-        let allowance = oldest.zip(activity.hidden_bytes.as_ref()).map(|(request, hidden)| hidden.time(request.bytes));
+        let hidden = activity.hidden_bytes.as_ref().filter(|_| !activity.has_notices);
+        let allowance = oldest.zip(hidden).map(|(request, hidden)| hidden.time(request.bytes));
         (activity.read.max(written), allowance.unwrap_or_default())
     }
 

@@ -257,3 +257,16 @@ async fn a_buffered_request_gets_time_for_its_size_unless_the_broker_reports_pro
     let ((result, seconds), ()) = tokio::join!(ask_at_length(&informed), notices);
     assert!(matches!(result, Err(ClientError::Timeout { .. })) && seconds == 105, "{result:?} after {seconds} s");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_timeout_on_a_slow_link_makes_the_connections_unfit_that_were_silent_as_long() {
+    static LINK: OnceLock<ClientConfig> = OnceLock::new();
+    let on_link = |config: ClientConfig| LINK.get_or_init(|| config.for_slow_link()).clone();
+    let ((dead, _peer), (idle, _other)) = (opened_with(1024, on_link).await, opened_with(1024, on_link).await);
+    let meanwhile = async {
+        sleep(Duration::from_secs(1)).await;
+        opened_with(1024, on_link).await
+    };
+    let (_, (alive, _third)) = tokio::join!(ask(&dead), meanwhile);
+    assert_eq!([idle.is_unfit(), idle.is_closed(), alive.is_unfit()], [true, false, false]);
+}
